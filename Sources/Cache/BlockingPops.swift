@@ -78,38 +78,49 @@ extension CacheMachine {
         try body(&reply)
     }
 
+    private var isAnyAwaited: Bool { !self.awaited.isEmpty || !self.awaitedElsewhere.isEmpty }
+    private func isAwaited(_ key: DatabaseKey) -> Bool {
+        self.awaited.contains(key) || self.awaitedElsewhere[key] != nil
+    }
+
+    private var allAwaited: [DatabaseKey] {
+        self.awaited.union(self.awaitedElsewhere.keys).sorted { $0.key.lexicographicallyPrecedes($1.key) }
+    }
+
     /// A key has elements: who waits for it at this node is to ask again.
     func noteReady(_ key: UnsafeRawBufferPointer) {
-        guard !self.awaited.isEmpty else { return }
+        guard self.isAnyAwaited else { return }
         let key = DatabaseKey(database: self.database, key: Array(key))
-        if self.awaited.contains(key) { self.notices.append(.ready(key)) }
+        if self.isAwaited(key) { self.notices.append(.ready(key)) }
     }
 
     /// A stream went, or another kind of value took its place: who reads it with a group waits for nothing.
     func noteVanished(_ key: UnsafeRawBufferPointer, in shard: Int) {
-        guard !self.awaited.isEmpty, let database = self.database(ofShard: shard) else { return }
+        guard self.isAnyAwaited, let database = self.database(ofShard: shard) else { return }
         let key = DatabaseKey(database: database, key: Array(key))
-        if self.awaited.contains(key) { self.notices.append(.vanished(key)) }
+        if self.isAwaited(key) { self.notices.append(.vanished(key)) }
     }
 
     /// A database, or all of them, is empty.
     func noteFlush(ofAll all: Bool) {
-        for key in self.awaited.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) })
-        where all || key.database == self.database { self.notices.append(.vanished(key)) }
+        for key in self.allAwaited where all || key.database == self.database { self.notices.append(.vanished(key)) }
     }
 
     /// All keys of these databases are others.
     func noteExchange(of databases: [Int]) {
-        for key in self.awaited.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) })
-        where databases.contains(key.database) { self.notices.append(.ready(key)) }
+        for key in self.allAwaited where databases.contains(key.database) { self.notices.append(.ready(key)) }
     }
 }
 
 extension CacheMachine {
-    /// XREAD with BLOCK, where `$` stands for what a stream has last: with that in its place, as it will be asked again. Nil where
-    /// there is nothing to replace.
-    package func withLastIDs(_ command: UnsafeRawBufferPointer) -> [UInt8]? {
-        guard var reader = CommandReader(command), reader.id == .xread else { return nil }
+    /// After a read. XREAD with BLOCK is asked again and again, and `$` has to stay what a stream had last the first time.
+    package func noteSettled(_ query: UnsafeRawBufferPointer) {
+        if let settled = self.withLastIDs(query) { self.notices.append(.settled(settled)) }
+    }
+
+    private func withLastIDs(_ command: UnsafeRawBufferPointer) -> [UInt8]? {
+        guard var reader = CommandReader(command), reader.id == .xread, CommandTable.patience(of: command) != nil
+        else { return nil }
         var words: [[UInt8]] = []
         while let word = reader.next() { words.append(Array(word)) }
         guard let streams = words.firstIndex(where: { $0.withUnsafeBytes { spells($0, "streams") } }) else {

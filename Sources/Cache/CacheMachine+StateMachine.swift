@@ -34,7 +34,9 @@ extension CacheMachine: StateMachine, DigestedState {
             self.giveNotices(to: &call)
         }
         switch self.read(query, random: call.random, clock: call.clock ?? self.time, reply: &reply) {
-        case .answered: return .done
+        case .answered:
+            self.noteSettled(query)
+            return .done
         case .needsTime: return .needsTime
         case .paused: return .paused
         }

@@ -46,7 +46,10 @@ package final class CacheMachine {
     /// Of the node that has this replica.
     package var statistics: CommandStatistics?
     /// Keys for whose elements this node's clients wait.
-    package var awaited: Set<DatabaseKey> = []
+    package var awaited: Set<DatabaseKey> = [] { didSet { self.hasAwaitedChanged = true } }
+    var hasAwaitedChanged = false
+    /// The same of nodes that keep no copy: at how many of them.
+    var awaitedElsewhere: [DatabaseKey: Int] = [:]
     /// Those that clients of any node listen to: made from the state.
     var patterns: [[UInt8]] = []
     /// Which changes of keys are published, and those of the command under way. See `KeyspaceEvents`.

@@ -56,6 +56,8 @@ package enum Notice: Sendable {
     case ready(DatabaseKey)
     /// A stream that clients wait for went.
     case vanished(DatabaseKey)
+    /// The command of a client that waits, as it is to be asked again.
+    case settled([UInt8])
 }
 
 /// Publish and subscribe. PUBLISH is a command of the log: each node hands the message to its own clients when it applies
@@ -253,7 +255,7 @@ extension CacheMachine {
 extension Notice {
     /// As it passes through the engine: u8 what it is; then u8 kind, u32 length of the channel, channel, message; or u32 node,
     /// u64 run; or u8 database, key; or u8 whether it is by key, u8 database, u32 length of the key, key, event; or
-    /// u64 microseconds, and for each word u32 length and its bytes.
+    /// u64 microseconds, and for each word u32 length and its bytes; or a command.
     var encoded: [UInt8] {
         var out: [UInt8] = []
         switch self {
@@ -270,6 +272,8 @@ extension Notice {
             out = [2, UInt8(key.database)] + key.key
         case .vanished(let key):
             out = [3, UInt8(key.database)] + key.key
+        case .settled(let command):
+            out = [6] + command
         case .changed(let isByKey, let key, let event):
             out = [4, isByKey ? 1 : 0, UInt8(key.database)]
             CommandCoding.put(UInt32(key.key.count), into: &out)
@@ -318,6 +322,7 @@ extension Notice {
                 at += 4 + length
             }
             self = .slow(microseconds: microseconds, words)
+        case 6: self = .settled(Array(bytes[1...]))
         default: return nil
         }
     }

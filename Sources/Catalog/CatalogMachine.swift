@@ -1,107 +1,5 @@
 package import Replication
 
-/// Commands of the system group. A command is u8 kind, body.
-package enum CatalogCommand: Sendable {
-    /// A fault as one observer knows it so far: an incident with one account.
-    case report(Incident)
-    /// Answered with the space, as `drop` is.
-    case create(SpaceTable.Wish)
-    case drop(name: String)
-    case alter(SpaceTable.Change)
-    /// A node's disk was replaced, and no group counts the old one any more: nothing that it says counts.
-    case retire(MemberID)
-    /// Who leads the groups whose terms the catalog gives out, and whose copies count.
-    case changeGroups([GroupRecords.Change])
-    /// Answered with u8 1, or u8 0 and why not.
-    case changeNodes(NodeRegister.Change, madeOf: UInt64)
-    /// Of what a change of primary cut off. Answered with u8 1, or u8 0 and why not.
-    case tail(TailLedger.Word)
-    /// A space goes on with one copy, as those that counted are gone for good. Answered with u8 1, or u8 0 and why not.
-    case recover(Recovery)
-    /// All nodes have programs that know this version: entries may be of it from now on, and no program that knows less may take
-    /// part.
-    case raise(to: UInt16)
-
-    /// Told by the first byte.
-    static func drops(_ command: UnsafeRawBufferPointer) -> Bool { command.first == 3 }
-
-    package func encoded() -> [UInt8] {
-        switch self {
-        case .report(let incident):
-            return [1] + incident.encoded()
-        case .create(let wish):
-            var out = FieldWriter()
-            out.put(UInt8(2))
-            out.put(wish)
-            return out.bytes
-        case .drop(let name):
-            var out = FieldWriter()
-            out.put(UInt8(3))
-            out.put(name)
-            return out.bytes
-        case .alter(let change):
-            var out = FieldWriter()
-            out.put(UInt8(8))
-            out.put(change.name)
-            out.put(change.minCopies ?? 0)
-            out.put(UInt8(change.maxLag == nil ? 0 : 1))
-            out.put(change.maxLag ?? MaxLag())
-            if let strategy = change.strategy { out.put(strategy.rawValue) }
-            return out.bytes
-        case .retire(let member):
-            var out = FieldWriter()
-            out.put(UInt8(4))
-            out.put(member)
-            return out.bytes
-        case .changeGroups(let changes):
-            return [5] + GroupRecords.encode(changes)
-        case .changeNodes(let change, let version):
-            var out = FieldWriter()
-            out.put(UInt8(6))
-            out.put(version)
-            change.encode(into: &out)
-            return out.bytes
-        case .tail(let word):
-            var out = FieldWriter()
-            out.put(UInt8(7))
-            word.encode(into: &out)
-            return out.bytes
-        case .recover(let recovery):
-            var out = FieldWriter()
-            out.put(UInt8(9))
-            recovery.encode(into: &out)
-            return out.bytes
-        case .raise(let version):
-            var out = FieldWriter()
-            out.put(UInt8(10))
-            out.put(version)
-            return out.bytes
-        }
-    }
-
-    /// Why a change of the nodes, or of what was cut off, was refused; nil: it was made.
-    package static func refusal(in reply: [UInt8]) -> CatalogRefusal? {
-        reply.withUnsafeBytes { bytes in
-            var reader = FieldReader(bytes)
-            guard reader.take(UInt8.self) != 1 else { return nil }
-            return CatalogRefusal(reader.text() ?? "its answer does not read")
-        }
-    }
-
-    /// What a command about spaces was answered with. A reply is u8 1 and the space, or u8 0 and why not.
-    package static func space(in reply: [UInt8]) throws(CatalogRefusal) -> Space {
-        let answer = reply.withUnsafeBytes { bytes -> Result<Space, CatalogRefusal> in
-            var reader = FieldReader(bytes)
-            switch reader.take(UInt8.self) {
-            case 0: return .failure(CatalogRefusal(reader.text() ?? "no reason is given"))
-            case 1: return reader.space().map { .success($0) } ?? .failure(CatalogRefusal("its answer does not read"))
-            default: return .failure(CatalogRefusal("its answer does not read"))
-            }
-        }
-        return try answer.get()
-    }
-}
-
 /// The state of the system group: the cluster's nodes, spaces with their groups, and the ledger of incidents.
 package final class CatalogMachine: StateMachine, DigestedState {
     /// The newest that are kept: everywhere the same, but in tests.
@@ -163,6 +61,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
         case 10:
             var reader = FieldReader(UnsafeRawBufferPointer(rebasing: command[1...]))
             self.version = max(self.version, reader.take(UInt16.self) ?? 0)
+        case 11: self.place(command)
         default: break
         }
         return .done
@@ -176,6 +75,21 @@ package final class CatalogMachine: StateMachine, DigestedState {
         var reader = FieldReader(UnsafeRawBufferPointer(rebasing: command[1...]))
         guard let member = reader.member(), reader.isAtEnd, !self.retired.contains(member) else { return }
         self.retired.append(member)
+    }
+
+    private func place(_ command: UnsafeRawBufferPointer) {
+        var reader = FieldReader(UnsafeRawBufferPointer(rebasing: command[1...]))
+        while let change = PlacementChange(&reader) {
+            // A node that is leaving ends as soon as it holds nothing.
+            if case .take(let node) = change.change, self.register.isLeaving(node) { continue }
+            guard let space = self.spaces.apply(change), let placement = space.placement, placement.isSettled,
+                placement.resting.isEmpty, let record = self.records.ofAppointed(change.group),
+                record.strategy == space.strategy
+            else { continue }
+            // More copies than before, or fewer.
+            let needed = space.needed(of: placement.wanted.count)
+            if needed != record.minCopies, needed <= record.counting.count { self.records[change.group]?.need(needed) }
+        }
     }
 
     private func changeNodes(_ command: UnsafeRawBufferPointer) -> [UInt8] {
@@ -224,7 +138,8 @@ package final class CatalogMachine: StateMachine, DigestedState {
     private func recover(_ command: UnsafeRawBufferPointer) -> [UInt8] {
         var reader = FieldReader(UnsafeRawBufferPointer(rebasing: command[1...]))
         var reply = FieldWriter()
-        if let recovery = Recovery(&reader), var record = self.records[recovery.group],
+        if let recovery = Recovery(&reader), self.spaces[recovery.group] != nil,
+            case var record = self.records[recovery.group] ?? .ofVotingGroup,
             record.recover(from: recovery.primary, recovery.end, madeOf: recovery.version)
         {
             self.records[recovery.group] = record
@@ -243,12 +158,13 @@ package final class CatalogMachine: StateMachine, DigestedState {
         do throws(CatalogRefusal) {
             var spaces = self.spaces
             let space: Space
-            if command[0] == 2, let wish = reader.wish() {
+            if command[0] == 2, var wish = reader.wish() {
+                if wish.isPlaced { wish.members.removeAll { self.register.isLeaving($0.node) } }
                 space = try spaces.create(wish)
                 if space.strategy.isAppointed {
                     self.records[space.group.id] = GroupRecord(
                         strategy: space.strategy, era: 1, copies: space.group.members,
-                        minCopies: Int(space.neededCopies))
+                        minCopies: space.needed(of: space.group.members.count))
                 }
             } else if command[0] == 3, let name = reader.text() {
                 space = try spaces.drop(name)
@@ -261,7 +177,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
                 space = try spaces.alter(
                     SpaceTable.Change(
                         name: name, minCopies: minCopies == 0 ? nil : minCopies, maxLag: hasLag == 0 ? nil : maxLag,
-                        strategy: strategy))
+                        strategy: strategy, copies: reader.take(UInt8.self)))
                 if let before, space.strategy != before.strategy { try self.wish(space, insteadOf: before.strategy) }
                 if minCopies > 0 { self.records[space.group.id]?.need(Int(minCopies)) }
             } else {
@@ -281,7 +197,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
     private func wish(_ space: Space, insteadOf before: Strategy) throws(CatalogRefusal) {
         let id = space.group.id
         if self.records[id] == nil {
-            self.records[id] = GroupRecord(strategy: before, era: 0, copies: [], minCopies: 0)
+            self.records[id] = .ofVotingGroup
         }
         let record = self.records[id]!
         // Who asks for the strategy that it still has takes a wish back.

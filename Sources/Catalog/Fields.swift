@@ -25,6 +25,16 @@ struct FieldWriter {
         for member in members { self.put(member) }
     }
 
+    mutating func put(_ nodes: [NodeID]) {
+        self.put(UInt16(nodes.count))
+        for node in nodes { self.put(node.rawValue) }
+    }
+
+    mutating func put(_ position: LogPosition) {
+        self.put(position.term)
+        self.put(position.index)
+    }
+
     mutating func put(_ lag: MaxLag) {
         self.put(lag.writes)
         self.put(lag.bytes)
@@ -47,6 +57,7 @@ struct FieldWriter {
             record.put(wish.minCopies)
             record.put(wish.maxLag)
             record.put(wish.members)
+            if wish.isPlaced { record.put(UInt8(1)) }
         }
     }
 
@@ -59,6 +70,7 @@ struct FieldWriter {
             record.put(space.copies)
             record.put(space.minCopies)
             record.put(space.maxLag)
+            space.placement?.encode(into: &record)
         }
         self.record { record in
             record.put(space.group.id.rawValue)
@@ -113,6 +125,17 @@ struct FieldReader {
         return MaxLag(writes: entries, bytes: bytes, time: time)
     }
 
+    mutating func nodes() -> [NodeID]? {
+        guard let count = self.take(UInt16.self) else { return nil }
+        let nodes = (0..<count).compactMap { _ in self.take(UInt32.self).map { NodeID($0) } }
+        return nodes.count == count ? nodes : nil
+    }
+
+    mutating func position() -> LogPosition? {
+        guard let term = self.take(UInt64.self), let index = self.take(UInt64.self) else { return nil }
+        return LogPosition(term: term, index: index)
+    }
+
     mutating func record() -> FieldReader? {
         guard let count = self.take(UInt16.self), let bytes = self.bytes(Int(count)) else { return nil }
         return FieldReader(bytes)
@@ -129,6 +152,7 @@ struct FieldReader {
         wish.copies = copies
         wish.minCopies = minCopies
         wish.maxLag = maxLag
+        wish.isPlaced = record.take(UInt8.self) == 1
         return wish
     }
 
@@ -138,9 +162,12 @@ struct FieldReader {
             let strategy = record.take(UInt8.self).flatMap(Strategy.init), let copies = record.take(UInt8.self),
             let minCopies = record.take(UInt8.self), let maxLag = record.maxLag(), let group = self.group()
         else { return nil }
-        return Space(
+        var space = Space(
             name: name, kind: kind, number: number == .max ? nil : number, strategy: strategy, copies: copies,
             minCopies: minCopies, maxLag: maxLag, group: group)
+        guard !record.isAtEnd else { return space }
+        space.placement = SpacePlacement(&record)
+        return space.placement == nil ? nil : space
     }
 
     private mutating func group() -> GroupConfiguration? {

@@ -100,6 +100,9 @@ package struct GroupRecord: Sendable, Hashable {
         self.minCopies = minCopies
     }
 
+    /// What a group has that has voted since its birth.
+    package static let ofVotingGroup = GroupRecord(strategy: .consensus, era: 0, copies: [], minCopies: 0)
+
     init(
         version: UInt64, strategy: Strategy, term: Term, primary: Primary?, counting: [MemberID], copies: [MemberID],
         minCopies: Int, history: TermHistory, former: MemberID? = nil, silent: [Silent] = []
@@ -193,11 +196,13 @@ package struct GroupRecord: Sendable, Hashable {
 
     /// A person's decision: all that counted are gone for good, and the next era begins with what this copy has.
     package mutating func recover(from primary: Primary, _ end: LogEnd, madeOf version: UInt64) -> Bool {
-        guard version == self.version, self.strategy.isAppointed,
-            let own = self.copies.first(where: { $0.node == primary.member.node })
-        else { return false }
-        // Of a cluster that was made anew of one node's disk: none of those that the record names comes back.
-        if own != primary.member { (self.copies, self.minCopies) = ([primary.member], 1) }
+        guard version == self.version else { return false }
+        // A group that votes, or one of a cluster that was made anew: nobody comes back whom the record names.
+        if !self.strategy.isAppointed || !self.copies.contains(primary.member) {
+            (self.copies, self.minCopies) = ([primary.member], 1)
+        }
+        // Nobody could elect it. Its space still asks for consensus, so its leader goes back to that by itself.
+        if !self.strategy.isAppointed { self.strategy = .inSync }
         self.primary = primary
         self.counting = [primary.member]
         self.former = nil

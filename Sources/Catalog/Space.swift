@@ -7,12 +7,14 @@ package struct Space: Equatable, Sendable {
     /// Redis's number of a cache: 0 is `default`, others have one from 16 on. Nil for other kinds.
     package var number: UInt32?
     package var strategy: Strategy
-    /// Nodes that hold one.
+    /// Nodes that are to hold one, where there are so many.
     package var copies: UInt8
     /// With fewer, writes stop; 0: what the strategy asks for.
     package var minCopies: UInt8
     package var maxLag: MaxLag
     package var group: GroupConfiguration
+    /// Nil: it is on all nodes.
+    package var placement: SpacePlacement?
 
     package init(
         name: String, kind: SpaceKind, number: UInt32? = nil, strategy: Strategy = .consensus, copies: UInt8 = 3,
@@ -28,11 +30,11 @@ package struct Space: Equatable, Sendable {
         self.group = group
     }
 
-    /// Below which writes stop.
-    package var neededCopies: UInt8 {
+    /// Of so many copies: below which writes stop.
+    package func needed(of copies: Int) -> Int {
         switch self.strategy {
-        case .consensus: max(self.minCopies, self.copies / 2 + 1)
-        case .inSync, .primaryBackup: self.minCopies == 0 ? (self.copies + 1) / 2 : self.minCopies
+        case .consensus: max(Int(self.minCopies), copies / 2 + 1)
+        case .inSync, .primaryBackup: self.minCopies == 0 ? (copies + 1) / 2 : Int(self.minCopies)
         }
     }
 }

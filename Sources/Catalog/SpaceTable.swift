@@ -37,8 +37,10 @@ package struct SpaceTable: Equatable, Sendable {
         package var copies: UInt8
         package var minCopies: UInt8 = 0
         package var maxLag = MaxLag()
-        /// Who holds a copy from the beginning.
+        /// Who holds a copy from the beginning; where it is placed, those of them that have the fewest.
         package var members: [MemberID]
+        /// On `copies` of the nodes, not on all.
+        package var isPlaced = false
 
         package init(name: String, kind: SpaceKind, members: [MemberID]) {
             self.name = name
@@ -60,18 +62,39 @@ package struct SpaceTable: Equatable, Sendable {
             throw CatalogRefusal(
                 "there are \(Self.maxSpaces) spaces, which is as many as a cluster has: drop one first")
         }
-        guard wish.copies > 0, wish.minCopies <= wish.copies, !wish.members.isEmpty else {
+        guard wish.copies > 0, wish.minCopies <= min(Int(wish.copies), wish.members.count), !wish.members.isEmpty else {
             throw CatalogRefusal("a space has at least one copy, and min-copies is not more than copies")
         }
         try Self.check(wish.strategy, of: wish.kind, wish.maxLag)
-        let space = Space(
+        var space = Space(
             name: wish.name, kind: wish.kind, number: wish.kind == .cache ? self.nextNumber : nil,
             strategy: wish.strategy, copies: wish.copies, minCopies: wish.minCopies, maxLag: wish.maxLag,
             group: GroupConfiguration(id: GroupID(space: self.nextGroup, shard: 0), members: wish.members))
+        if wish.isPlaced {
+            let load = self.load
+            let members = wish.members.sorted { (load[$0.node] ?? 0, $0) < (load[$1.node] ?? 0, $1) }
+            space.group.members = members.prefix(Int(wish.copies)).sorted()
+            space.placement = SpacePlacement(founders: space.group.members)
+        }
         self.nextGroup += 1
         if wish.kind == .cache { self.nextNumber += 1 }
         self.spaces.append(space)
         return space
+    }
+
+    /// Copies of placed spaces that each node is to have.
+    package var load: [NodeID: Int] {
+        var load: [NodeID: Int] = [:]
+        for space in self.spaces { for node in space.placement?.wanted ?? [] { load[node, default: 0] += 1 } }
+        return load
+    }
+
+    /// - Returns: the space, where the change took effect.
+    mutating func apply(_ change: PlacementChange) -> Space? {
+        guard let at = self.spaces.firstIndex(where: { $0.group.id == change.group }),
+            self.spaces[at].placement?.apply(change.change, madeOf: change.version) == true
+        else { return nil }
+        return self.spaces[at]
     }
 
     /// What may be changed of a space while it is used; nil: stays.
@@ -80,8 +103,13 @@ package struct SpaceTable: Equatable, Sendable {
         package var minCopies: UInt8?
         package var maxLag: MaxLag?
         package var strategy: Strategy?
+        package var copies: UInt8?
 
-        package init(name: String, minCopies: UInt8? = nil, maxLag: MaxLag? = nil, strategy: Strategy? = nil) {
+        package init(
+            name: String, minCopies: UInt8? = nil, maxLag: MaxLag? = nil, strategy: Strategy? = nil,
+            copies: UInt8? = nil
+        ) {
+            self.copies = copies
             self.strategy = strategy
             self.name = name
             self.minCopies = minCopies
@@ -92,6 +120,15 @@ package struct SpaceTable: Equatable, Sendable {
     mutating func alter(_ change: Change) throws(CatalogRefusal) -> Space {
         guard let at = self.spaces.firstIndex(where: { $0.name == change.name }) else {
             throw CatalogRefusal("there is no space '\(change.name)'")
+        }
+        if let copies = change.copies {
+            guard self.spaces[at].placement != nil else {
+                throw CatalogRefusal("'\(change.name)' is on every node, and stays so")
+            }
+            guard copies >= max(1, change.minCopies ?? self.spaces[at].minCopies) else {
+                throw CatalogRefusal("a space has at least one copy, and min-copies is not more than copies")
+            }
+            self.spaces[at].copies = copies
         }
         if let minCopies = change.minCopies {
             guard minCopies > 0, minCopies <= self.spaces[at].copies else {

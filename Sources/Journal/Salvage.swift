@@ -23,6 +23,7 @@ package struct Survivor: Sendable {
             self.identity = identity
             self.address = (own?.host ?? "127.0.0.1", own?.port ?? 7100 + Int(identity.node.rawValue))
             self.groups = try Journal.recover(directory: path + "/journal", identity: identity.journal).0.groups
+                .filter { !$0.isDropped }
         } catch let refused as DirectoryRefused {
             throw refused
         } catch {
@@ -30,10 +31,12 @@ package struct Survivor: Sendable {
         }
     }
 
+    fileprivate subscript(group: GroupID) -> RecoveredGroup? { self.groups.first { $0.group == group } }
+
     /// Term and index of the last entry that can be read: of two survivors the one with more has all that the other was
     /// promised.
     package func end(of group: GroupID) -> (Term, LogIndex) {
-        guard let found = self.groups.first(where: { $0.group == group }) else { return (0, 0) }
+        guard let found = self[group] else { return (0, 0) }
         let last = found.readable.last.map { ($0.term, $0.index) }
         return last ?? found.snapshot.map { ($0.term, $0.index) } ?? (0, 0)
     }
@@ -53,9 +56,12 @@ extension RecoveredGroup {
 /// votes. Key and incarnation are new, so that no node of the old cluster can come back into this one; the cluster's id, which
 /// seeds all hashes, is the old one.
 package enum Salvage {
-    /// - Parameter path: an empty directory, or one that is not there yet.
+    /// - Parameters:
+    ///   - path: an empty directory, or one that is not there yet.
+    ///   - others: count for the groups that the survivor has no copy of.
     package static func make(
-        at path: String, of survivor: Survivor, key: [UInt8], segmentBytes: Int, random: () -> UInt64
+        at path: String, of survivor: Survivor, beside others: [Survivor] = [], key: [UInt8], segmentBytes: Int,
+        random: () -> UInt64
     ) throws(DirectoryRefused) {
         do {
             try Files.makeDirectory(path)
@@ -68,20 +74,24 @@ package enum Salvage {
                 run: old.run)
             identity.history = RunHistory()
             try Files.makeDirectory(path + "/snapshots")
-            for group in survivor.groups {
-                if let mark = group.snapshot { try Self.copySnapshot(group.group, mark, from: survivor.path, to: path) }
+            let groups = try Set((others + [survivor]).flatMap { $0.groups.map(\.group) }).sorted().map { id in
+                let source =
+                    survivor[id] != nil
+                    ? survivor : others.filter { $0[id] != nil }.max { $0.end(of: id) < $1.end(of: id) }!
+                if let mark = source[id]!.snapshot { try Self.copySnapshot(id, mark, from: source.path, to: path) }
+                return source[id]!
             }
             try Self.copyContents(from: survivor.path + "/chunks", to: path + "/chunks")
             let (journal, _) = try Journal.open(
                 directory: path + "/journal", identity: identity.journal, segmentBytes: segmentBytes
             ) { _ in }
-            for (ticket, group) in survivor.groups.enumerated() {
+            for (ticket, group) in groups.enumerated() {
                 journal.submit(Self.records(of: group, for: identity), ticket: UInt64(ticket) + 1)
             }
             guard journal.close() else { throw DirectoryRefused("The disk under \(path) does not answer.") }
             // What is there is what counts.
             let written = try Journal.recover(directory: path + "/journal", identity: identity.journal).0
-            guard written.groups.count == survivor.groups.count, written.lost == nil,
+            guard written.groups.count == groups.count, written.lost == nil,
                 written.groups.allSatisfy({ $0.entries.last?.kind == .membership && $0.holes.isEmpty })
             else { throw DirectoryRefused("The disk under \(path) did not take the whole journal: is it full?") }
             let seed = ClusterSeed(cluster: old.cluster, alone: identity.member, at: survivor.address, key: key)

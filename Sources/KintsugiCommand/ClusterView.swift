@@ -36,6 +36,8 @@ struct NodeStatus: Codable, Sendable, Equatable {
     /// up, starting, recovering, sick, down.
     var state: String
     var groups: [Group]
+    /// All that the cluster has, also those without a copy here.
+    var spaces: [String]?
     var peers: [Peer]?
     /// For clients; nil: they speak plain text.
     var certificate: Certificate?

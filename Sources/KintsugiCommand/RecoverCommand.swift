@@ -13,7 +13,7 @@ struct RecoverCommand: ParsableCommand {
               kintsugi recover --dir /var/lib/new --survivors /var/lib/kintsugi
               kintsugi serve --dir /var/lib/new
 
-            The one with the most recent log counts; nothing in them is changed. The new cluster has one node and a new \
+            The one with the most recent log counts, and the others for spaces that it has no copy of; nothing in them is changed. The new cluster has one node and a new \
             key: no node of the old one can come back into it. Writes that only the lost nodes had are missing.
             """)
 
@@ -35,7 +35,9 @@ struct RecoverCommand: ParsableCommand {
             var generator = SystemRandomNumberGenerator()
             var key: [UInt8] = []
             for _ in 0..<32 { key.append(UInt8.random(in: 0...255, using: &generator)) }
-            try Salvage.make(at: self.dir, of: best, key: key, segmentBytes: 16 << 20) { generator.next() }
+            try Salvage.make(at: self.dir, of: best, beside: found, key: key, segmentBytes: 16 << 20) {
+                generator.next()
+            }
             // Applications find it where they had it. What was put aside within a directory left its settings there.
             let settings = [best.path, best.path + "/.."].map(KeptSettings.read).first { !$0.isEmpty } ?? [:]
             KeptSettings.write(settings, to: self.dir)
@@ -66,6 +68,7 @@ struct RecoverCommand: ParsableCommand {
             print("From there on \(missing) entries were unreadable: they, and what came after them, are missing.")
         }
         print("What only the lost nodes had is missing: writes of the last moments before they went, if any.")
+        print("A space that none of these nodes had a copy of has no leader: `kintsugi space drop` ends it.")
         let place = address.map { ", which serves at \($0) as before" } ?? ""
         print("Start it: kintsugi serve --dir \(self.dir)\(place)")
     }

@@ -36,6 +36,12 @@ struct SpaceCommand: ParsableCommand {
             var keys: Int?
             var bytes: Int
             var survives: Int
+            /// All of `nodes` count, and no other has a copy to give up. Nil from a node with an older program.
+            var settled: Bool?
+
+            var place: String {
+                (self.nodes.count == 1 ? "node " : "nodes ") + self.nodes.map { "\($0)" }.joined(separator: ", ")
+            }
         }
         var spaces: [Space]
     }
@@ -45,7 +51,7 @@ struct SpaceCommand: ParsableCommand {
             abstract: "Make a space; returns when it serves.",
             discussion: """
                   kintsugi space create sessions --dir /tmp/k
-                  kintsugi space create carts --strategy in-sync --dir /tmp/k
+                  kintsugi space create carts --strategy in-sync --copies 2 --dir /tmp/k
                   kintsugi space create clicks --strategy primary-backup --max-lag 1000,1mb,100ms --dir /tmp/k
                 """)
 
@@ -58,7 +64,8 @@ struct SpaceCommand: ParsableCommand {
                 primary-backup: the primary has it; what a crash cuts off, max-lag at most, is kept (`kintsugi quarantine`).
                 """)
         var strategy = "consensus"
-        @Option(help: "Nodes that hold one. Default: 3, or as many as there are.") var copies: Int?
+        @Option(help: "Nodes that keep a cache; all nodes serve it. Default: 3, or as many as there are.")
+        var copies: Int?
         @Option(help: "With fewer copies writes stop. Default: by the strategy.") var minCopies: Int?
         @Option(
             help: ArgumentHelp(
@@ -95,15 +102,18 @@ struct SpaceCommand: ParsableCommand {
 
     struct Alter: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Change a space's strategy or its limits while it is used.",
+            abstract: "Change a space's strategy, its copies or its limits while it is used.",
             discussion: """
                 A change of strategy loses nothing: writes wait for some milliseconds. All copies have to be there.
                   kintsugi space alter clicks --strategy in-sync --dir /tmp/k
+                  kintsugi space alter sessions --copies 5 --dir /tmp/k
                   kintsugi space alter clicks --max-lag 100,64kb,20ms --dir /tmp/k
                 """)
 
         @Argument(help: "The space's name.") var name: String
         @Option(help: "consensus, in-sync or primary-backup.") var strategy: String?
+        @Option(help: "Nodes that keep a cache. Returns when the new copies count.") var copies: Int?
+        @Flag(help: "Also where the space survives the loss of fewer nodes afterwards.") var force = false
         @Option(help: "With fewer copies writes stop.") var minCopies: Int?
         @Option(
             help: ArgumentHelp(
@@ -119,25 +129,58 @@ struct SpaceCommand: ParsableCommand {
                 }
                 words += ["STRATEGY", strategy]
             }
+            if let copies {
+                try self.check(copies)
+                words += ["COPIES", "\(copies)"]
+            }
             if let minCopies { words += ["MIN-COPIES", "\(minCopies)"] }
             if let maxLag { words += ["MAX-LAG", try SpaceCommand.maxLag(maxLag)] }
             guard words.count > 2 else {
-                throw CommandFailure.usage("Say what to change: --strategy, --min-copies or --max-lag.")
+                throw CommandFailure.usage("Say what to change: --strategy, --copies, --min-copies or --max-lag.")
             }
             var answer = try ask(words, self.target)
-            let deadline = monotonicNow() + 30_000_000_000
-            while let strategy, answer.spaces.first(where: { $0.name == self.name })?.strategy != strategy {
+            // Copies are made at 10 MB a second or more.
+            let bytes = self.copies == nil ? 0 : UInt64(answer.spaces.first?.bytes ?? 0)
+            let deadline = monotonicNow() + 30_000_000_000 + bytes * 100
+            var told: [Int]?
+            while let space = answer.spaces.first, !self.isDone(space) {
+                if space.copies == self.copies, space.nodes != told, !self.target.json {
+                    told = space.nodes
+                    note("\(self.name), \(size(space.bytes)), is to be on \(space.place)")
+                }
                 guard monotonicNow() < deadline else {
                     throw CommandFailure(
                         code: 75,
                         message: "\(self.name) is to change, and has not yet: `kintsugi space list` tells when it has. "
-                            + "Who asks for the strategy that it has takes that back.")
+                            + "Who asks for what it had takes that back.")
                 }
                 usleep(20_000)
                 answer = try ask(["LIST"], self.target)
                 answer.spaces.removeAll { $0.name != self.name }
             }
             print(self.target.json ? encoded(SpaceCommand.Spaces(spaces: answer.spaces)) : "\(self.name) is changed")
+        }
+
+        private func isDone(_ space: Spaces.Space) -> Bool {
+            space.strategy == self.strategy ?? space.strategy
+                && (self.copies == nil || space.copies == self.copies && space.settled == true)
+        }
+
+        private func check(_ copies: Int) throws {
+            guard (1...255).contains(copies) else {
+                throw CommandFailure.usage("--copies is a number of nodes, 1 or more.")
+            }
+            guard !self.force, let space = try SpaceCommand.space(named: self.name, self.target), copies < space.copies
+            else { return }
+            let votes = self.strategy ?? space.strategy == Strategy.consensus.name
+            let before = space.copies - space.min_copies
+            let after = copies - max(self.minCopies ?? 0, votes ? copies / 2 + 1 : (copies + 1) / 2)
+            guard after >= 0, after < before else { return }
+            throw CommandFailure(
+                code: 1,
+                message:
+                    "After this \(self.name) survives the loss of \(after) of its nodes, not of \(before) as now: say --force."
+            )
         }
     }
 
@@ -177,13 +220,14 @@ struct SpaceCommand: ParsableCommand {
 
     static func table(_ spaces: [Spaces.Space]) -> String {
         let heading =
-            "space             kind      number  strategy        copies  leader        keys         bytes  survives"
+            "space             kind      number  strategy        copies  leader        keys         bytes  survives  on"
         let rows = spaces.map { space in
             space.name.padded(to: 18) + space.kind.padded(to: 10)
                 + (space.number.map { "\($0)" } ?? "-").padded(to: 8) + space.strategy.padded(to: 16)
                 + "\(space.copies)".padded(to: 8) + (space.leader.map { "\($0)" } ?? "-").padded(to: 6)
                 + (space.keys.map { "\($0)" } ?? "-").leftPadded(to: 12) + "\(space.bytes)".leftPadded(to: 14)
-                + "\(space.survives)".leftPadded(to: 10)
+                + "\(space.survives)".leftPadded(to: 10) + "  \(space.place)"
+                + (space.settled == false ? " (not all count)" : "")
         }
         return ([heading] + rows).joined(separator: "\n")
     }

@@ -10,7 +10,8 @@ extension SpaceCommand {
             abstract: "Have a space go on with an older copy, where all that counted are gone for good.",
             discussion: """
                 Under in-sync and primary-backup the cluster knows whose copies are complete. Where none of them comes back \
-                nobody leads, and what else there is lacks writes that were acknowledged. They are lost then.
+                nobody leads, and what else there is lacks writes that were acknowledged. They are lost then. The same holds under \
+                consensus, where most of a space's copies are gone and most of the cluster's nodes are not.
                   kintsugi space recover carts --from 2 --accept-loss --dir /tmp/k
                 Disks that are away are put aside when they come back, with all that is on them.
                 """)
@@ -79,7 +80,9 @@ extension SpaceCommand {
             }
             guard own.whole else {
                 throw CommandFailure(
-                    code: 1, message: "Node \(self.from)'s copy is damaged, or being read: see `kintsugi status`.")
+                    code: 1,
+                    message:
+                        "Node \(self.from) has no copy, or one that is damaged or being read: see `kintsugi status`.")
             }
             return copies.map(\.id)
         }

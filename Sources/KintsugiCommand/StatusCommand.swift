@@ -128,7 +128,9 @@ struct StatusCommand: ParsableCommand {
     /// By name.
     private static func withoutLeader(_ statuses: [NodeStatus]) -> [String] {
         let groups = statuses.flatMap(\.groups)
-        return Set(groups.map(\.group)).subtracting(groups.filter(\.leads).map(\.group)).sorted()
+        return Set(groups.map(\.group) + statuses.flatMap { $0.spaces ?? [] }).subtracting(
+            groups.filter(\.leads).map(\.group)
+        ).sorted()
     }
 }
 

@@ -33,9 +33,7 @@ extension Runtime {
     func plan(_ change: NodeRegister.Change) throws(SpaceRefusal) -> NodePlan {
         func refusal(_ reason: String) -> SpaceRefusal { SpaceRefusal(.refused, reason) }
         let register = self.core.register
-        func isUp(_ node: NodeID) -> Bool {
-            node.rawValue == self.configuration.node || self.core.peerStatus.contains { $0.node == node && $0.isUp }
-        }
+        let isUp = self.core.isUp
         func known(_ node: NodeID) throws(SpaceRefusal) -> NodeRegister.Node {
             if let known = register[node] { return known }
             let numbers = register.nodes.map { "\($0.node)" }.joined(separator: ", ")
@@ -75,12 +73,20 @@ extension Runtime {
             before: self.core.survives(voters.count), after: self.core.survives(rest.count), nodes: rest.count)
         plan.isUnderWay = isUnderWay
         if leaves, !isUp(node.node) { plan.givenUp = node.node }
-        if let successor, let role = self.core.roles.first(where: { $0.node.node == successor.node }),
-            role.follows + role.votes < self.core.spaces.count
-        {
-            plan.copyBytes = self.core.spaces.reduce(0) {
-                $0 + (self.core.machine(of: $1.group.id)?.usedMemory ?? 0)
+        for space in self.core.spaces {
+            let status = self.core.status(of: space)
+            guard let placement = space.placement else {
+                if let successor, !status.members.names(successor.node) { plan.copyBytes += status.size.bytes }
+                continue
             }
+            guard placement.wants(node.node), successor != node else { continue }
+            let up = status.members.voters.count { isUp($0.node) }
+            guard up * 2 > status.members.voters.count || status.strategy.isAppointed && up > 0 else {
+                throw refusal(
+                    "'\(space.name)' cannot move, as too few of its copies are there: start their nodes, or see `kintsugi space recover` and `drop`"
+                )
+            }
+            if !rest.allSatisfy(placement.holders.contains) { plan.copyBytes += status.size.bytes }
         }
         return plan
     }

@@ -1,4 +1,5 @@
 import Cache
+import Catalog
 import Formats
 import Journal
 import NodeCore
@@ -48,6 +49,7 @@ extension Runtime {
             """
             {"id":\(self.configuration.node),"state":"\(self.state)","disk":"\(disk)","run":\(self.identity.run),\
             "groups":[\(groups.joined(separator: ","))],"peers":[\(peers.joined(separator: ","))],\
+            "spaces":[\(self.core.spaces.map { "\"\($0.name)\"" }.joined(separator: ","))],\
             "certificate":\(certificate ?? "null"),\
             "clock_ahead_ms":\(self.core.clockAhead.map { "\($0 / 1_000_000)" } ?? "null"),\
             "listeners":{\(listeners.joined(separator: ","))}}
@@ -66,7 +68,8 @@ extension Runtime {
     }
 
     private func transfer(_ words: [String], into reply: inout ReplyBuffer) {
-        guard let group = self.core.groupStatus.first(where: { self.name(of: $0.id) == words[1] }) else {
+        let groups = [.system] + self.core.spaces.map(\.group.id)
+        guard let group = groups.first(where: { self.name(of: $0) == words[1] }) else {
             return reply.error("ERR no group is called '\(words[1])'")
         }
         var to: NodeID?
@@ -75,8 +78,12 @@ extension Runtime {
                 return reply.error("ERR no node has the number '\(words[2])'")
             }
             to = NodeID(number)
+            guard self.core.spaces.first(where: { $0.group.id == group })?.placement?.wants(NodeID(number)) ?? true
+            else {
+                return reply.error("ERR node \(number) keeps no copy of '\(words[1])'")
+            }
         }
-        guard let from = self.core.transfer(group.id, to: to) else {
+        guard let from = self.core.transfer(group, to: to) else {
             return reply.error("NOQUORUM nobody is known to lead the group '\(words[1])'")
         }
         reply.bulk(Array("{\"group\":\"\(words[1])\",\"from\":\(from),\"to\":\(to.map { "\($0)" } ?? "null")}".utf8))

@@ -274,6 +274,10 @@ extension Runtime {
             self.measure(group)
             self.logger.notice(
                 "a space is there", metadata: ["space": "\(self.name(of: group))", "group": "\(group)"])
+        case .copyDeleted(let group):
+            self.logger.notice(
+                "other nodes keep a space now: its copy here is deleted", metadata: ["space": "\(self.name(of: group))"]
+            )
         case .groupClosed(let group):
             self.redis.spaceDropped(group)
             self.logger.notice("a space is dropped", metadata: ["group": "\(group)"])

@@ -21,6 +21,9 @@ extension Runtime {
         guard self.copies.count < Self.maxCopies else {
             return copy.refuse("BUSY \(Self.maxCopies) copies are under way at this node: try again")
         }
+        guard self.core.answersFromCopy(space) else {
+            return copy.refuse("ERR this node keeps no copy of the space: `kintsugi space list` names those that do")
+        }
         self.read([], in: space) { answer in
             guard case .reply = answer, let index = self.core.appliedIndex(of: space) else {
                 return copy.refuse("NOQUORUM this node cannot tell what was written last")
@@ -37,7 +40,7 @@ extension Runtime {
         self.scheduleTurn()
         switch self.core.snapshot(of: space, holding: index) {
         case .ready(let mark): return self.send(space, mark.index, copy)
-        case .gone: return copy.refuse("ERR the space is dropped")
+        case .gone: return copy.refuse("ERR the space is dropped, or has moved to other nodes")
         case .hindered where NIODeadline.now() - since > .seconds(10):
             return copy.refuse("MISCONF this node's disk takes no snapshot, or the replicas differ: ask another node")
         case .underWay, .hindered: break

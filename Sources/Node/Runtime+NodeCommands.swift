@@ -42,7 +42,7 @@ extension Runtime {
     private func nodesJSON() -> [UInt8] {
         let peers = self.core.peerStatus
         let up = peers.filter(\.isUp).map(\.node)
-        let spaces = self.core.spaces.count
+        let spaces = self.core.spaces.count { $0.placement == nil }
         let rows = self.core.roles.map { node, votes, follows, leads in
             let isUp = node.node.rawValue == self.configuration.node || up.contains(node.node)
             let state =

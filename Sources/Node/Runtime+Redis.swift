@@ -72,10 +72,6 @@ extension Runtime: RedisBackend {
 
     func awaits(_ keys: Set<DatabaseKey>, in space: GroupID) { self.cache(of: space)?.awaited = keys }
 
-    func settled(_ command: UnsafeRawBufferPointer, in space: GroupID) -> [UInt8]? {
-        self.cache(of: space)?.withLastIDs(command)
-    }
-
     func value(of setting: CacheSetting, in space: GroupID) -> [UInt8] {
         self.cache(of: space)?.value(of: setting) ?? []
     }

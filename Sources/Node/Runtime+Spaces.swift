@@ -1,6 +1,7 @@
 import Cache
 import Catalog
 import Formats
+import NIOCore
 import NodeCore
 import RedisServer
 import Replication
@@ -71,7 +72,7 @@ extension Runtime: SpaceDirectory {
     }
 
     func create(_ name: String, _ kind: SpaceKind, _ answer: @escaping (Result<GroupID, SpaceRefusal>) -> Void) {
-        self.create(SpaceTable.Wish(name: name, kind: kind, members: self.core.nodes)) { outcome in
+        self.create(self.wish(name, kind)) { outcome in
             answer(outcome.map(\.group.id))
         }
     }
@@ -86,19 +87,19 @@ extension Runtime: SpaceDirectory {
     }
 
     /// Answers once a read of the new space has succeeded here.
-    func create(_ wish: SpaceTable.Wish, _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void) {
+    func create(
+        _ wish: SpaceTable.Wish, since: NIODeadline = .now(), _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void
+    ) {
         guard Self.servedKinds.contains(wish.kind) else {
             return answer(.failure(SpaceRefusal(.refused, "this version has no spaces of kind \(wish.kind) yet")))
         }
-        guard !wish.strategy.isAppointed || wish.members.count > 1 else {
-            return answer(.failure(SpaceRefusal(.refused, Self.needsTwoNodes(wish.strategy))))
+        // In a cluster's first moments. Made now, the space would be on every node for good.
+        if self.core.isVersionAboutToRise, .now() - since < .seconds(2) {
+            self.loop.assumeIsolated().scheduleTask(in: .milliseconds(10)) { self.create(wish, since: since, answer) }
+            return
         }
-        guard Int(wish.copies) == wish.members.count else {
-            return answer(
-                .failure(
-                    SpaceRefusal(
-                        .refused, "so far each space is on every node: copies can only be \(wish.members.count)")))
-        }
+        var wish = wish
+        do { try self.place(&wish) } catch { return answer(.failure(error)) }
         self.change(.create(wish)) { outcome in
             guard case .success(let space) = outcome else { return answer(outcome) }
             // The turn that applied its creation has opened the group. Any reply of it shows that somebody leads, and that
@@ -113,6 +114,41 @@ extension Runtime: SpaceDirectory {
                 }
             }
         }
+    }
+
+    /// With 0 copies: nobody has said how many.
+    private func wish(_ name: String, _ kind: SpaceKind) -> SpaceTable.Wish {
+        var wish = SpaceTable.Wish(name: name, kind: kind, members: self.core.nodes)
+        wish.copies = 0
+        return wish
+    }
+
+    /// Says how many copies a new space has, and which nodes may keep them.
+    private func place(_ wish: inout SpaceTable.Wish) throws(SpaceRefusal) {
+        let nodes = wish.members.count
+        if let refusal = self.refusal(ofCopies: wish.copies == 0 ? nodes : Int(wish.copies), under: wish.strategy) {
+            throw SpaceRefusal(.refused, refusal)
+        }
+        wish.isPlaced = wish.kind == .cache && self.core.mayPlaceSpaces
+        if wish.copies == 0 { wish.copies = wish.isPlaced ? max(3, wish.minCopies) : UInt8(nodes) }
+        guard wish.isPlaced || wish.copies == nodes else {
+            throw SpaceRefusal(
+                .refused,
+                wish.kind == .cache
+                    ? "until all nodes have been there with this program a space is on every node: see `kintsugi node list`"
+                    : "databases and files are on every node so far: copies can only be \(nodes)")
+        }
+        guard wish.isPlaced else { return }
+        // Those that are away only where there are no others.
+        let up = wish.members.filter { self.core.isUp($0.node) }
+        wish.members = up + wish.members.filter { !up.contains($0) }.prefix(max(0, Int(wish.copies) - up.count))
+    }
+
+    private func refusal(ofCopies copies: Int, under strategy: Strategy) -> String? {
+        let nodes = self.core.nodes.count
+        if copies > nodes { return "\(copies) copies need as many nodes, and there are \(nodes): add one first" }
+        guard strategy.isAppointed, copies < 2 else { return nil }
+        return "\(strategy.name) keeps each write on two nodes or more, and there is one"
     }
 
     private func change(_ command: CatalogCommand, _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void) {
@@ -141,7 +177,7 @@ extension Runtime: SpaceDirectory {
 
 extension Runtime {
     private static let usage =
-        "ERR usage: KINTSUGI SPACE LIST | DROP name | COPY name | RECOVER name nodes | ALTER name [STRATEGY s] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds] | CREATE name [KIND k] [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds]"
+        "ERR usage: KINTSUGI SPACE LIST | DROP name | COPY name | RECOVER name nodes | ALTER name [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds] | CREATE name [KIND k] [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds]"
 
     /// `words` without SPACE. Errors begin with `ERR` where the cluster refuses, with `TIMEOUT` where it is not done in time
     /// and may go on by itself.
@@ -205,19 +241,21 @@ extension Runtime {
         }
     }
 
-    /// Why another strategy cannot begin now, as far as this node knows; who asks for the present one takes a wish back.
+    /// Why a change cannot begin now, as far as this node knows; who asks for the present strategy takes a wish back.
     private func refusal(of change: SpaceTable.Change) -> String? {
-        guard let strategy = change.strategy, let space = self.core.spaces.first(where: { $0.name == change.name }),
-            self.core.groupStatus.first(where: { $0.id == space.group.id })?.strategy != strategy
-        else { return nil }
-        if strategy.isAppointed, self.core.nodes.count == 1 { return Self.needsTwoNodes(strategy) }
+        guard let space = self.core.spaces.first(where: { $0.name == change.name }) else { return nil }
+        if change.copies != nil, space.placement == nil { return "'\(space.name)' is on every node, and stays so" }
+        let isOther = change.strategy.map { $0 != self.core.status(of: space).strategy } ?? false
+        let copies = change.copies.map(Int.init) ?? space.placement?.wanted.count ?? self.core.nodes.count
+        if isOther || change.copies != nil,
+            let refusal = self.refusal(ofCopies: copies, under: change.strategy ?? space.strategy)
+        {
+            return refusal
+        }
+        guard isOther else { return nil }
         return self.core.missingCopy(of: space.group.id).map {
             "node \($0) is away: the strategy of '\(space.name)' changes when all its copies are there"
         }
-    }
-
-    private static func needsTwoNodes(_ strategy: Strategy) -> String {
-        "\(strategy.name) keeps each write on two nodes or more, and there is one"
     }
 
     func deliver(_ outcome: Result<[UInt8], SpaceRefusal>, to connection: ConnectionID) {
@@ -238,7 +276,7 @@ extension Runtime {
     }
 
     private func wish(_ words: ArraySlice<String>) -> SpaceTable.Wish? {
-        var wish = SpaceTable.Wish(name: words.first!, kind: .cache, members: self.core.nodes)
+        var wish = self.wish(words.first!, .cache)
         var rest = words.dropFirst()
         while let option = rest.popFirst()?.uppercased() {
             guard let value = rest.popFirst() else { return nil }
@@ -279,6 +317,9 @@ extension Runtime {
             case "STRATEGY":
                 guard let strategy = Strategy(name: value) else { return nil }
                 change.strategy = strategy
+            case "COPIES":
+                guard let copies = UInt8(value), copies > 0 else { return nil }
+                change.copies = copies
             case "MIN-COPIES":
                 guard let copies = UInt8(value), copies > 0 else { return nil }
                 change.minCopies = copies
@@ -292,24 +333,23 @@ extension Runtime {
     }
 
     private func spacesJSON(_ spaces: [Space]) -> [UInt8] {
-        let status = self.core.groupStatus
-        let nodes = self.core.nodes.map(\.node.rawValue).sorted()
-        let away = self.core.peerStatus.count { !$0.isUp }
         let rows = spaces.map { space in
-            let group = status.first { $0.id == space.group.id }
-            let machine = self.core.machine(of: space.group.id)
-            let keys = (machine as? CacheMachine).map { "\($0.count)" } ?? "null"
+            let status = self.core.status(of: space)
+            let nodes = space.placement?.wanted ?? self.core.nodes.map(\.node)
             let record = self.core.copies(of: space.group.id)
-            let copies = record?.wanted ?? nodes.count
-            var counted = space
-            counted.copies = UInt8(clamping: copies)
-            if let record { counted.minCopies = UInt8(clamping: record.needed) }
+            let copies = space.placement?.wanted.count ?? record?.wanted ?? nodes.count
+            let needed = record?.needed ?? space.needed(of: copies)
+            // A copy that is still being made is none to count on.
+            let missing = nodes.count { node in
+                !self.core.isUp(node) || space.placement?.members.voters.contains { $0.node == node } == false
+            }
             return """
                 {"name":"\(space.name)","kind":"\(space.kind)","number":\(space.number.map { "\($0)" } ?? "null"),\
-                "strategy":"\((group?.strategy ?? space.strategy).name)","copies":\(copies),"min_copies":\(counted.neededCopies),\
+                "strategy":"\(status.strategy.name)","copies":\(copies),"min_copies":\(needed),\
                 "nodes":[\(nodes.map { "\($0)" }.joined(separator: ","))],\
-                "leader":\(group?.leader.map { "\($0)" } ?? "null"),"keys":\(keys),\
-                "bytes":\(machine?.usedMemory ?? 0),"survives":\(max(0, copies - Int(counted.neededCopies) - away))}
+                "leader":\(status.leader.map { "\($0)" } ?? "null"),\
+                "keys":\(space.kind == .cache ? "\(status.size.keys)" : "null"),"bytes":\(status.size.bytes),\
+                "survives":\(max(0, copies - needed - missing)),"settled":\(space.placement?.isSettled ?? true)}
                 """
         }
         return Array("{\"spaces\":[\(rows.joined(separator: ","))]}".utf8)

@@ -1,23 +1,20 @@
+import Catalog
 import DequeModule
 import Formats
 import Replication
 
 /// One node's member of a group: its replica, its state, and what waits on either.
-final class Group {
-    let id: GroupID
+final class Group: Entrance {
     /// Of its space; nil: the system's.
     let kind: SpaceKind?
     var replica: Replica
     /// What the replica wants done, gathered over a turn.
     var effects = Effects()
-    var machine: any StateMachine {
-        didSet {
-            self.stateVersion += 1
-            self.isReadPaused = false
-        }
-    }
-    /// Counts the states that took the place of one before.
-    private(set) var stateVersion: UInt64 = 0
+    /// Both nil where it is on all nodes.
+    private(set) var host: Host?
+    private(set) var placement: SpacePlacement?
+    /// What each turn asks of the placement: nothing is to move; this copy is to go.
+    private(set) var (isPlacementSettled, isLeaving) = (true, false)
     var sessions = SessionTable()
     var appliedIndex: LogIndex = 0
     var appliedTime = WallTime(nanoseconds: 0)
@@ -27,17 +24,11 @@ final class Group {
     var noticedIndex: LogIndex = 0
     /// Some of the commands of the entry after `appliedIndex` are applied, or part of one: nobody looks at the state.
     var isMidEntry = false
-    /// Has a part in the next turn.
-    var isDue = true
     /// The replica's, as it was when the group was last looked at in a turn.
     var deadline: Instant?
     /// Bytes of its state at the last tick.
     var countedMemory = 0
-    /// A read has paused, or is worked on: it goes on before anything else.
-    var isReadPaused = false
 
-    /// This node's own commands.
-    var origin: OriginStream
     /// Blocks of all origins to go into the next entry, while this node leads.
     var queue: Deque<OriginBlock> = []
     var queuedBytes = 0
@@ -45,14 +36,7 @@ final class Group {
     var received = ReceivedStreams()
     /// Runs that asked for their session while this node leads.
     var sessionsAsked: [(NodeID, Run)] = []
-    var reads = ReadQueue()
-    /// Clients whose next request is a large write that waits for its turn, and until when; oldest first.
-    var largeWrites: Deque<(client: ClientID, until: Instant)> = []
 
-    /// (leader, term) that the stream's blocks were last sent to.
-    var servedBy: (leader: NodeID, term: Term)?
-    /// Since when no leader has been known that could be reached.
-    var unservedSince: Instant?
     /// Role and leader as last told to the shell.
     var announced: (role: Role, term: Term, leader: NodeID?)?
     /// Last index that this leader proposed and whose own write is not yet durable.
@@ -63,7 +47,6 @@ final class Group {
     /// The last entry with a client's or a run's doing in it, to know whether a checkpoint has anything new.
     var lastEffectiveIndex: LogIndex = 0
     var checkpoint = Checkpoint()
-    var bound = LogBound()
     /// Of the newest snapshot that the journal durably names; 0: none.
     var namedIndex: LogIndex = 0
     var incoming: IncomingSnapshot?
@@ -90,15 +73,11 @@ final class Group {
     var tail: TailKeeping?
     /// The last entry that ended this node's stream.
     var streamsEndedAt: LogIndex = 0
-    /// Since when fewer copies are there than writes need.
-    var shortSince: Instant?
     /// At a primary.
     var setRequest: SetRequest?
     var setPenalties: [SetPenalty] = []
     /// Since when writes are held for a change of strategy, and until when that is left alone.
     var conversion = (heldSince: Instant(nanoseconds: 0), pausedUntil: Instant(nanoseconds: 0))
-    /// At the system group's leader: the term that nobody leads, and since when it is looked for somebody.
-    var vacancy: (term: Term, since: Instant)?
     /// Files of snapshots before this one are obsolete; and those of them that are kept for peers that are being sent them.
     var obsoleteBelow: LogIndex = 0
     var keptSnapshots: [LogIndex] = []
@@ -114,13 +93,23 @@ final class Group {
     init(
         id: GroupID, kind: SpaceKind?, replica: consuming Replica, machine: any StateMachine, origin: OriginStream
     ) {
-        self.id = id
         self.kind = kind
         self.replica = replica
-        self.machine = machine
-        self.origin = origin
+        super.init(id: id, machine: machine, origin: origin)
     }
 
+    func follow(_ placement: SpacePlacement) {
+        guard placement != self.placement else { return }
+        self.placement = placement
+        self.host = self.host ?? Host()
+        self.isPlacementSettled = placement.isSettled
+        self.isLeaving = placement.isLeaving(self.origin.node)
+        self.isDue = true
+    }
+
+    override var copy: Group? { self }
+    /// Whether this node's clients are answered from it.
+    var hasClients: Bool { !(self.host?.isBesideGuest ?? false) }
     var isLeader: Bool { self.replica.role == .leader }
     /// There is an applied state to serve from: none is being read back, none is lost, and it is in no doubt.
     var hasState: Bool {
@@ -139,8 +128,10 @@ final class Group {
             && self.appliedIndex == self.replica.lastIndex && self.servedBy != nil
             && self.checkpoint.running == nil && self.checkpoint.pending.isEmpty && self.bound.failures == 0
             && self.incoming == nil && self.outgoing.isEmpty && self.withheld.isEmpty
-            && self.healing == nil && self.holes == nil && self.divergence == nil
+            && self.healing == nil && self.holes == nil && self.divergence == nil && self.isPlacementSettled
     }
+    /// Of a placed space, and there is nobody to hand over to.
+    var isOnlyCopy: Bool { self.host != nil && self.replica.membership.voters.count == 1 }
     /// A state, and a log without holes.
     var isSound: Bool { self.hasState && self.replica.isWhole }
 }

@@ -86,7 +86,7 @@ extension NodeCore {
             }
         case .forwarded, .snapshotReply, .advanceTime, .copies, .copiesReply, .transfer, .runs, .snapshotBlocksWanted,
             .snapshotBlocks, .snapshotWanted, .checkpointWanted, .writesRefused, .stateDigest, .question, .answer,
-            .suspicion, .nodes, .contradiction:
+            .suspicion, .nodes, .contradiction, .guest:
             return false
         }
     }
@@ -108,7 +108,7 @@ extension NodeCore {
             self.heard(self.peers[at].member.node, beat, at: self.now, isDatagram: false)
         case .forward, .snapshot, .advanceTime, .copies, .copiesReply, .transfer, .runs, .snapshotBlocksWanted,
             .snapshotBlocks, .snapshotWanted, .checkpointWanted, .writesRefused, .stateDigest, .question, .suspicion,
-            .nodes, .contradiction:
+            .nodes, .contradiction, .guest:
             break
         }
     }

@@ -65,19 +65,26 @@ extension NodeCore {
         return true
     }
 
+    /// Those of the entry that is being applied: for this node's clients, and for those of nodes that keep no copy.
+    private func takeNotices(of group: Group, for client: ClientID = 0) {
+        guard !self.call.notices.isEmpty else { return }
+        group.host?.backlog.note(
+            self.call.notices, at: group.position(of: self.call.index), group.sessions, now: self.now)
+        self.giveNotices(of: group, for: client)
+    }
+
     /// Not of entries that were applied before: a state that is made anew says nothing twice.
     /// - Parameter client: whose command it was, and who has no reply yet; 0: nobody's of this node.
-    func takeNotices(of group: Group, for client: ClientID = 0) {
+    func giveNotices(of group: Group, for client: ClientID) {
         guard !self.call.notices.isEmpty else { return }
-        if self.call.index > group.noticedIndex || client != 0 {
-            for notice in self.call.notices {
-                let offset = self.effects.replyBytes.count
-                self.effects.replyBytes.append(contentsOf: notice)
-                self.effects.replies.append(
-                    Reply(client: client, offset: offset, count: notice.count, outcome: .notice(group.id)))
-            }
+        if group.hasClients, self.call.index > group.noticedIndex || client != 0 {
+            for notice in self.call.notices { self.give(notice, of: group.id, for: client) }
         }
         self.call.notices.removeAll(keepingCapacity: true)
+    }
+
+    func give(_ notice: [UInt8], of group: GroupID, for client: ClientID) {
+        notice.withUnsafeBytes { self.reply($0, to: client, .notice(group)) }
     }
 
     private func applySession(_ entry: Entry, to group: Group) {
@@ -150,6 +157,8 @@ extension NodeCore {
         if block.firstSequence > expected {
             self.effects.events.append(.sequenceGap(group.id, expected: expected, found: block.firstSequence))
             if isOwn { group.origin.resend(toNewLeader: false, now: self.now) }
+            // A guest does so when its next visit begins.
+            group.visitor(from: block.origin)?.isDismissed = true
             return true
         }
         group.sessions[at].forget(below: min(block.lowestUnanswered, expected))
@@ -168,11 +177,7 @@ extension NodeCore {
             guard self.apply(command, sequence, of: block, session: at, isOwn: isOwn, to: group) else { return false }
             sequence += 1
         }
-        if isOwn, group.id != .system {
-            self.incidents.acknowledgedWrite(now: self.now)
-            self.diskAccount.acknowledgedWrite(now: self.now)
-            self.clockAccount.acknowledgedWrite(now: self.now)
-        }
+        if isOwn, group.id != .system { self.noteAcknowledgedWrite() }
         return true
     }
 
@@ -225,7 +230,7 @@ extension NodeCore {
     /// them are in the session.
     func answerFromSession(of group: Group) {
         let me = self.configuration.me.node
-        self.takeUpStream(of: group)
+        self.takeUpStream(of: group, sessionRun: group.sessions.run(of: me))
         guard let at = group.sessions.index(of: me, run: group.origin.run) else {
             group.origin.state = .closed
             return

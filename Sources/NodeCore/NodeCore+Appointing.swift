@@ -20,7 +20,7 @@ extension NodeCore {
         let system = self.group(.system)!
         guard system.hasState else { return }
         let seen = RecordsSeen(
-            state: system.stateVersion, revision: self.catalog.records.revision, groups: self.groups.count)
+            state: system.stateVersion, revision: self.catalog.records.revision)
         guard seen != self.recordsSeen else { return }
         self.recordsSeen = seen
         self.areRecordsDue = true
@@ -37,7 +37,6 @@ extension NodeCore {
     struct RecordsSeen: Equatable {
         var state: UInt64
         var revision: UInt64
-        var groups: Int
     }
 
     /// At the end of a turn: at once where somebody was lost or found, a record changed, or this node has come to lead the
@@ -68,16 +67,16 @@ extension NodeCore {
     /// `kintsugi recover` has made a cluster of what this node's disk had, as the others are gone for good. Who decided that has
     /// decided it for the groups that do not vote, too: their records name disks of the old cluster alone.
     private func inheritance(of record: GroupRecord, _ id: GroupID) -> Recovery? {
-        let me = self.configuration.me
-        let members = self.group(.system)!.replica.membership
-        guard members.voters == [me], members.learners.isEmpty,
-            !record.copies.contains(me), record.copies.contains(where: { $0.node == me.node }),
+        guard self.isAlone, !record.copies.contains(self.configuration.me),
             let group = self.group(id), group.isSound
         else { return nil }
         return Recovery(
             group: id, madeOf: record.version, primary: self.present,
             end: GroupRecord.LogEnd(index: group.replica.lastIndex, term: group.replica.lastTerm), lost: record.copies)
     }
+
+    /// The cluster has no other node.
+    var isAlone: Bool { self.groups[0].replica.membership.all == [self.configuration.me] }
 
     private func decision(about record: GroupRecord, of id: GroupID) -> GroupRecord.Change? {
         for copy in record.copies {
@@ -86,7 +85,7 @@ extension NodeCore {
             else { continue }
             return .replace(copy, by: peer.member)
         }
-        if let primary = record.primary, !self.isGone(primary) { return self.copiesChange(by: record) }
+        if let primary = record.primary, !self.isGone(primary) { return self.copiesChange(by: record, of: id) }
         if record.strategy.fateOfTail == .quarantined {
             // First nobody leads. So whoever had led acknowledges nothing more, and all can say how far their logs go.
             return record.primary == nil ? self.succession(by: record, of: id) : .vacate
@@ -124,10 +123,12 @@ extension NodeCore {
 
     /// Of those whose copies count, whoever has the most of the log, by their own word in the present term.
     private func succession(by record: GroupRecord, of id: GroupID) -> GroupRecord.Change? {
-        guard let group = self.group(id) else { return nil }
-        let standings = group.replica.standings(in: record.term).filter { record.counting.contains($0.member) }
-        if group.vacancy?.term != record.term { group.vacancy = (record.term, self.now) }
-        let isOver = self.now - group.vacancy!.since >= Self.patienceForStanding
+        let vacancy = self.vacancy(of: id, in: record.term)
+        let since = vacancy.since ?? self.now
+        self.vacancies[id]!.since = since
+        let heard = (self.group(id)?.replica.standings(in: record.term) ?? []) + vacancy.standings
+        let standings = heard.filter { record.counting.contains($0.member) && $0.term == record.term }
+        let isOver = self.now - since >= Self.patienceForStanding
         let isComplete = record.counting.allSatisfy { member in
             standings.contains { $0.member == member } || self.isDead(member)
         }
@@ -145,6 +146,38 @@ extension NodeCore {
             GroupRecord.LogEnd(index: best.log.lastIndex, term: best.log.lastTerm),
             lost: record.counting.filter { self.isAway($0) },
             isBlind: !standings.contains { $0.member == record.former })
+    }
+
+    /// A term that nobody leads.
+    struct Vacancy {
+        var term: Term
+        /// At the system group's leader: when it began to look for somebody.
+        var since: Instant?
+        /// As far as they were not told to a replica here.
+        var standings: [Standing] = []
+    }
+
+    private func vacancy(of id: GroupID, in term: Term) -> Vacancy {
+        if self.vacancies[id].map({ $0.term < term }) ?? true { self.vacancies[id] = Vacancy(term: term) }
+        return self.vacancies[id]!
+    }
+
+    /// Whoever appoints may keep no copy of a placed space.
+    func tellStanding(of group: Group) {
+        guard group.host != nil,
+            let own = group.replica.standings(in: group.replica.term).first(where: {
+                $0.member == self.configuration.me
+            })
+        else { return }
+        let end = LogPosition(term: own.log.lastTerm, index: own.log.lastIndex)
+        for peer in self.peers { self.send(.standing(term: own.term, end: end), of: group.id, to: peer.member.node) }
+    }
+
+    func hear(_ standing: Standing, of id: GroupID) {
+        guard self.guests[id] != nil, self.vacancy(of: id, in: standing.term).term == standing.term else { return }
+        self.vacancies[id]!.standings.removeAll { $0.member == standing.member }
+        self.vacancies[id]!.standings.append(standing)
+        self.areRecordsDue = true
     }
 
     /// Nil: it is not there.

@@ -12,7 +12,7 @@ extension NodeCore {
     /// How many held reads of a client may go with the write behind them; nil: none now.
     func readsToAttach(_ at: Dictionary<ClientID, Client>.Index, in group: Group) -> Int? {
         let client = self.clients.values[at]
-        guard client.group == group.id, client.reads == 0, !client.isWaiting else { return nil }
+        guard client.group == group.id, client.reads == 0, !client.isWaiting, !group.isLeaving else { return nil }
         return client.held.readsBeforeWrite(in: group.id) { group.machine.isQuick($0) }
     }
 
@@ -28,7 +28,7 @@ extension NodeCore {
             let completion = command.withUnsafeBytes { group.machine.read($0, &self.call) }
             invariant(completion == .done, "\(group.id): a quick read is not done at once")
             self.call.budget -= self.call.reply.count
-            self.takeNotices(of: group, for: client)
+            self.giveNotices(of: group, for: client)
             self.call.reply.withUnsafeBytes { self.deliver($0, to: client, of: nil, index: 0) }
         }
         self.call.budget = budget - (.max - self.call.budget)
@@ -36,7 +36,7 @@ extension NodeCore {
 
     /// A snapshot took the place of the write behind them: the state that they were to see is gone, and a later one would show
     /// the client its own later writes.
-    func refuseReads(before sequence: UInt64, in group: Group) {
+    func refuseReads(before sequence: UInt64, in group: Entrance) {
         guard let (client, commands) = group.origin.takeReads(before: sequence) else { return }
         for _ in commands { self.deliver(.notRead, to: client, of: nil) }
     }

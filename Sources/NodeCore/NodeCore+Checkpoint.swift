@@ -1,3 +1,4 @@
+import Catalog
 import Formats
 package import Replication
 
@@ -198,7 +199,8 @@ extension NodeCore {
     private func compactionIndex(of group: Group, _ mark: SnapshotMark) -> LogIndex {
         var wanted = mark.index
         if group.isLeader {
-            for peer in self.peers where peer.isConnected {
+            for peer in self.peers where peer.isConnected && group.placement?.holders.contains(peer.member.node) ?? true
+            {
                 let snapshot = group.outgoing.first { $0.to == peer.member }?.mark.index
                 wanted = min(wanted, snapshot ?? group.replica.matchIndex(of: peer.member))
             }

@@ -80,7 +80,13 @@ extension NodeCore {
         }
     }
 
+    func askWhetherCatalogIsCurrent() {
+        self.catalogQuestion = .asked
+        self.confirmations.waiting.append(Confirmations.Question(group: .system, number: 0))
+    }
+
     private func confirm(_ question: Confirmations.Question) {
+        if question.group == .system { (self.catalogQuestion, self.effects.wantsTurn) = (.answered, true) }
         guard let group = self.group(question.group), let record = self.catalog.records[question.group],
             record.primary == self.present, record.term == group.replica.term
         else { return }

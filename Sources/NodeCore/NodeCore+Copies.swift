@@ -11,30 +11,36 @@ package import Replication
 /// | has a node that is leaving | its copy counts no more, once its successor's does; when it has stopped, it has none |
 /// | wants the primary away | it hands over |
 extension NodeCore {
-    func copiesChange(by record: GroupRecord) -> GroupRecord.Change? {
-        guard self.register.version > 0, self.register.version == self.catalog.register.version,
-            let change = self.copiesWish(by: record)
+    func copiesChange(by record: GroupRecord, of id: GroupID) -> GroupRecord.Change? {
+        let placement = self.catalog.spaces[id]?.placement
+        guard placement != nil || self.register.version > 0, self.register.version == self.catalog.register.version,
+            let change = self.copiesWish(by: record, placement)
         else { return nil }
         // What would come to nothing is not proposed.
         var next = record
         return next.apply(change, madeOf: record.version) ? change : nil
     }
 
-    private func copiesWish(by record: GroupRecord) -> GroupRecord.Change? {
+    private func copiesWish(by record: GroupRecord, _ placement: SpacePlacement?) -> GroupRecord.Change? {
+        let roster: any Roster = placement ?? self.register
         for node in self.register.nodes
-        where !node.isLeaving && !record.copies.contains(where: { $0.node == node.node }) {
+        where roster.admits(node.node) && !record.copies.contains(where: { $0.node == node.node }) {
             if node.node == self.configuration.me.node { return .include(self.configuration.me) }
             if let peer = self.peers.first(where: { $0.member.node == node.node }), self.mayJoin(peer) {
                 return .include(peer.member)
             }
         }
-        for copy in record.copies where !self.register.wants(copy.node) && copy != record.primary?.member {
-            let isLeaving = self.register.isLeaving(copy.node)
+        // First those that do not count: how many have to depends on how many there are.
+        for copy in record.copies.filter({ !record.counting.contains($0) }) + record.counting
+        where !roster.wants(copy.node) && copy != record.primary?.member {
+            let isLeaving = roster.isLeaving(copy.node)
             guard record.counting.contains(copy) else {
-                if isLeaving, self.mayBeLetGo(copy) { return .exclude(copy) }
+                if isLeaving, placement == nil ? self.mayBeLetGo(copy) : !self.mayHaveTail(copy, by: record) {
+                    return .exclude(copy)
+                }
                 continue
             }
-            if let successor = self.register.successor(of: copy.node), self.register.wants(successor),
+            if let successor = roster.successor(of: copy.node, among: record.counting), roster.wants(successor),
                 !record.counting.contains(where: { $0.node == successor })
             {
                 continue
@@ -44,25 +50,38 @@ extension NodeCore {
         return nil
     }
 
+    /// A former primary puts aside what it alone has before its copy is deleted, unless its disk or its node is given up.
+    private func mayHaveTail(_ member: MemberID, by record: GroupRecord) -> Bool {
+        record.silent.contains { $0.member == member } && !(self.register.isLeaving(member.node) && self.isGone(member))
+    }
+
     /// How many nodes may be lost while writes go on everywhere, where so many vote.
     package func survives(_ voters: Int) -> Int {
-        self.catalog.records.all.lazy.filter(\.record.strategy.isAppointed).map { max(0, voters - $0.record.minCopies) }
-            .reduce((voters - 1) / 2, min)
+        self.spaces.reduce((voters - 1) / 2) { least, space in
+            let copies = space.placement == nil ? voters : min(voters, Int(space.copies))
+            // One that has asked for fewer copies than there are nodes says nothing of the cluster.
+            guard copies == voters, let record = self.catalog.records.ofAppointed(space.group.id) else { return least }
+            return min(least, max(0, copies - record.minCopies))
+        }
     }
 
     /// Of a space whose copies the catalog counts: how many there are to be, and below how many writes stop.
     package func copies(of group: GroupID) -> (wanted: Int, needed: Int)? {
         self.catalog.records.ofAppointed(group).map { record in
-            (record.copies.count { !self.isKeptOut($0) }, record.minCopies)
+            (record.copies.count { !self.isKeptOut($0, of: group) }, record.minCopies)
         }
     }
 
-    /// Whether the register has it follow without counting.
-    func isKeptOut(_ member: MemberID) -> Bool { self.register.version > 0 && !self.register.wants(member.node) }
+    /// Whether its copy is not to count.
+    func isKeptOut(_ member: MemberID, of id: GroupID) -> Bool {
+        let roster: any Roster = self.groups[id]?.placement ?? self.guests[id]?.placement ?? self.register
+        return roster.version > 0 && !roster.wants(member.node)
+    }
 
     func considerPrimacy(in group: Group) {
-        guard group.isLeader, self.isKeptOut(self.configuration.me), !group.replica.isTransferring, !self.isStopping
+        guard group.isLeader, self.isKeptOut(self.configuration.me, of: group.id), !group.replica.isTransferring,
+            !self.isStopping
         else { return }
-        _ = group.replica.transfer(to: nil, leavesAnyway: true, now: self.now, into: &group.effects)
+        self.standDown(in: group)
     }
 }

@@ -49,7 +49,7 @@ extension NodeCore {
         }
         for member in record.copies where !record.counting.contains(member) {
             let isAskedIn = group.replica.membership.voters.contains(member)
-            guard !self.isKeptOut(member), let peer = self.peers.first(where: { $0.member == member }),
+            guard !self.isKeptOut(member, of: group.id), let peer = self.peers.first(where: { $0.member == member }),
                 self.mayJoin(peer)
             else {
                 // It went away, or is to follow without counting. Commits would wait for it until it came back.

@@ -80,7 +80,7 @@ extension NodeCore {
     /// A full disk is often one of several: where each node has all the data they become full together. Then nobody would do
     /// better than who leads; reads go on, and writes are refused at once, at every node, with the reason. Those that were under way
     /// are finished, as far as the journal's reserve reaches.
-    func lacksDisks(_ group: Group) -> Bool { group.bound.lacksDisksUntil.map { self.now < $0 } ?? false }
+    func lacksDisks(_ group: Entrance) -> Bool { group.bound.lacksDisksUntil.map { self.now < $0 } ?? false }
 
     func superviseDisks(of group: Group) {
         guard group.isLeader else {

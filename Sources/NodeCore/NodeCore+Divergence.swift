@@ -378,7 +378,7 @@ extension NodeCore {
         self.endDivergence(of: group, "the checkpoint of \(group.id) at which states differed is gone from the log")
     }
 
-    private func endDivergence(of group: Group, _ action: String) {
+    func endDivergence(of group: Group, _ action: String) {
         guard let divergence = group.divergence else { return }
         group.divergence = nil
         group.settledIndex = max(group.settledIndex, divergence.index)

@@ -12,6 +12,9 @@ extension NodeCore {
         case gone
     }
 
+    /// Whether a read here shows how far this node's own copy is.
+    package func answersFromCopy(_ id: GroupID) -> Bool { self.guests[id] == nil }
+
     package func appliedIndex(of id: GroupID) -> LogIndex? { self.group(id)?.appliedIndex }
 
     /// The newest snapshot that counts, if it holds the entry at `index`. Where there is none, and none is on its way, one is

@@ -15,38 +15,75 @@ import Replication
 extension NodeCore {
     private static let maxEarlyMessages = 256
 
+    /// A state of the catalog, and a version of it.
+    struct CatalogSeen: Equatable {
+        var state: UInt64 = 0
+        var changes: UInt64 = 0
+        var isCurrent = false
+    }
+
     /// Brings the groups in line with the catalog, where that has changed.
     func followCatalog() {
         let system = self.group(.system)!
         guard system.hasState else { return }
         let catalog = self.catalog
-        let version = (state: system.stateVersion, changes: catalog.changes)
+        let version = CatalogSeen(
+            state: system.stateVersion, changes: catalog.changes, isCurrent: self.isCatalogCurrent)
         guard version != self.followed else { return }
         self.followed = version
         self.adopt(catalog.register)
         for member in catalog.retired where member != self.configuration.me { self.retire(member) }
-        for group in self.groups where catalog.spaces.hasDropped(group.id) { self.close(group) }
+        for guest in self.guests where catalog.spaces.hasDropped(guest.id) {
+            self.guests.remove(at: self.guests.place(of: guest.id))
+            if let group = self.groups[guest.id] { self.close(group) }
+            self.turnAway(at: guest)
+        }
+        for group in self.groups where catalog.spaces.hasDropped(group.id) {
+            self.close(group)
+            self.turnAway(at: group)
+        }
         for group in self.recovered.values where !group.isDropped && catalog.spaces.hasDropped(group.group) {
             // Dropped while this node was away.
             self.recovered[group.group] = nil
             self.forget(group.group)
         }
-        for space in catalog.spaces.spaces where self.group(space.group.id) == nil {
-            guard !(self.recovered[space.group.id]?.isDropped ?? false) else { continue }
-            // While it changes the space has the next one already.
-            let strategy = catalog.records[space.group.id]?.strategy ?? space.strategy
-            self.open(space.group.id, space.kind, strategy, founders: space.group.members)
-            self.welcome(self.group(space.group.id)!)
+        self.hasPlacedSpaces = false
+        for space in catalog.spaces.spaces {
+            if let placement = space.placement {
+                (self.hasPlacedSpaces, self.mayRetire, self.areRecordsDue) = (true, true, true)
+                self.follow(placement, of: space)
+            } else if self.group(space.group.id) == nil, !(self.recovered[space.group.id]?.isDropped ?? false) {
+                self.open(space)
+            }
         }
     }
 
+    func open(_ space: Space) {
+        // While it changes the space has the next one already.
+        let strategy = self.catalog.records[space.group.id]?.strategy ?? space.strategy
+        self.open(space.group.id, space.kind, strategy, founders: space.group.members, placement: space.placement)
+        self.welcome(self.group(space.group.id)!)
+    }
+
+    func firstStream(into id: GroupID) -> OriginStream {
+        OriginStream(
+            node: self.configuration.me.node,
+            run: OriginStream.firstRun(of: self.configuration.run, mayBreak: id != .system))
+    }
+
+    /// Of an entrance that no client uses: no run has the number 0, so no entry concerns it.
+    var noStream: OriginStream { OriginStream(node: self.configuration.me.node, run: 0) }
+
     /// Makes this node's member of a group, from what the journal has of it.
-    func open(_ id: GroupID, _ kind: SpaceKind, _ strategy: Strategy, founders: [MemberID]) {
-        let recovered = self.recovered.removeValue(forKey: id)
+    func open(
+        _ id: GroupID, _ kind: SpaceKind, _ strategy: Strategy, founders: [MemberID], placement: SpacePlacement? = nil
+    ) {
+        let recovered = self.recovered.removeValue(forKey: id).flatMap { $0.isDropped ? nil : $0 }
         let me = self.configuration.me
         var replica = ReplicaConfiguration(
             group: id, me: me, hashKey: HashKey(self.configuration.cluster), seed: self.random.next())
         replica.strategy = strategy
+        if let placement { replica.floor = placement.floor }
         replica.maxLogBytes = id == .system ? self.configuration.maxSystemLogBytes : self.configuration.maxLogBytes
         replica.maxUncommittedBytes = min(replica.maxUncommittedBytes, replica.maxLogBytes / 4)
         replica.maxMemoryBytes = min(self.configuration.maxUnwrittenBytes, replica.maxLogBytes / 4)
@@ -57,10 +94,10 @@ extension NodeCore {
         let group = Group(
             id: id, kind: id == .system ? nil : kind, replica: Replica(replica, restored: restored, now: self.now),
             machine: self.emptyMachine(id == .system ? nil : kind, id),
-            origin: OriginStream(
-                node: me.node,
-                run: OriginStream.firstRun(of: self.configuration.run, mayBreak: id != .system)))
-        self.groups.insert(group, at: self.place(of: id))
+            origin: placement == nil ? self.firstStream(into: id) : self.noStream)
+        if let placement { group.follow(placement) }
+        self.groups.insert(group, at: self.groups.place(of: id))
+        self.recordsSeen = nil
         group.replica.abstain(!self.isProven)
         group.namedMembers.formUnion(founders)
         group.namedMembers.formUnion(group.replica.membership(at: group.replica.log.baseIndex).all)
@@ -94,6 +131,8 @@ extension NodeCore {
     /// `index`: of the last entry that went into the new state elsewhere.
     func replaceState(of group: Group, with machine: any StateMachine, madeOf index: LogIndex = 0) {
         group.machine = machine
+        group.host?.backlog = Backlog(after: index)
+        guard group.hasClients else { return }
         self.effects.events.append(.stateReplaced(group.id, hasSkipped: index > group.noticedIndex))
     }
 
@@ -110,8 +149,12 @@ extension NodeCore {
             group.replica.doubt(
                 peer.member.node, isMute: peer.isMute, isDeaf: peer.isDeaf, now: self.now, into: &group.effects)
         }
-        // Somebody has to be the first to stand, and nobody need wait for that: who makes the space.
-        if self.group(.system)!.isLeader { group.replica.standAtOnce(now: self.now, into: &group.effects) }
+        // Somebody has to be the first to stand, and nobody need wait for that: who makes the space, where it has a copy.
+        var first = self.group(.system)!.replica.leader?.node
+        if let wanted = group.placement?.wanted, !wanted.contains(where: { $0 == first }) {
+            first = wanted.first(where: self.isUp)
+        }
+        if first == self.configuration.me.node { group.replica.standAtOnce(now: self.now, into: &group.effects) }
         let messages = self.early
         self.early.removeAll()
         for message in messages {
@@ -137,13 +180,23 @@ extension NodeCore {
         self.early.append(message)
     }
 
-    /// The group is dropped. What was under way for its clients is answered; what still comes for it finds nobody.
-    private func close(_ group: Group) {
-        self.groups.remove(at: self.place(of: group.id))
+    /// This node's copy goes. What still comes for it finds nobody.
+    func close(_ group: Group) {
+        self.groups.remove(at: self.groups.place(of: group.id))
+        for visitor in group.host?.visitors ?? [] { self.endVisit(of: visitor, to: group) }
         // What it wrote in this turn must not follow the record that it is gone: the journal would have it again.
         self.advanced.removeAll { $0 === group }
         if group.checkpoint.running != nil { self.effects.snapshots.append(.abandon(group.id)) }
         self.effects.snapshots.append(.abandonRepair(group.id))
+        // What was wrong with it is over too.
+        self.endDivergence(of: group, "the copy of \(group.id) is not needed any more")
+        if group.healing?.isScrubbed ?? false { self.rot.repaired += 1 }
+        if group.healing != nil || group.holes != nil { self.settleRot() }
+        self.forget(group.id)
+    }
+
+    /// The space is dropped: what was under way for its clients is answered.
+    private func turnAway(at group: Entrance) {
         group.origin.abandon { client, mayTakeEffect, reads in
             for _ in 0..<reads { self.deliver(.notRead, to: client, of: nil) }
             self.deliver(mayTakeEffect ? .unknown : .notWritten, to: client, of: .write)
@@ -157,12 +210,12 @@ extension NodeCore {
             self.deliver(.copies(wait.best), to: wait.client, of: .wait)
         }
         self.waits.removeAll { $0.group == group.id }
-        self.forget(group.id)
+        self.vacancies[group.id] = nil
         self.effects.events.append(.groupClosed(group.id))
     }
 
     /// Its journal says that it is gone, then its files go.
-    private func forget(_ id: GroupID) {
+    func forget(_ id: GroupID) {
         self.effects.records.append(.drop(id))
         self.newMarks.append((id, .max))
         var dropped = RecoveredGroup(group: id)

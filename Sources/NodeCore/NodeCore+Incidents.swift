@@ -4,7 +4,9 @@ import Replication
 
 extension NodeCore {
     func noteSuspicion(of node: NodeID, run: Run, _ cause: SuspicionCause) {
-        let led = self.groups.filter { $0.replica.leader?.node == node }.map { ($0.id, $0.replica.term) }
+        let led =
+            self.groups.filter { $0.replica.leader?.node == node }.map { ($0.id, $0.replica.term) }
+            + self.guests.filter { $0.lastHost == node && self.groups[$0.id] == nil }.map { ($0.id, $0.term) }
         // A node that was removed ends: that is no fault.
         guard !led.isEmpty || !self.register.isLeaving(node) else { return }
         let lastGood = self.peers.first { $0.member.node == node }?.lastGood ?? self.now
@@ -25,12 +27,22 @@ extension NodeCore {
             }
         } else if let leader = group.replica.leader {
             let term = group.replica.term
-            self.incidents.ledElsewhere(
-                group.id, by: leader.node, term: term,
-                hasCommitted: group.replica.log.term(at: group.replica.commitIndex) == term, now: self.now)
-            self.diskAccount.ledElsewhere(group.id, by: leader.node, term: term, now: self.now)
-            self.clockAccount.ledElsewhere(group.id, by: leader.node, term: term, now: self.now)
+            self.noteLeader(
+                leader.node, of: group.id, term: term,
+                hasCommitted: group.replica.log.term(at: group.replica.commitIndex) == term)
         }
+    }
+
+    func noteLeader(_ leader: NodeID, of group: GroupID, term: Term, hasCommitted: Bool) {
+        self.incidents.ledElsewhere(group, by: leader, term: term, hasCommitted: hasCommitted, now: self.now)
+        self.diskAccount.ledElsewhere(group, by: leader, term: term, now: self.now)
+        self.clockAccount.ledElsewhere(group, by: leader, term: term, now: self.now)
+    }
+
+    func noteAcknowledgedWrite() {
+        self.incidents.acknowledgedWrite(now: self.now)
+        self.diskAccount.acknowledgedWrite(now: self.now)
+        self.clockAccount.acknowledgedWrite(now: self.now)
     }
 
     /// Nodes in full service as far as this one can tell: they answer, and where this one leads, they are at most 1,000
@@ -40,7 +52,7 @@ extension NodeCore {
             return false
         }
         return self.groups.allSatisfy { group in
-            !group.isLeader
+            !group.isLeader || group.placement?.isLeaving(peer.member.node) ?? false
                 || (group.replica.matchIndex(of: peer.member) + 1000 >= group.replica.lastIndex
                     && !group.replica.isIncomplete(peer.member))
         }
@@ -56,7 +68,6 @@ extension NodeCore {
         self.bookLostDisks()
         let spaces = self.catalog.spaces
         self.incidents.dropped { spaces.hasDropped($0) }
-        let leading = self.groups.map { (group: $0.id, term: $0.replica.term, node: $0.replica.leader?.node) }
         self.incidents.tick(
             serving: serving, all: self.countedPeers + 1,
             isBack: { node in
@@ -65,7 +76,10 @@ extension NodeCore {
                     // One that was removed is missed by nobody.
                     : self.register[node] == nil || self.peers.contains { $0.member.node == node && self.isServing($0) }
             },
-            isLeading: { node, id, term in leading.contains { $0.group == id && $0.term == term && $0.node == node } },
+            isLeading: { node, id, term in
+                self.groups[id].map { $0.replica.term == term && $0.replica.leader?.node == node }
+                    ?? self.guests[id].map { $0.term == term && $0.host == node } ?? false
+            },
             leadsSystem: system.isLeader, now: self.now)
         for incident in self.incidents.takeNews() { self.effects.events.append(.incident(incident)) }
         self.saveIncidents()

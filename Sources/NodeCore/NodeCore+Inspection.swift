@@ -34,7 +34,7 @@ package struct ReplicaInspection: Sendable {
 
 extension NodeCore {
     package func inspect(_ id: GroupID) -> ReplicaInspection? {
-        guard let group = self.group(id) else { return nil }
+        guard let group = self.groups[id] else { return nil }
         return ReplicaInspection(
             role: group.replica.role, term: group.replica.term, commit: group.replica.commitIndex,
             applied: group.appliedIndex, agreed: group.replica.agreedIndex,
@@ -50,10 +50,10 @@ extension NodeCore {
 
     /// The hash of the entry at an index, and so of all before it; nil where it is not in memory. O(1).
     package func entryHash(_ id: GroupID, at index: LogIndex) -> Hash128? {
-        self.group(id)?.replica.log.hash(at: index)
+        self.groups[id]?.replica.log.hash(at: index)
     }
 
-    package func entryTerm(_ id: GroupID, at index: LogIndex) -> Term? { self.group(id)?.replica.log.term(at: index) }
+    package func entryTerm(_ id: GroupID, at index: LogIndex) -> Term? { self.groups[id]?.replica.log.term(at: index) }
 
     /// Which terms its log is made of, by this node's copy of the catalog.
     package func termHistory(of id: GroupID) -> TermHistory? { self.catalog.records[id]?.history }
@@ -63,13 +63,13 @@ extension NodeCore {
 
     /// The log had an entry there, and its bytes are gone.
     package func isHole(_ id: GroupID, at index: LogIndex) -> Bool {
-        self.group(id)?.replica.log.holes.contains { $0.index == index } ?? false
+        self.groups[id]?.replica.log.holes.contains { $0.index == index } ?? false
     }
 
     /// Of the applied state, sessions included: equal on all replicas at equal applied indexes. Nil while a state is
     /// read back. O(sessions), and for the catalog O(state).
     package func stateDigest(_ id: GroupID) -> Hash128? {
-        guard let group = self.group(id), group.hasState, !group.isMidEntry else { return nil }
+        guard let group = self.groups[id], group.hasState, !group.isMidEntry else { return nil }
         var hasher = SipHasher128(key: HashKey(self.configuration.cluster))
         var bytes: [UInt8] = []
         group.sessions.encode(into: &bytes)
@@ -80,8 +80,8 @@ extension NodeCore {
     }
 
     /// Answers a read from what is applied here, however old that is. Never for a client.
-    package func localRead(_ command: UnsafeRawBufferPointer) -> [UInt8] {
-        guard let group = self.group(.default), !group.isMidEntry, !group.isReadPaused else { return [] }
+    package func localRead(_ command: UnsafeRawBufferPointer, in id: GroupID = .default) -> [UInt8] {
+        guard let group = self.groups[id], !group.isMidEntry, !group.isReadPaused else { return [] }
         var call = Call(index: group.appliedIndex, time: group.appliedTime, clock: group.appliedTime)
         _ = group.machine.read(command, &call)
         return call.reply
@@ -92,7 +92,7 @@ extension NodeCore {
 extension NodeCore {
     /// The state machine takes a command that is in no log. False where there is no state.
     package func misapply(_ id: GroupID, _ command: UnsafeRawBufferPointer) -> Bool {
-        guard let group = self.group(id), group.hasState, !group.isMidEntry else { return false }
+        guard let group = self.groups[id], group.hasState, !group.isMidEntry else { return false }
         var call = Call(index: group.appliedIndex, time: group.appliedTime)
         _ = group.machine.apply(command, &call)
         return true
@@ -100,12 +100,12 @@ extension NodeCore {
 
     /// Bytes of replies that the sessions of a group keep, the most of one of them.
     package func keptReplyBytes(_ id: GroupID) -> Int {
-        self.group(id)?.sessions.sessions.map(\.keptBytes).max() ?? 0
+        self.groups[id]?.sessions.sessions.map(\.keptBytes).max() ?? 0
     }
 
     /// What this node said of its state at a checkpoint.
     package func ownDigest(_ id: GroupID, at index: LogIndex) -> StateDigest? {
-        self.group(id)?.digests[self.configuration.me, index]
+        self.groups[id]?.digests[self.configuration.me, index]
     }
 }
 

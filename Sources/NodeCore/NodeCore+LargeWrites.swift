@@ -14,14 +14,14 @@ extension NodeCore {
     private static let maxLargeBytes = 4 << 20
 
     /// Whether a write may go into the stream beside the large ones there.
-    func hasTurn(_ bytes: Int, in group: Group) -> Bool {
+    func hasTurn(_ bytes: Int, in group: Entrance) -> Bool {
         guard bytes >= OriginStream.maxBlockBytes else { return true }
         let others = group.origin.largeBytes
         return others == 0 || others + bytes <= Self.maxLargeBytes
     }
 
     /// The client's first held request is a large write. It has as long as it would have had in the stream.
-    func awaitTurn(of client: ClientID, in group: Group) {
+    func awaitTurn(of client: ClientID, in group: Entrance) {
         guard !group.largeWrites.contains(where: { $0.client == client }) else { return }
         let until = self.now + self.configuration.requestTimeout
         let bytes = group.origin.outstandingBytes + self.held.bytes
@@ -29,7 +29,7 @@ extension NodeCore {
     }
 
     /// After anything that may have ended one.
-    func giveTurns(in group: Group) {
+    func giveTurns(in group: Entrance) {
         while let first = group.largeWrites.first {
             if let bytes = self.clients[first.client]?.held.firstBytes, !self.hasTurn(bytes, in: group) { return }
             group.largeWrites.removeFirst()
@@ -37,7 +37,7 @@ extension NodeCore {
         }
     }
 
-    func expireTurns(of group: Group, isLeaderLost: Bool) {
+    func expireTurns(of group: Entrance, isLeaderLost: Bool) {
         while let first = group.largeWrites.first, isLeaderLost || self.now >= first.until {
             // Replies come in the order sent.
             if let client = self.clients[first.client], client.writes > 0 || client.reads > 0 { return }

@@ -15,12 +15,8 @@ extension NodeCore {
             group.bound.refusedUntil = nil
             group.bound.lacksDisksUntil = nil
             group.bound.toldAt = nil
-            if served != nil {
-                // To whoever leads now, from the oldest without an outcome on.
-                if group.origin.state == .opening { group.origin.state = .closed }
-                group.origin.resend(toNewLeader: true, now: self.now)
-                group.reads.failAll()
-            }
+            // To whoever leads now, from the oldest without an outcome on.
+            if served != nil { group.askAgain(ofNewLeader: true, now: self.now) }
         }
         if let served, self.isWithinReach(served.leader) {
             group.unservedSince = nil

@@ -38,7 +38,7 @@ extension NodeCore {
     func maxLogBytes(of group: Group) -> Int { group.replica.configuration.maxLogBytes }
 
     /// Whether a write would find no room: here, or at the leader.
-    func refusesWrites(_ group: Group) -> Bool {
+    func refusesWrites(_ group: Entrance) -> Bool {
         group.bound.closedAt != nil || group.bound.refusedUntil.map { self.now < $0 } ?? false
     }
 
@@ -134,7 +134,7 @@ extension NodeCore {
     }
 
     func receiveWritesRefused(_ id: GroupID, term: Term, _ obstacle: WriteObstacle, from member: MemberID) {
-        guard let group = self.group(id), let served = group.servedBy, served.leader == member.node,
+        guard let group = self.entrance(id), let served = group.servedBy, served.leader == member.node,
             served.term == term
         else { return }
         switch obstacle {

@@ -7,7 +7,7 @@ extension NodeCore {
     /// A node that was killed is often back in no time.
     private static let patienceForCopies = Nanoseconds.seconds(1)
 
-    func superviseCopies(of group: Group) {
+    func superviseCopies(of group: Entrance) {
         guard group.id != .system, self.isShort(group), self.reachesSystemMajority else {
             group.shortSince = nil
             return
@@ -15,14 +15,14 @@ extension NodeCore {
         if group.shortSince == nil { group.shortSince = self.now }
     }
 
-    func lacksCopies(_ group: Group) -> Bool {
+    func lacksCopies(_ group: Entrance) -> Bool {
         group.shortSince.map { self.now - $0 >= Self.patienceForCopies } ?? false
     }
 
-    private func isShort(_ group: Group) -> Bool {
+    private func isShort(_ group: Entrance) -> Bool {
         guard let record = self.catalog.records.ofAppointed(group.id) else {
             let needed = Int(self.catalog.spaces[group.id]?.minCopies ?? 0)
-            return needed > 0 && group.replica.membership.voters.count { !self.isAway($0) } < needed
+            return needed > 0 && self.members(of: group.id).voters.count { !self.isAway($0) } < needed
         }
         return record.copies.count { !self.isAway($0) } < record.minCopies
     }

@@ -262,7 +262,7 @@ extension NodeCore {
         if self.register.version > 0, self.seesAllGroups { self.considerForgetting(system) }
         guard self.mayRetire, self.seesAllGroups else { return }
         self.mayRetire = false
-        var named: Set<MemberID> = []
+        var named = Set(self.catalog.spaces.spaces.flatMap { $0.placement?.members.all ?? [] })
         for group in self.groups {
             named.formUnion(group.replica.committedMembership.all)
             named.formUnion(group.replica.membership.all)
@@ -279,11 +279,8 @@ extension NodeCore {
         }
     }
 
+    /// Of a placed space the catalog has the members.
     var seesAllGroups: Bool {
-        self.catalog.spaces.spaces.allSatisfy { self.group($0.group.id) != nil }
+        self.catalog.spaces.spaces.allSatisfy { $0.placement != nil || self.groups[$0.group.id] != nil }
     }
-}
-
-extension Membership {
-    var all: [MemberID] { self.voters + self.outgoing + self.learners }
 }

@@ -52,8 +52,12 @@ struct Peer {
     var lastDatagram = Instant(nanoseconds: 0)
     var hasLostDatagrams = false
     var clock = PeerClock()
+    /// Its states have reached its `max-memory`.
+    var isFull = false
 
     var isSuspected: Bool { self.isRefused || self.isSilent }
+    /// Nothing is to be expected of it, be it alive.
+    var isInDoubt: Bool { !self.isConnected || self.isSuspected || self.isMute }
     /// Whether the process that is known has the number still. It is gone where its re-dial was refused and no beat of it came
     /// since (a firewall can refuse, too); or after a silence beyond any stall: who is slow for a moment is not pushed aside.
     func isThere(now: Instant) -> Bool {
@@ -87,10 +91,12 @@ extension NodeCore {
             guard message.from == member, message.to == self.configuration.me else { return }
             guard let group = self.group(message.group) else { return self.keepEarly(message) }
             group.replica.receive(message, now: self.now, into: &group.effects)
+        case .guest(let message):
+            self.receive(message, fromPeer: at)
         case .forward(let forward):
             self.receiveForward(forward)
         case .forwarded(let id, let run, let asked, let through):
-            guard let group = self.group(id), run == group.origin.run, group.servedBy?.leader == member.node,
+            guard let group = self.entrance(id), run == group.origin.run, group.servedBy?.leader == member.node,
                 asked > 0
             else { return }
             group.origin.answered(asked: asked, through: through)
@@ -210,14 +216,13 @@ extension NodeCore {
             group.replica.connected(member, now: self.now, into: &group.effects)
             self.resumeSending(group, to: member)
             // What was on the connection before is lost: all of it goes out again at once.
-            if group.servedBy?.leader == member.node {
-                if group.origin.state == .opening { group.origin.state = .closed }
-                group.origin.resend(toNewLeader: false, now: self.now)
-                group.reads.failAll()
-            }
+            if group.servedBy?.leader == member.node { group.askAgain(ofNewLeader: false, now: self.now) }
             // What another run said it may not have any more.
             if !isSame { group.digests.forget(member.node) }
         }
+        self.endVisits(with: member.node)
+        self.peers[at].isFull = false
+        if self.isFull { self.send(.isFull(true), of: .system, to: member.node) }
         self.tellDigests(to: member.node)
         self.peers[at].holdsForLost.removeAll()
         self.tellSuspicions(to: member.node)
@@ -229,6 +234,7 @@ extension NodeCore {
         guard let at = self.peers.firstIndex(where: { $0.member.node == node }) else { return }
         self.peers[at].isConnected = false
         self.peers[at].awaited.disconnected(now: self.now)
+        self.endVisits(with: node)
         for group in self.everyGroup() { group.replica.disconnected(node, now: self.now, into: &group.effects) }
     }
 

@@ -8,8 +8,12 @@ extension NodeCore {
     func askForReads(_ group: Group) {
         guard group.servedBy != nil, group.reads.asked < 2, let at = group.reads.unasked else { return }
         self.lastReadTicket += 1
-        group.reads.batches[at].ticket = self.lastReadTicket
-        group.reads.batches[at].asked = self.now
+        // Each guest's have a batch of their own, and one round serves them all.
+        for at in at..<(group.host == nil ? at + 1 : group.reads.batches.count)
+        where group.reads.batches[at].ticket == 0 && group.reads.batches[at].index == nil {
+            group.reads.batches[at].ticket = self.lastReadTicket
+            group.reads.batches[at].asked = self.now
+        }
         group.replica.read(ticket: self.lastReadTicket, now: self.now, into: &group.effects)
     }
 
@@ -33,6 +37,10 @@ extension NodeCore {
     /// False where the item at `batch.next` needs a later time than the state's, or the next turn.
     private func serve(_ batch: inout ReadQueue.Batch, in group: Group) -> Bool {
         while batch.next < batch.items.count {
+            if batch.guest?.visitor.isDismissed ?? false, !group.isReadPaused {
+                group.reads.answered(batch.items.count - batch.next)
+                break
+            }
             guard self.call.budget > 0 else {
                 self.effects.wantsTurn = true
                 return false
@@ -61,7 +69,11 @@ extension NodeCore {
                 batch.next += 1
                 group.reads.answered(1)
                 self.call.budget -= self.call.reply.count + Self.readWork
-                self.takeNotices(of: group, for: item.client)
+                if let guest = batch.guest {
+                    self.answer(guest.visitor, ticket: guest.ticket, with: self.call.reply)
+                    continue
+                }
+                self.giveNotices(of: group, for: item.client)
                 self.call.reply.withUnsafeBytes { self.deliver($0, to: item.client, of: .read, index: 0) }
             case .paused:
                 group.isReadPaused = true
@@ -75,6 +87,7 @@ extension NodeCore {
                 batch.timeAskedAt = nil
                 batch.next += 1
                 group.reads.answered(1)
+                if let guest = batch.guest { self.answer(guest.visitor, ticket: guest.ticket, with: nil) }
                 self.deliver(.noTime, to: item.client, of: .read)
             case .needsTime:
                 batch.timeAskedAt = group.appliedIndex

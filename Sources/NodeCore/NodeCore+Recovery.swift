@@ -14,7 +14,9 @@ package struct CopyStatus: Sendable {
 /// person may say that it is to do (`kintsugi space recover`).
 extension NodeCore {
     package func copy(of id: GroupID) -> CopyStatus? {
-        guard let group = self.group(id) else { return nil }
+        guard let group = self.group(id) else {
+            return self.guests[id].map { _ in CopyStatus(leads: false, term: 0, index: 0, isWhole: false) }
+        }
         return CopyStatus(
             leads: group.isLeader, term: group.replica.lastTerm, index: group.replica.lastIndex,
             isWhole: group.isSound)
@@ -23,12 +25,17 @@ extension NodeCore {
     /// This node's copy is to be the first of a new era.
     /// - Parameter compared: nodes whose copies are no better.
     package func recovery(of space: Space, compared: [NodeID]) throws(CatalogRefusal) -> Recovery {
-        guard let group = self.group(space.group.id), let record = self.catalog.records.ofAppointed(group.id) else {
+        guard let group = self.group(space.group.id) else {
+            throw CatalogRefusal("node \(self.configuration.me.node) keeps no copy of '\(space.name)'")
+        }
+        let record = self.catalog.records[group.id] ?? .ofVotingGroup
+        guard record.strategy.isAppointed || space.placement != nil else {
             throw CatalogRefusal(
                 "'\(space.name)' votes: where its majority is gone so is the cluster's, and `kintsugi recover` makes a new one"
             )
         }
-        let others = record.copies.filter { copy in
+        let voting = Set(group.replica.membership.all + (space.placement?.members.all ?? [])).sorted()
+        let others = (record.strategy.isAppointed ? record.copies : voting).filter { copy in
             copy != self.configuration.me
                 && !(compared.contains(copy.node) && self.peers.contains { $0.member == copy && $0.isConnected })
         }

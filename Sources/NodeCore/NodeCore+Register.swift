@@ -24,7 +24,10 @@ extension NodeCore {
             for group in self.everyGroup() { group.replica.disconnected(node, now: self.now, into: &group.effects) }
         }
         self.peers.removeAll { gone.contains($0.member.node) }
-        for node in gone { self.voteless[node] = nil }
+        for node in gone {
+            self.voteless[node] = nil
+            self.endVisits(with: node)
+        }
         for node in register.nodes
         where node.node != self.configuration.me.node && !self.peers.contains(where: { $0.member.node == node.node }) {
             self.peers.append(Peer(member: node.member))
@@ -81,17 +84,15 @@ extension NodeCore {
         if group.replica.strategy.isAppointed { return self.considerPrimacy(in: group) }
         guard self.mayChangeMembers(of: group) else { return }
         let membership = group.replica.membership
-        if let member = membership.voters.first(where: { self.isToFollow($0, in: membership) }) {
+        let roster = self.roster(of: group)
+        if let member = membership.voters.first(where: { self.isToFollow($0, in: membership, by: roster) }) {
             guard membership.voters.count > 1, !group.machine.needs(member) else { return }
-            guard member != self.configuration.me else {
-                _ = group.replica.transfer(to: nil, leavesAnyway: true, now: self.now, into: &group.effects)
-                return
-            }
+            guard member != self.configuration.me else { return self.standDown(in: group) }
             self.change(
                 group, voters: membership.voters.filter { $0 != member }, learners: membership.learners + [member],
                 .votingChanged(group.id, member, votes: false))
         } else if let member = membership.learners.first(where: {
-            self.register.isLeaving($0.node) && self.mayBeLetGo($0)
+            roster.isLeaving($0.node) && (group.placement != nil || self.mayBeLetGo($0))
         }) {
             self.change(
                 group, voters: membership.voters, learners: membership.learners.filter { $0 != member },
@@ -99,12 +100,23 @@ extension NodeCore {
         }
     }
 
-    private func isToFollow(_ voter: MemberID, in membership: Membership) -> Bool {
-        guard self.register.isLeaving(voter.node) else { return self.register.isAside(voter.node) }
-        // Its vote stays until the successor can have it (`considerReplacements`).
-        guard let successor = self.register.successor(of: voter.node), self.register.wants(successor) else {
-            return true
+    /// This leader is not to count: it hands over, and not to one that is to go as well.
+    func standDown(in group: Group) {
+        var successor: NodeID?
+        if let placement = group.placement {
+            let wanted = group.replica.membership.voters.filter { placement.wants($0.node) && !self.isGone($0) }
+            guard let best = wanted.max(by: { group.replica.matchIndex(of: $0) < group.replica.matchIndex(of: $1) })
+            else { return }
+            successor = best.node
         }
+        _ = group.replica.transfer(to: successor, leavesAnyway: true, now: self.now, into: &group.effects)
+    }
+
+    private func isToFollow(_ voter: MemberID, in membership: Membership, by roster: any Roster) -> Bool {
+        guard roster.isLeaving(voter.node) else { return roster.isAside(voter.node) }
+        // Its vote stays until the successor can have it (`considerReplacements`).
+        guard let successor = roster.successor(of: voter.node, among: membership.voters), roster.wants(successor)
+        else { return true }
         return membership.voters.contains { $0.node == successor }
     }
 
@@ -114,6 +126,7 @@ extension NodeCore {
     /// 2. It is started again. By its own log it has a vote in a group that was dropped meanwhile, and it stays.
     /// 3. Nobody tells it, as its leader has let go of it; and the other groups' leaders wait for it to stop.
     func mayBeLetGo(_ member: MemberID) -> Bool {
+        guard !self.holdsCopies(member.node) else { return false }
         let hasVote = self.groups.contains { group in
             [group.replica.membership, group.replica.committedMembership].contains {
                 $0.voters.contains(member) || $0.outgoing.contains(member)
@@ -140,8 +153,10 @@ extension NodeCore {
                     $0.voters.contains(me) || $0.outgoing.contains(me)
                 }
         }
+        // A catalog that knows of its leave has all copies that it was ever given.
+        let isFree = self.catalog.register.isLeaving(me.node) && !self.holdsCopies(me.node)
         // Forgotten by the catalog it is named by no group, whatever its own logs say.
-        guard !isNeeded || self.register[me.node] == nil else { return }
+        guard !isNeeded && isFree || self.register[me.node] == nil else { return }
         self.hasLeft = true
         self.effects.events.append(.left)
     }
@@ -151,7 +166,7 @@ extension NodeCore {
         guard self.register.version != self.toldForgotten, self.register.version == self.catalog.register.version
         else { return }
         let leaver = self.register.nodes.first { node in
-            node.isLeaving
+            node.isLeaving && !self.holdsCopies(node.node)
                 && !self.groups.contains { group in
                     [group.replica.membership, group.replica.committedMembership].contains { $0.names(node.node) }
                 }
@@ -168,12 +183,5 @@ extension NodeCore {
     var countedPeers: Int {
         let membership = self.group(.system)!.replica.membership
         return self.peers.count { membership.names($0.member.node) }
-    }
-}
-
-extension Membership {
-    func names(_ node: NodeID) -> Bool {
-        self.voters.contains { $0.node == node } || self.outgoing.contains { $0.node == node }
-            || self.learners.contains { $0.node == node }
     }
 }

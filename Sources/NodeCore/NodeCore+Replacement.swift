@@ -23,12 +23,13 @@ extension NodeCore {
     func considerReplacements(in group: Group) {
         guard self.mayChangeMembers(of: group) else { return }
         let membership = group.replica.membership
-        for peer in self.peers where self.mayJoin(peer) && !self.register.isLeaving(peer.member.node) {
+        let roster = self.roster(of: group)
+        for peer in self.peers where self.mayJoin(peer) && roster.admits(peer.member.node) {
             let member = peer.member
             let old = membership.voters.first { $0.node == member.node }
-            let isWanted = old != nil || self.register.wants(member.node)
+            let isWanted = old != nil || roster.wants(member.node)
             guard old != member,
-                isWanted || self.register.isAside(member.node)
+                isWanted || roster.isAside(member.node)
                     || membership.learners.contains(where: { $0.node == member.node })
             else { continue }
             if !membership.learners.contains(member) {
@@ -40,7 +41,7 @@ extension NodeCore {
             guard isWanted else { continue }
             // Not this leader's own: it hands over first (`considerLeavers`).
             let predecessor = membership.voters.first {
-                self.register.successor(of: $0.node) == member.node && $0 != self.configuration.me
+                roster.successor(of: $0.node, among: membership.voters) == member.node && $0 != self.configuration.me
             }
             let match = group.replica.matchIndex(of: member)
             // With the entry that made it a learner it has acknowledged something as one.
@@ -83,7 +84,7 @@ extension NodeCore {
     func mayChangeMembers(of group: Group) -> Bool {
         group.isLeader && group.replica.hasCommittedInTerm && !group.replica.isMembershipChanging
             && !group.replica.isTransferring && !self.isStopping && !group.replica.strategy.isAppointed
-            && self.register.version >= group.replica.membership.registerVersion
+            && self.roster(of: group).version >= group.replica.membership.registerVersion
     }
 
     func mayJoin(_ peer: Peer) -> Bool {
@@ -93,13 +94,14 @@ extension NodeCore {
 
     @discardableResult
     func change(
-        _ group: Group, voters: [MemberID], learners: [MemberID], _ event: NodeEvent
+        _ group: Group, voters: [MemberID], learners: [MemberID], _ event: NodeEvent?
     ) -> Bool {
         let result = group.replica.changeMembership(
-            voters: voters, learners: learners, registerVersion: self.register.version, wall: self.time(of: group),
+            voters: voters, learners: learners, registerVersion: self.roster(of: group).version,
+            wall: self.time(of: group),
             now: self.now, into: &group.effects)
         guard case .accepted = result else { return false }
-        self.effects.events.append(event)
+        if let event { self.effects.events.append(event) }
         self.effects.wantsTurn = true
         return true
     }
@@ -116,7 +118,11 @@ extension NodeCore {
     /// drained.
     func isInPlace(_ member: MemberID) -> Bool {
         let mayFollow = self.register.isAside(member.node)
+        guard
+            self.guests.allSatisfy({ !$0.placement.wants(member.node) || $0.placement.members.voters.contains(member) })
+        else { return false }
         return self.groups.allSatisfy { group in
+            if group.placement?.isLeaving(member.node) ?? false { return true }
             let committed = group.replica.committedMembership
             return committed.outgoing.isEmpty
                 && (committed.voters.contains(member) || mayFollow && committed.learners.contains(member))

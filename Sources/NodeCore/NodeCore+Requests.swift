@@ -89,8 +89,8 @@ extension NodeCore {
     package func submit(
         _ kind: RequestKind, command: UnsafeRawBufferPointer, from client: ClientID, to id: GroupID = .default
     ) throws(Refusal) {
-        guard let group = self.group(id) else { throw .unknownGroup }
-        if group.divergence?.isStuck ?? false { throw .diverged }
+        guard let group = self.entrance(id) else { throw .unknownGroup }
+        if group.copy?.divergence?.isStuck ?? false { throw .diverged }
         switch kind {
         case .write:
             guard !self.lacksDisks(group) || group.machine.freesDisk(command) else { throw .disksFull }
@@ -101,7 +101,7 @@ extension NodeCore {
             else { throw .busy }
             guard command.count <= self.configuration.maxCommandBytes else { throw .tooLarge }
             let growth = try group.machine.growth(by: command)
-            if growth > 0, self.usedMemory(with: group) + growth > self.configuration.maxMemory { throw .outOfMemory }
+            if growth > 0, !self.hasRoom(for: growth, in: group) { throw .outOfMemory }
         case .read, .wait:
             guard group.reads.count + self.held.count < self.configuration.maxWaitingReads,
                 group.reads.byteCount + self.held.bytes < self.configuration.maxOutstandingBytes
@@ -123,12 +123,12 @@ extension NodeCore {
         guard let slot = self.clients.removeValue(forKey: client) else { return }
         self.held.count -= slot.held.count
         self.held.bytes -= slot.held.byteCount
-        if slot.writes > 0 { self.group(slot.group)?.origin.forget(client) }
+        if slot.writes > 0 { self.entrance(slot.group)?.origin.forget(client) }
         self.waits.removeAll { $0.client == client }
     }
 
     private func start(
-        _ kind: RequestKind, _ command: UnsafeRawBufferPointer, from client: ClientID, in group: Group
+        _ kind: RequestKind, _ command: UnsafeRawBufferPointer, from client: ClientID, in group: Entrance
     ) {
         if self.clients[client, default: Client()].group != group.id {
             self.clients[client, default: Client()].group = group.id
@@ -170,7 +170,7 @@ extension NodeCore {
         if !self.clients.values[at].held.isEmpty { self.release(client) }
     }
 
-    private func reply(_ bytes: UnsafeRawBufferPointer, to client: ClientID, _ outcome: Reply.Outcome) {
+    func reply(_ bytes: UnsafeRawBufferPointer, to client: ClientID, _ outcome: Reply.Outcome) {
         let offset = self.effects.replyBytes.count
         self.effects.replyBytes.append(contentsOf: bytes)
         self.effects.replies.append(Reply(client: client, offset: offset, count: bytes.count, outcome: outcome))
@@ -178,10 +178,12 @@ extension NodeCore {
 
     func release(_ client: ClientID) {
         while let at = self.clients.index(forKey: client), let first = self.clients.values[at].held.first {
-            let group = self.group(first.group)
+            let group = self.entrance(first.group)
             var reads: [[UInt8]] = []
             if !self.clients.values[at].admits(first.kind, in: first.group) {
-                guard let group, first.kind == .read, let count = self.readsToAttach(at, in: group) else { return }
+                guard let group = group?.copy, first.kind == .read, let count = self.readsToAttach(at, in: group) else {
+                    return
+                }
                 for _ in 0..<count { reads.append(self.removeFirstHeld(at).command) }
             } else if first.kind == .write, let group, let bytes = self.clients.values[at].held.firstBytes,
                 !self.hasTurn(bytes, in: group)
@@ -235,7 +237,7 @@ extension NodeCore {
         self.noteTouch(after: late)
         guard late > Self.longestTurn else { return }
         self.awakeSince = self.now
-        for group in self.groups {
+        for group in self.groups as [Entrance] + self.guests {
             group.origin.postpone(by: late)
             for at in group.reads.batches.indices {
                 group.reads.batches[at].created = group.reads.batches[at].created + late
@@ -252,7 +254,7 @@ extension NodeCore {
     }
 
     /// Answers what has been held for too long.
-    func expireRequests(of group: Group) {
+    func expireRequests(of group: Entrance) {
         var given: [(ClientID, Bool, reads: Int)] = []
         // Where no leader was within reach for long, there is nothing to wait for.
         let isLost = group.unservedSince.map { self.now - $0 >= Self.patienceForLeader } ?? false
@@ -286,7 +288,8 @@ extension NodeCore {
         {
             self.effects.messages.append((served.leader, .forward(Forward(group: group.id, block: question))))
         }
-        for at in group.reads.batches.indices {
+        // A guest's visit loses nothing without ending.
+        for at in group.reads.batches.indices where group.copy != nil {
             let batch = group.reads.batches[at]
             if batch.ticket != 0, batch.index == nil, self.now - batch.asked > .milliseconds(500) {
                 group.reads.batches[at].ticket = 0
@@ -297,7 +300,7 @@ extension NodeCore {
     // MARK: Writes on their way
 
     /// The blocks of this turn, and those that a new leader must be sent again.
-    func sendOrQueue(_ group: Group) {
+    func sendOrQueue(_ group: Entrance) {
         group.origin.seal(now: self.now)
         // A run that is not noted could be begun a second time, and its session with it.
         // And what no connection takes has not left this node: it may still end as "nothing was written".
@@ -309,7 +312,7 @@ extension NodeCore {
             guard group.id <= .default || group.origin.hasUnsent else { return }
             group.origin.state = .opening
             group.origin.openAsked = self.now
-            if served.leader == me {
+            if served.leader == me, let group = group.copy {
                 group.sessionsAsked.append((me, group.origin.run))
             } else {
                 // A block without commands asks for the session.
@@ -322,7 +325,7 @@ extension NodeCore {
             if self.now - group.origin.openAsked > .milliseconds(500) { group.origin.state = .closed }
         case .open:
             group.origin.takeUnsent { block in
-                if served.leader == me {
+                if served.leader == me, let group = group.copy {
                     guard group.queuedBytes < self.configuration.maxOutstandingBytes else { return false }
                     group.queue.append(block)
                     group.queuedBytes += block.commands.count
@@ -389,24 +392,5 @@ extension NodeCore {
                 if block.origin != self.configuration.me.node { group.replica.hasten(block.origin, through: index) }
             }
         }
-    }
-
-    // MARK: Memory
-
-    /// Of all states: this one as it is now, the others as they were at the last tick.
-    private func usedMemory(with group: Group) -> Int {
-        self.countedMemory - group.countedMemory + group.machine.usedMemory
-    }
-
-    /// What `max-memory` is compared with, the group's state being the one that changes.
-    package func usedMemory(with id: GroupID) -> Int { self.group(id).map(self.usedMemory) ?? self.countedMemory }
-
-    func countMemory() {
-        self.countedMemory = 0
-        for group in self.groups {
-            group.countedMemory = group.machine.usedMemory
-            self.countedMemory += group.countedMemory
-        }
-        self.peakMemory = max(self.peakMemory, self.countedMemory)
     }
 }

@@ -185,8 +185,8 @@ extension NodeCore {
 
     /// A peer wants bytes of a file: any replica may have it.
     func receiveSnapshotBlocksWanted(_ id: GroupID, index: LogIndex, offset: UInt64, from member: MemberID) {
-        guard let group = self.group(id) else { return }
-        guard self.mayLendBlocks(index, of: group) else {
+        guard self.entrance(id) != nil else { return }
+        guard let group = self.group(id), self.mayLendBlocks(index, of: group) else {
             return self.snapshotLent(id, index: index, offset: offset, bytes: nil, for: member)
         }
         self.effects.snapshots.append(.lend(id, index: index, offset: offset, to: member))

@@ -1,5 +1,5 @@
 import Catalog
-import Replication
+package import Replication
 
 /// A spare takes a lost node's place without a command, where `replaceAfter` says so.
 ///
@@ -15,7 +15,7 @@ extension NodeCore {
         guard let patience = self.configuration.replaceAfter else { return }
         let system = self.group(.system)!
         // One that was added and has not come yet is not lost.
-        let lost = system.replica.membership.voters.filter { self.isLost($0.node) }
+        let lost = system.replica.membership.voters.filter { !self.isUp($0.node) }
         guard lost.count == 1, let node = lost.first?.node, self.register.version == 0 || self.register.wants(node)
         else {
             self.soleLoss = nil
@@ -26,15 +26,15 @@ extension NodeCore {
             system.hasState, system.appliedIndex == system.replica.commitIndex,
             self.register.version == self.catalog.register.version,
             !self.register.nodes.contains(where: \.isLeaving), !self.hasUndecided(system),
-            let spare = self.register.nodes.first(where: { $0.part == .spare && !self.isLost($0.node) })
+            let spare = self.register.nodes.first(where: { $0.part == .spare && self.isUp($0.node) })
         else { return }
         self.decide(.changeNodes(.replace(node, by: spare.node), madeOf: self.register.version), in: system)
         self.effects.events.append(.replaced(node, by: spare.node))
     }
 
-    private func isLost(_ node: NodeID) -> Bool {
-        guard node != self.configuration.me.node else { return false }
-        return !self.peers.contains { $0.member.node == node && $0.isConnected && !$0.isSuspected }
+    package func isUp(_ node: NodeID) -> Bool {
+        node == self.configuration.me.node
+            || self.peers.contains { $0.member.node == node && $0.isConnected && !$0.isSuspected }
     }
 
     // MARK: Decisions

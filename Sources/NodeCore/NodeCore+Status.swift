@@ -15,6 +15,15 @@ package struct GroupStatus: Sendable {
     package var isRecovering: Bool
 }
 
+/// A space as this node sees it, with a copy or without.
+package struct SpaceStatus: Sendable {
+    /// That it has now, also while it changes to another.
+    package var strategy: Strategy
+    package var leader: NodeID?
+    package var members: Membership
+    package var size: StateSize
+}
+
 package struct PeerStatus: Sendable {
     package var node: NodeID
     package var isUp: Bool
@@ -33,7 +42,7 @@ extension NodeCore {
                 commit: group.replica.commitIndex, applied: group.appliedIndex, last: group.replica.lastIndex,
                 isRecovering: !group.hasState || !group.replica.isWhole
                     || !(group.replica.committedMembership.voters.contains(self.configuration.me)
-                        || self.register.isAside(self.configuration.me.node))
+                        || self.register.isAside(self.configuration.me.node) || group.isLeaving)
             )
         }
     }
@@ -49,25 +58,27 @@ extension NodeCore {
 
     /// Whether this node serves: it knows who leads each group, its run's sessions are open, its state is read back and
     /// its log is whole.
-    package var isReady: Bool {
-        self.groups.allSatisfy {
-            ($0.origin.state == .open || ($0.id > .default && $0.origin.isEmpty)) && $0.servedBy != nil && $0.isSound
-        }
+    package var isReady: Bool { self.groups.allSatisfy(self.isReady) }
+
+    /// A placed space may be without its majority while the cluster has one: the others do not wait for it.
+    private func isReady(_ group: Group) -> Bool {
+        guard group.placement == nil else { return group.incoming?.machine == nil }
+        return (group.origin.state == .open || (group.id > .default && group.origin.isEmpty)) && group.servedBy != nil
+            && group.isSound
     }
 
     /// Whether it would be ready but for spaces whose copies that count are all away: those are in nobody's power.
     package var isReadyForOthers: Bool {
         self.groups.allSatisfy { group in
             (group.replica.strategy.isAppointed && group.servedBy == nil && group.replica.leader == nil)
-                || ((group.origin.state == .open || (group.id > .default && group.origin.isEmpty))
-                    && group.servedBy != nil && group.isSound)
+                || self.isReady(group)
         }
     }
 
-    /// Whether so many voters are within reach that each group that votes can decide.
+    /// Whether so many voters are within reach that each group that votes on all nodes can decide.
     package var reachesMajority: Bool {
         self.groups.allSatisfy { group in
-            group.replica.strategy.isAppointed
+            group.replica.strategy.isAppointed || group.placement != nil
                 || Quorum.decides(group.replica.membership) { member in
                     member == self.configuration.me
                         || self.peers.contains { $0.member == member && $0.isConnected && !$0.isSuspected }
@@ -77,8 +88,8 @@ extension NodeCore {
 
     /// Asks for a hand-over of the group's leadership, here or at the leader; nil where nobody is known to lead.
     package func transfer(_ id: GroupID, to node: NodeID?) -> NodeID? {
-        guard let group = self.group(id), let served = group.servedBy else { return nil }
-        if group.isLeader {
+        guard let group = self.entrance(id), let served = group.servedBy else { return nil }
+        if let group = group.copy, group.isLeader {
             _ = group.replica.transfer(to: node, now: self.now, into: &group.effects)
         } else {
             self.effects.messages.append((served.leader, .transfer(group: id, to: node ?? NodeID(0))))
@@ -95,7 +106,7 @@ extension NodeCore {
     /// The catalog says that a group is gone. That it lacks one says nothing.
     package func hasDropped(_ group: GroupID) -> Bool { self.catalog.spaces.hasDropped(group) }
 
-    /// Who votes in the system group: all nodes of the cluster, and each space is on all of them so far.
+    /// Who votes in the system group: all nodes of the cluster.
     package var nodes: [MemberID] { self.group(.system)!.replica.membership.voters }
 
     /// The newest voters of the system group that are known to be agreed, and a number that grows with each change of them.
@@ -106,19 +117,36 @@ extension NodeCore {
 
     /// Each node of the register: in how many groups of spaces it votes, follows without a vote, and leads.
     package var roles: [(node: NodeRegister.Node, votes: Int, follows: Int, leads: Int)] {
-        self.register.nodes.map { node in
-            let spaces = self.groups.filter { $0.id != .system }
-            return (
+        let spaces = self.spaces.map(self.status)
+        return self.register.nodes.map { node in
+            (
                 node,
-                spaces.count { $0.replica.committedMembership.voters.contains { $0.node == node.node } },
-                spaces.count { $0.replica.committedMembership.learners.contains { $0.node == node.node } },
-                spaces.count { $0.replica.leader?.node == node.node }
+                spaces.count { $0.members.voters.contains { $0.node == node.node } },
+                spaces.count { $0.members.learners.contains { $0.node == node.node } },
+                spaces.count { $0.leader == node.node }
             )
         }
     }
 
-    /// What the group has applied here, to look at on the core loop: another object where the state is made anew.
-    package func machine(of id: GroupID) -> (any StateMachine)? { self.group(id)?.machine }
+    package func status(of space: Space) -> SpaceStatus {
+        let id = space.group.id
+        let guest = self.guests[id]
+        let group = guest == nil ? self.groups[id] : nil
+        return SpaceStatus(
+            strategy: self.catalog.records[id]?.strategy ?? space.strategy,
+            leader: group?.replica.leader?.node ?? guest?.host,
+            members: group?.replica.committedMembership ?? self.members(of: id),
+            size: group.map { StateSize(of: $0.machine) } ?? guest?.size ?? StateSize())
+    }
+
+    /// By the copy that answers here, else by the catalog.
+    func members(of id: GroupID) -> Membership {
+        self.guests[id]?.placement.members ?? self.groups[id]?.replica.membership ?? Membership(voters: [])
+    }
+
+    /// What this node's clients are answered from, to look at on the core loop: another object where the state is made anew, and
+    /// an empty one where another node answers them.
+    package func machine(of id: GroupID) -> (any StateMachine)? { self.entrance(id)?.machine }
 
     /// - Parameter withOwn: also what this node alone knows of, as where no majority takes it into the ledger.
     package func incidentsJSON(withOwn: Bool = false) -> [UInt8] {

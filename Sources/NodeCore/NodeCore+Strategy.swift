@@ -33,7 +33,8 @@ extension NodeCore {
         group.replica.isHandingOver = true
         if votes || !space.strategy.isAppointed, !group.replica.hasSealed(record.version) {
             let isSealed = group.replica.seal(
-                record.version, registerVersion: self.register.version, wall: self.time(of: group), into: &group.effects
+                record.version, registerVersion: self.roster(of: group).version, wall: self.time(of: group),
+                into: &group.effects
             )
             group.replica.isHandingOver = isSealed
             self.effects.wantsTurn = true
@@ -54,7 +55,7 @@ extension NodeCore {
 
     /// A node whose copy is away: another strategy has to wait for it, as it may come back with more of the log than the others.
     package func missingCopy(of id: GroupID) -> NodeID? {
-        guard let members = self.group(id)?.replica.membership else { return nil }
+        let members = self.members(of: id)
         return (members.voters + members.learners).first { self.isAway($0) }?.node
     }
 

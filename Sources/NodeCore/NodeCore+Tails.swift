@@ -108,27 +108,32 @@ extension NodeCore {
     /// The first entry of a leader's term is applied; perhaps once more, as the state was made anew.
     func endStreams(of group: Group, at index: LogIndex) {
         defer { group.sessions.endStreams() }
+        let position = group.position(of: index)
+        group.host?.backlog.noteEnding(of: group.sessions, at: position)
         guard index > group.streamsEndedAt else { return }
         group.streamsEndedAt = index
-        let run = group.origin.run
-        let session = group.sessions.index(of: self.configuration.me.node, run: run)
-        guard session != nil || group.origin.state == .open else { return }
+        let session = group.sessions.index(of: self.configuration.me.node, run: group.origin.run)
+        self.endStream(of: group, applied: session.map { group.sessions[$0].lastSequence }, before: position.term)
+    }
+
+    /// - Parameter applied: the last command of this node's stream that the next leader has; nil: not even its beginning.
+    func endStream(of group: Entrance, applied: UInt64?, before term: Term) {
+        guard applied != nil || group.origin.state == .open else { return }
         let answered = group.origin.firstUnapplied - 1
-        let lost = answered - min(answered, session.map { group.sessions[$0].lastSequence } ?? 0)
+        let lost = answered - min(answered, applied ?? 0)
         if lost > 0 {
             self.effects.events.append(.writesLost(group.id, count: Int(lost)))
-            self.tails.lost.append((group.id, group.replica.log.term(at: index) ?? 0, lost))
+            self.tails.lost.append((group.id, term, lost))
         }
-        group.origin.beginAnew(as: run + 1, now: self.now)
-        // Its beginning was cut off too.
-        if session == nil { group.origin.state = .closed }
+        group.origin.beginAnew(as: group.origin.run + 1, now: self.now)
+        if applied == nil { group.origin.state = .closed }
         self.effects.wantsTurn = true
     }
 
     /// A snapshot took the place of entries that this node never applied, the end of its stream among them: what became of
     /// commands that were under way nobody knows.
-    func takeUpStream(of group: Group) {
-        var run = group.sessions.run(of: self.configuration.me.node)
+    func takeUpStream(of group: Entrance, sessionRun: Run) {
+        var run = sessionRun
         guard run != group.origin.run else { return }
         if run < group.origin.run {
             guard group.origin.state == .open else { return }

@@ -14,20 +14,29 @@ extension NodeCore {
     /// What a program has to know to take part.
     package var agreedVersion: UInt16 { self.catalog.version }
 
+    /// Whether all nodes' programs know spaces that are on some of them.
+    package var mayPlaceSpaces: Bool { self.agreedVersion >= WireCodec.placementVersion }
+
+    /// All nodes are there with a program that knows more than is agreed on: it will be in a moment.
+    package var isVersionAboutToRise: Bool { self.commonVersion > self.agreedVersion }
+
     func considerVersion() {
         guard self.agreedVersion != self.configuration.version, self.knows(self.agreedVersion) else { return }
         let system = self.group(.system)!
         guard system.isLeader, system.replica.hasCommittedInTerm, system.hasState,
             system.appliedIndex == system.replica.commitIndex, !self.hasUndecided(system)
         else { return }
+        if self.isVersionAboutToRise { self.decide(.raise(to: self.commonVersion), in: system) }
+    }
+
+    /// That all programs know; 0 while one is away, as it may come back with the program that it had.
+    private var commonVersion: UInt16 {
         var version = self.configuration.version
-        // One that is away may come back with the program that it had.
         for node in self.knownNodes where node != self.configuration.me.node {
-            guard let peer = self.peers.first(where: { $0.member.node == node }), peer.isConnected else { return }
+            guard let peer = self.peers.first(where: { $0.member.node == node }), peer.isConnected else { return 0 }
             version = min(version, peer.version)
         }
-        guard version > self.agreedVersion else { return }
-        self.decide(.raise(to: version), in: system)
+        return version
     }
 
     /// Whoever has to follow the logs.

@@ -63,8 +63,8 @@ extension NodeCore {
     func considerWaits() {
         guard !self.waits.isEmpty else { return }
         for at in self.waits.indices {
-            guard let group = self.group(self.waits[at].group) else { continue }
-            if group.isLeader {
+            guard let group = self.entrance(self.waits[at].group) else { continue }
+            if let group = group.copy, group.isLeader {
                 self.waits[at].best = max(0, self.copies(of: self.waits[at].index, in: group) - 1)
             } else if let served = group.servedBy, self.now - self.waits[at].asked > .milliseconds(2) {
                 self.lastCopiesTicket += 1

@@ -16,13 +16,18 @@ package final class NodeCore {
 
     /// Sorted by id.
     var groups: [Group] = []
+    /// Spaces whose requests no copy here answers. Sorted by id.
+    var guests: [Guest] = []
     /// Those that had a part in this turn. A hundred others cost nothing.
     var advanced: [Group] = []
     private(set) var ticks: UInt64 = 0
     /// Of the journal, as it was at the start: groups that the catalog has not shown yet, and those that are dropped.
     var recovered: [GroupID: RecoveredGroup] = [:]
-    /// What `groups` follow: the catalog's state, and its version.
-    var followed: (state: UInt64, changes: UInt64) = (0, 0)
+    /// What `groups` and `guests` follow.
+    var followed = CatalogSeen()
+    var hasPlacedSpaces = false
+    var catalogQuestion = CatalogQuestion.none
+    var placementsSeen: PlacementsSeen?
     /// Incarnations that this run has told the catalog to retire.
     var toldRetired: Set<MemberID> = []
     /// Some group's members have changed since it was last looked for who is gone.
@@ -47,6 +52,8 @@ package final class NodeCore {
     var held = (count: 0, bytes: 0)
     /// Bytes of all states at the last tick.
     var countedMemory = 0
+    /// That is `max-memory` or more, as the peers have been told.
+    var isFull = false
     /// The most that they had at any tick.
     package internal(set) var peakMemory = 0
     var waits: [Wait] = []
@@ -104,6 +111,7 @@ package final class NodeCore {
     var ledgerCheckedAt = Instant(nanoseconds: 0)
     var confirmations = Confirmations()
     var tails: TailReports
+    var vacancies: [GroupID: Vacancy] = [:]
     var recordsSeen: RecordsSeen?
     var areRecordsDue = false
     /// The last term in which this node looked at the records as the system group's leader.
@@ -202,6 +210,7 @@ package final class NodeCore {
             self.superviseSnapshots(of: group)
             self.considerReplacements(in: group)
             self.considerLeavers(in: group)
+            self.considerSettling(group)
             self.superviseHealing(of: group)
             self.superviseHoles(of: group)
             self.superviseTail(of: group)
@@ -210,8 +219,10 @@ package final class NodeCore {
             self.superviseJournalling(of: group)
             self.superviseDivergence(of: group)
         }
+        self.superviseGuests()
         self.countMemory()
         self.superviseRecords(isTick: true)
+        self.considerPlacements()
         self.superviseDisk()
         self.superviseClock()
         self.superviseRot()
@@ -226,10 +237,12 @@ package final class NodeCore {
 
     /// Where nothing is under way, nothing is looked after more than a few times a second, unless a time has come.
     private func isDueForTick(_ group: Group) -> Bool {
-        if group.id <= .default || !group.isQuiet || (self.ticks &+ group.id.rawValue >> 32) % 16 == 0 { return true }
+        if group.id <= .default || !group.isQuiet || self.isTurnOfQuiet(group.id) { return true }
         if let deadline = group.replica.deadline, deadline <= self.now { return true }
         return self.isTimeDue(for: group)
     }
+
+    func isTurnOfQuiet(_ id: GroupID) -> Bool { (self.ticks &+ id.rawValue >> 32) % 16 == 0 }
 
     // MARK: Inputs from the journal
 
@@ -268,6 +281,7 @@ package final class NodeCore {
         self.followRecords()
         self.superviseRecords(isTick: false)
         self.considerConfirmations()
+        for guest in self.guests where guest.isDue { self.advance(guest) }
         self.considerWaits()
         self.settleRuns()
         self.gatherJournal()
@@ -294,6 +308,10 @@ package final class NodeCore {
         self.giveTurns(in: group)
         self.serveReads(group)
         self.pumpCheckpoint(group)
+        if let host = group.host {
+            self.attendVisitors(of: group, host)
+            self.considerGuest(of: group, host)
+        }
         group.deadline = group.replica.deadline
     }
 
@@ -321,6 +339,7 @@ package final class NodeCore {
         }
         if group.effects.hasStanding {
             group.effects.hasStanding = false
+            self.tellStanding(of: group)
             self.areRecordsDue = true
         }
         if let index = group.effects.tail {
@@ -385,26 +404,15 @@ package final class NodeCore {
 
     /// The group that something has come for: it has a part in this turn. O(log groups).
     func group(_ id: GroupID) -> Group? {
-        let at = self.place(of: id)
-        guard at < self.groups.count, self.groups[at].id == id else { return nil }
-        self.groups[at].isDue = true
-        return self.groups[at]
+        let group = self.groups[id]
+        group?.isDue = true
+        return group
     }
 
     /// All of them, where something concerns each.
     func everyGroup() -> [Group] {
         for group in self.groups { group.isDue = true }
         return self.groups
-    }
-
-    /// Where a group stands, or would stand, in `groups`.
-    func place(of id: GroupID) -> Int {
-        var (low, high) = (0, self.groups.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if self.groups[middle].id < id { low = middle + 1 } else { high = middle }
-        }
-        return low
     }
 
     // MARK: Stopping
@@ -417,7 +425,7 @@ package final class NodeCore {
         guard !self.isStopping else { return }
         self.isStopping = true
         self.stopBegan = self.now
-        let led = self.groups.filter(\.isLeader).map { ($0.id, $0.replica.term) }
+        let led = self.groups.filter { $0.isLeader && !$0.isOnlyCopy }.map { ($0.id, $0.replica.term) }
         if !self.hasLeft {
             self.incidents.plannedStop(
                 run: self.configuration.run, led: self.peers.isEmpty ? [] : led, now: self.now, wall: self.wall)
@@ -431,7 +439,7 @@ package final class NodeCore {
     private func continueStop() {
         guard !self.isStopped else { return }
         var leads = false
-        for group in self.everyGroup() where group.isLeader && !self.peers.isEmpty {
+        for group in self.everyGroup() where group.isLeader && !self.peers.isEmpty && !group.isOnlyCopy {
             leads = true
             if !group.replica.isTransferring {
                 _ = group.replica.transfer(
@@ -444,7 +452,7 @@ package final class NodeCore {
             (self.group(.system)!.origin.isEmpty && !self.incidents.awaitsHandOver)
             || self.now - self.stopBegan >= Self.patienceForAccount
         let isQuiet =
-            self.groups.allSatisfy { $0.id == .system || $0.origin.isEmpty }
+            self.groups.allSatisfy { $0.id == .system || $0.origin.isEmpty } && self.guests.allSatisfy(\.origin.isEmpty)
             && (self.awaitingJournal.isEmpty || !self.disk.isWell)
         if (!leads && isQuiet && isAccountKept) || self.now - self.stopBegan >= Self.patienceForRequests {
             self.isStopped = true

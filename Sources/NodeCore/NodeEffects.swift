@@ -218,7 +218,9 @@ package enum NodeEvent: Sendable {
     case stateTooLarge(GroupID, bytes: Int)
     /// The cluster has agreed on a version that this program does not know. The node ends; nothing is lost.
     case programTooOld(agreed: UInt16)
-    /// The catalog has a new space, or has one no more.
+    /// Other nodes keep the space now.
+    case copyDeleted(GroupID)
+    /// This node keeps a copy of a space; the catalog has a space no more.
     case groupOpened(GroupID)
     case groupClosed(GroupID)
 }

@@ -68,6 +68,7 @@ struct OriginStream {
     var outstandingCommands: Int { self.waiting.count }
     var hasUnsent: Bool { self.buildingCount > 0 || self.unsent < self.blocks.count }
     var isEmpty: Bool { self.waiting.isEmpty }
+    var hasAttachedReads: Bool { !self.reads.isEmpty }
     var nextSequence: UInt64 { self.firstUnapplied + UInt64(self.waiting.count) }
 
     /// Of commands that have a block to themselves.

@@ -22,6 +22,12 @@ struct ReadQueue {
         /// A time entry was asked for, for the item at `next`, when the state had applied this much.
         var timeAskedAt: LogIndex?
         var asked = Instant(nanoseconds: 0)
+        /// Where they are another node's: whose, and under which ticket of its own.
+        var guest: (visitor: Visitor, ticket: UInt64)?
+
+        var unanswered: [[UInt8]] {
+            self.items[self.next...].map { Array(self.bytes[$0.offset..<$0.offset + $0.count]) }
+        }
 
         mutating func removeAll() {
             self.ticket = 0
@@ -30,6 +36,7 @@ struct ReadQueue {
             self.items.removeAll(keepingCapacity: true)
             self.next = 0
             self.timeAskedAt = nil
+            self.guest = nil
         }
     }
 
@@ -41,11 +48,46 @@ struct ReadQueue {
     private(set) var byteCount = 0
 
     mutating func append(_ command: UnsafeRawBufferPointer, for client: ClientID, now: Instant) {
-        if self.batches.last.map({ $0.ticket != 0 || $0.index != nil }) ?? true {
-            var batch = self.spare.popLast() ?? Batch()
-            batch.created = now
-            self.batches.append(batch)
+        if self.batches.last.map({ $0.ticket != 0 || $0.index != nil || $0.guest != nil }) ?? true {
+            self.beginBatch(now: now)
         }
+        self.add(command, for: client)
+    }
+
+    /// A guest's, in a batch of their own.
+    mutating func append(_ commands: [[UInt8]], for visitor: Visitor, ticket: UInt64, now: Instant) {
+        self.beginBatch(now: now)
+        self.batches[self.batches.count - 1].guest = (visitor, ticket)
+        for command in commands { command.withUnsafeBytes { self.add($0, for: 0) } }
+    }
+
+    /// Those of this node's clients that wait in another queue are asked anew in this one; the other is emptied.
+    mutating func takeOwn(of other: inout ReadQueue) {
+        for batch in other.batches where batch.guest == nil {
+            for (item, command) in zip(batch.items[batch.next...], batch.unanswered) {
+                command.withUnsafeBytes { self.append($0, for: item.client, now: batch.created) }
+            }
+        }
+        other = ReadQueue()
+    }
+
+    /// The oldest read is answered by another node: whose is it? Nil where those under that ticket were given up.
+    mutating func removeNext(under ticket: UInt64) -> ClientID? {
+        guard ticket != 0, self.batches.first?.ticket == ticket else { return nil }
+        let client = self.batches[0].items[self.batches[0].next].client
+        self.batches[0].next += 1
+        self.count -= 1
+        if self.batches[0].next == self.batches[0].items.count { self.removeFirst() }
+        return client
+    }
+
+    private mutating func beginBatch(now: Instant) {
+        var batch = self.spare.popLast() ?? Batch()
+        batch.created = now
+        self.batches.append(batch)
+    }
+
+    private mutating func add(_ command: UnsafeRawBufferPointer, for client: ClientID) {
         let last = self.batches.count - 1
         let offset = self.batches[last].bytes.count
         self.batches[last].bytes.append(contentsOf: command)

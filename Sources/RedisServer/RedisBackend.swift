@@ -28,9 +28,6 @@ package protocol RedisBackend: AnyObject {
     /// Keys of a space for whose elements clients wait: a notice is wanted when one has some.
     func awaits(_ keys: Set<DatabaseKey>, in space: GroupID)
 
-    /// The command as it is to be asked again and again: `$` is what a stream has last now. Nil: as it is.
-    func settled(_ command: UnsafeRawBufferPointer, in space: GroupID) -> [UInt8]?
-
     /// Of a space at all its nodes, as far as this one has applied it.
     func value(of setting: CacheSetting, in space: GroupID) -> [UInt8]
 

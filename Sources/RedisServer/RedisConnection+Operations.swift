@@ -72,9 +72,6 @@ extension RedisConnection {
     func submitWaiting(_ spec: CommandSpec, _ arguments: RedisArguments) {
         var command: [UInt8] = []
         arguments.encode(spec.id, database: self.database, into: &command)
-        if let settled = command.withUnsafeBytes({ self.server.backend?.settled($0, in: self.space) }) {
-            command = settled
-        }
         let kind: OperationKind = spec.kind == .read ? .read : .write
         let waits = self.server.noteWaiting(self, kind, command)
         self.submit(kind, command, waits ? .blocking : .command)

@@ -53,6 +53,7 @@ extension RedisServer {
                 self.publish(.channel, Array("__keyevent@\(database)__:".utf8) + event, key.key, to: clients)
             }
         case .slow: break
+        case .settled(let command): clients.waiting.settle(client, command)
         case .ready(let key): self.wake(key, clients)
         case .vanished(let key): self.streamVanished(key, clients)
         case .forgotten(let listener):

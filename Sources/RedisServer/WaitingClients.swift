@@ -72,6 +72,10 @@ struct WaitingClients {
         return self.clients.remove(at: at)
     }
 
+    mutating func settle(_ id: ConnectionID, _ command: [UInt8]) {
+        if let at = self.clients.firstIndex(where: { $0.connection == id }) { self.clients[at].command = command }
+    }
+
     enum Next {
         /// The client gets the reply.
         case answered

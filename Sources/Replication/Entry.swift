@@ -111,8 +111,8 @@ public struct Membership: Hashable, Sendable {
     public var outgoing: [MemberID]
     /// Receive the log and do not count. Sorted.
     public var learners: [MemberID]
-    /// Version of the cluster's register of nodes that the change was made of. A leader with an older one changes nothing: it
-    /// would bring a node back that was removed since.
+    /// Version of the cluster's register of nodes, or of the space's placement, that the change was made of. A leader with an
+    /// older one changes nothing: it would bring a node back that was removed since.
     public var registerVersion: UInt64 = 0
     /// Version of the catalog's record of the group, where this is a seal (`Replica+Seal`); else 0.
     public var seal: UInt64 = 0
@@ -121,6 +121,15 @@ public struct Membership: Hashable, Sendable {
         self.voters = Self.canonical(voters)
         self.outgoing = Self.canonical(outgoing)
         self.learners = Self.canonical(learners)
+    }
+
+    /// Voters of both sets, and learners.
+    package var all: [MemberID] { self.voters + self.outgoing + self.learners }
+
+    /// Whether any disk of the node is among them.
+    package func names(_ node: NodeID) -> Bool {
+        self.voters.contains { $0.node == node } || self.outgoing.contains { $0.node == node }
+            || self.learners.contains { $0.node == node }
     }
 
     // A member that stood there twice would count twice.

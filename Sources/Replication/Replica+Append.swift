@@ -361,9 +361,9 @@ extension Replica {
         from leader: MemberID, term: Term, now: Instant, into effects: inout Effects
     ) -> Bool {
         defer { self.checkInvariants() }
-        guard term >= self.term, term < Message.numberLimit, !self.isAbstaining, self.knowsEra(of: term) else {
-            return false
-        }
+        guard term >= self.term, term < Message.numberLimit, !self.isAbstaining, self.knowsEra(of: term),
+            !self.isBeforeFloor(term)
+        else { return false }
         return self.follow(leader, term: term, now: now, into: &effects) && self.isWithoutTail
     }
 

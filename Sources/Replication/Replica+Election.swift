@@ -60,6 +60,7 @@ extension Replica {
     /// 3. If A, no voter by its own log, did not stand, nobody would ever lead again.
     var mayStand: Bool {
         if self.isMembershipHidden || self.strategy.authority != .vote || !self.knowsEra(of: self.term) { return false }
+        if self.end < self.configuration.floor { return false }
         if self.isVoter { return true }
         let last = self.memberships.count - 1
         guard last > 0, self.memberships[last].index > self.commitIndex else { return false }
@@ -270,8 +271,13 @@ extension Replica {
     // MARK: Who is better
 
     private func isAtLeastAsGood(_ other: Message.Candidacy) -> Bool {
-        (other.lastTerm, other.lastIndex) >= (self.log.lastTerm, self.log.lastIndex)
+        LogPosition(term: other.lastTerm, index: other.lastIndex) >= max(self.end, self.configuration.floor)
     }
+
+    private var end: LogPosition { LogPosition(term: self.log.lastTerm, index: self.log.lastIndex) }
+
+    /// Whether a term is one that a deleted copy of this member may have known to be over.
+    func isBeforeFloor(_ term: Term) -> Bool { max(term, self.term) < self.configuration.floor.term }
 
     /// Whether this replica, a candidate itself, comes before the other in the order of candidates.
     private func standsBefore(_ other: Message.Candidacy, of member: MemberID) -> Bool {

@@ -5,6 +5,14 @@ public struct Standing: Sendable, BitwiseCopyable {
     public var log: Message.Candidacy
 }
 
+extension Standing {
+    package init(_ member: MemberID, term: Term, end: LogPosition) {
+        self.init(
+            member: member, term: term,
+            log: Message.Candidacy(lastIndex: end.index, lastTerm: end.term, transfer: false))
+    }
+}
+
 /// Where a leader may acknowledge what others lack (`Strategy.fateOfTail`).
 ///
 /// - Who leads next is asked for: each member adopts a term that nobody leads, and says how far its log goes. The system

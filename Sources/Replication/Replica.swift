@@ -24,6 +24,14 @@ public struct ReplicaConfiguration: Sendable {
     /// Bytes of log in memory (`Log.memoryBytes`) beyond which no more entries are taken in, but for a leader's few small
     /// ones that bring it to a snapshot.
     public var maxLogBytes = 1 << 30
+    /// This member may have had a copy before, and deleted it with all that it had promised: an entry that was committed when it
+    /// was a member no more. Until its log is there again it does not stand, votes as if it had that entry, and follows nobody of an
+    /// earlier term.
+    ///
+    /// 1. A, B and C found a group. It moves to D, E and F; A and B delete their copies. C is away.
+    /// 2. A is to have a copy again, and begins with an empty log.
+    /// 3. C comes back. By its log it needs the vote of A alone, and would lead beside D.
+    package var floor = LogPosition()
 
     public init(group: GroupID, me: MemberID, hashKey: HashKey, seed: UInt64) {
         self.group = group
@@ -277,6 +285,7 @@ public struct Replica: ~Copyable {
         defer { self.checkInvariants() }
         guard message.group == self.configuration.group, message.to == self.configuration.me,
             message.from != self.configuration.me, message.term < Message.numberLimit,
+            !self.isBeforeFloor(message.term),
             self.isMember(message.from) || message.term >= self.term || message.isForAnyone
         else { return }
         guard self.knowsEra(of: message.term) else {

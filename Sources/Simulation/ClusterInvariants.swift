@@ -15,12 +15,15 @@ struct ClusterInvariants {
         var term: Term
     }
 
+    /// Those of the cluster's birth, and of the first spaces.
+    static let groups = World.groups + PlacedLoad.groups
+
     /// Who led a term: node and life of the process.
     private var leaders: [Leadership: (node: UInt32, life: Int)] = [:]
     /// The entry at an index of a term.
     private var entries: [Place: Hash128] = [:]
     /// By group, from index 1 on: the committed entry, and a term by which it was.
-    private(set) var committed: [[(hash: Hash128, term: Term)]] = [[], []]
+    private(set) var committed: [[(hash: Hash128, term: Term)]] = Self.groups.map { _ in [] }
     private var digests: [Place: Hash128] = [:]
 
     var leaderCount: Int { self.leaders.count }
@@ -46,7 +49,7 @@ struct ClusterInvariants {
 
     /// Looks at one core after its turn.
     mutating func check(_ core: NodeCore, of node: SimulatedNode, maxLogBytes: Int) throws {
-        for (at, group) in World.groups.enumerated() {
+        for (at, group) in Self.groups.enumerated() {
             guard let view = core.inspect(group) else { continue }
             if view.role == .leader {
                 if !node.wasLeader[at] { try self.checkLeader(core, view, at, group, node) }

@@ -146,6 +146,7 @@ extension World {
     /// When all is quiet: states, ledgers and the clients' history.
     func checkEnd() throws {
         try self.checkSpaces()
+        try self.checkPlacedSpaces()
         try self.checkApplications()
         for group in self.groupsOfAll ?? Self.groups {
             let digests = self.present.map { $0.core?.stateDigest(group) }

@@ -160,4 +160,7 @@ package struct SimulationReport: Sendable {
     package var strategyChanges: Int
     /// From the healing to full service with equal states.
     package var recovery: Nanoseconds
+    /// Of spaces on some of the nodes.
+    package var copiesDeleted = 0
+    package var answeredWithoutCopy = 0
 }

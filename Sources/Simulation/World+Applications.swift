@@ -52,8 +52,8 @@ extension World {
         let (bug, number) = (self.options.bug, UInt64(node.number))
         return { _, _ in
             let cache = CacheMachine(shardCount: 16, hashKey: hashKey)
-            guard hasApplications else { return cache }
             cache.notifies = true
+            guard hasApplications else { return cache }
             let wait = CommandCoding.encode(.blpop, ApplicationLoad.wait)
             cache.awaited = Set(wait.withUnsafeBytes { CommandTable.patience(of: $0)!.keys })
             guard let bug, bug.isOfMachine else { return cache }

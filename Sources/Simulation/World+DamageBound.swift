@@ -1,3 +1,4 @@
+import Catalog
 import NodeCore
 import Replication
 
@@ -40,27 +41,32 @@ extension World {
     func isMinorityDamaged(with node: SimulatedNode) -> Bool {
         let voting = self.voting
         let damaged = voting.count { $0 === node || !self.damage(of: $0).isEmpty }
-        return damaged * 2 < voting.count && !self.isChangingNodes
+        return damaged * 2 < voting.count && damaged <= self.maxDamagedOfPlaced && !self.isChangingNodes
     }
 
     /// Whether no node is damaged in another way than this one. Not with a lone node: nobody has what it lacks.
     func isOnlyDamaged(_ way: NodeDamage) -> Bool {
-        self.nodes.count > 1 && !self.isChangingNodes
+        self.nodes.count > 1 && self.placed == nil && !self.isChangingNodes
             && self.present.allSatisfy { self.damage(of: $0).isSubset(of: way) }
     }
 
     /// The first groups, and those of the spaces that the newest catalog has: a disk that was lost may be made good in `default`
     /// long before it is in a space that was made later.
     var livingGroups: [GroupID] {
-        let newest = self.nodes.compactMap(\.core).max {
-            $0.inspect(.system)?.applied ?? 0 < $1.inspect(.system)?.applied ?? 0
-        }
-        return Self.groups + (newest?.spaces.map(\.group.id).filter { $0 != .default } ?? [])
+        Self.groups + self.newestSpaces.filter { $0.placement == nil && $0.group.id != .default }.map(\.group.id)
+    }
+
+    private var newestSpaces: [Space] {
+        self.nodes.compactMap(\.core).max { $0.inspect(.system)?.applied ?? 0 < $1.inspect(.system)?.applied ?? 0 }?
+            .spaces ?? []
     }
 
     /// As the leaders of all groups have it committed.
     private func isVoterAgain(_ node: SimulatedNode) -> Bool {
         node.member != node.lostMember
+            && self.newestSpaces.compactMap(\.placement).allSatisfy {
+                !$0.holders.contains(node.member.node) || $0.members.voters.contains(node.member)
+            }
             && self.livingGroups.allSatisfy { group in
                 self.nodes.contains {
                     guard let view = $0.core?.inspect(group), view.role == .leader else { return false }

@@ -1,3 +1,4 @@
+import Catalog
 import NodeCore
 import Replication
 
@@ -74,6 +75,7 @@ extension World {
         let demands: [(String, Bool)] = [
             ("equal logs", self.isSettled), ("all votes", self.hasAllVoters),
             ("no node on its way", !self.isChangingNodes),
+            ("copies where they belong", self.arePlacementsSettled),
             ("a complete ledger", self.isLedgerComplete),
             ("right states", self.present.allSatisfy { !self.isWrong($0) && $0.core?.isReady ?? false }),
             ("nothing rotten", self.isClean),
@@ -101,6 +103,9 @@ extension World {
             text += "; incarnation \(node.member.incarnation), open lost disks \(core.lostDisksOpen)"
             let links = self.nodes.filter { node.peers[$0.index].link != nil }.map { "\($0.number)" }
             text += "; connected to \(links.joined(separator: ", "))"
+        }
+        for space in self.present[0].core?.spaces ?? [] {
+            if let placement = space.placement { text += "\n  \(space.group.id), \(space.copies) copies: \(placement)" }
         }
         for (at, slot) in self.clients.slots.enumerated()
         where !slot.owed.isEmpty || slot.satisfied < Self.demandedOfEach {

@@ -19,7 +19,8 @@ extension World {
         invariant(isFirst || self.options.bug != .breaksInvariant, "planted, at \(self.now) ns")
         // A third of the first nodes have the program of before, until they are started again.
         node.version =
-            isFirst && self.founders.contains(node.member) && (self.options.seed &+ UInt64(node.index)) % 3 == 0
+            isFirst && self.placed == nil && self.founders.contains(node.member)
+                && (self.options.seed &+ UInt64(node.index)) % 3 == 0
             ? CatalogMachine.firstVersion : WireCodec.highestVersion
         let wasOff = node.power == .off
         guard var identity = try self.identity(of: node) else { return }
@@ -63,10 +64,10 @@ extension World {
         node.hasBegun = false
         node.wakeAt = nil
         node.lastTurn = self.now
-        node.checkedCommit = [0, 0]
+        node.checkedCommit = ClusterInvariants.groups.map { _ in 0 }
         node.checkedMajority = [0, 0]
-        node.checkedApplied = [0, 0]
-        node.wasLeader = [false, false]
+        node.checkedApplied = node.checkedCommit
+        node.wasLeader = ClusterInvariants.groups.map { _ in false }
         node.peers = self.nodes.map { _ in SimulatedNode.Peer() }
         node.beginsAnew = nil
 
@@ -310,13 +311,15 @@ extension World {
         for (to, message) in core.effects.messages { self.post(message, from: node, to: to) }
         self.flush(node)
         if core.effects.hasNewRegister { self.keepRegister(of: node) }
+        self.noteSkips(core.effects.events, node)
         for reply in core.effects.replies where reply.client < NodeChanges.firstClient {
+            let bytes = core.effects.replyBytes[reply.offset..<reply.offset + reply.count]
+            if try self.takePlaced(reply, bytes, node) { continue }
             if case .notice = reply.outcome {
-                try self.noticed(core.effects.replyBytes[reply.offset..<reply.offset + reply.count], node)
+                try self.noticed(bytes, node)
                 continue
             }
             if reply.client >= ApplicationLoad.firstClient, reply.client < SpaceLoad.firstClient {
-                let bytes = core.effects.replyBytes[reply.offset..<reply.offset + reply.count]
                 try self.applicationAnswered(reply.client, bytes, reply.outcome, node)
                 continue
             }
@@ -324,7 +327,6 @@ extension World {
                 self.spaceAnswered(reply.client, reply.outcome, node)
                 continue
             }
-            let bytes = core.effects.replyBytes[reply.offset..<reply.offset + reply.count]
             try self.clientAnswered(reply.client, bytes, reply.outcome)
             if self.options.bug == .repliesTwice { try self.clientAnswered(reply.client, bytes, reply.outcome) }
         }
@@ -463,6 +465,7 @@ extension World {
             self.note(.writesLost, node, raw(group), UInt64(count))
         case .groupOpened(let group): try self.checkOpened(group, node)
         case .groupClosed: break
+        case .copyDeleted: self.counts.copiesDeleted += 1
         }
     }
 

@@ -37,6 +37,7 @@ struct SpaceLoad {
 
 extension World {
     func beginSpaces() {
+        guard self.options.workload != .placed else { return }
         guard self.options.seed % 3 == 0 || self.options.bug?.concernsSpaces == true else { return }
         self.spaces = SpaceLoad(seed: self.options.seed)
         self.after(.milliseconds(300)) { try $0.spacesAct() }
@@ -110,6 +111,7 @@ extension World {
 
     /// The groups that all nodes are to have in the end: nil while a node has others.
     var groupsOfAll: [GroupID]? {
+        guard self.placed == nil else { return Self.groups }
         let groups = self.present.map { $0.core?.groupStatus.map(\.id) ?? [] }
         guard let spaces = self.present[0].core?.spaces, groups.allSatisfy({ $0 == groups[0] }),
             groups[0].count == spaces.count + 1

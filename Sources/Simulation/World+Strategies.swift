@@ -31,7 +31,8 @@ extension World {
         guard let core = self.nodes.lazy.compactMap(\.core).first else { return 0 }
         let isAppointed = self.options.strategy.isAppointed
         return core.spaces.reduce(0) { count, space in
-            let isBornSo = isAppointed && (space.group.id == .default || self.spaces!.appointed.contains(space.name))
+            let isBornSo =
+                isAppointed && (space.group.id == .default || self.spaces?.appointed.contains(space.name) ?? true)
             return count + Int(core.inspect(space.group.id)?.term.era ?? 0) - (isBornSo ? 1 : 0)
         }
     }

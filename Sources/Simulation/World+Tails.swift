@@ -80,7 +80,7 @@ extension World {
 
     /// Entries of a group that were kept and are in no log.
     func cutOff(_ group: GroupID) -> [Quarantine.Record] {
-        guard let history = self.nodes[0].core?.termHistory(of: group) else { return [] }
+        guard let history = self.present[0].core?.termHistory(of: group) else { return [] }
         let kept = self.tails.kept[group]?.values.filter { !history.has($0.index, of: $0.term) } ?? []
         return kept.sorted { ($0.term, $0.index) < ($1.term, $1.index) }
     }
@@ -88,7 +88,7 @@ extension World {
     /// In the end: all that was acknowledged is in the log or was kept, and of one leader's no more than may be.
     func checkTails() throws -> LostWrites {
         var lost = LostWrites()
-        guard self.mayLoseTails, let history = self.nodes[0].core?.termHistory(of: .default) else { return lost }
+        guard self.mayLoseTails, let history = self.present[0].core?.termHistory(of: .default) else { return lost }
         let kept = self.cutOff(.default)
         var writes: [Term: UInt64] = [:]
         // In their order: a run that fails names the same entry when it is run again.

@@ -76,6 +76,7 @@ package final class World {
     var snapshotRot: [SnapshotRot] = []
     var spaces: SpaceLoad?
     var applications: ApplicationLoad?
+    var placed: PlacedLoad?
     var tails = Tails()
     /// Members that were to lose their vote in a group and are to have it again.
     var demoted: [(group: GroupID, node: Int)] = []
@@ -112,6 +113,8 @@ package final class World {
         var strategyWishes: UInt64 = 0
         var writesLost = 0
         var entriesLost = 0
+        var copiesDeleted = 0
+        var answeredWithoutCopy = 0
     }
 
     // The shell's numbers.
@@ -182,6 +185,7 @@ package final class World {
         }
         self.beginSpaces()
         self.beginApplications()
+        self.beginPlacement()
         self.beginNodeChanges()
         for fault in self.schedule.faults { self.queue.add(.fault(fault), at: fault.time) }
         self.queue.add(.heal, at: self.options.faultTime)
@@ -230,6 +234,8 @@ package final class World {
             tailsCutOff: self.counts.tailsCutOff, entriesLost: self.counts.entriesLost,
             writesLost: self.counts.writesLost, strategyChanges: self.strategyChanges,
             recovery: self.recoveredAt - self.healedAt)
+        report.copiesDeleted = self.counts.copiesDeleted
+        report.answeredWithoutCopy = self.counts.answeredWithoutCopy
         for operation in self.clients.operations {
             report.operations += 1
             switch operation.outcome {

@@ -135,6 +135,7 @@ final class DirectBackend: RedisBackend {
                 machine.time = clock
                 _ = machine.read(command, random: self.index, clock: clock, reply: &self.reply)
             }
+            machine.noteSettled(command)
         }
         self.takeNotices(of: space, for: connection)
         // Delivering may let the connection submit again.
@@ -160,10 +161,6 @@ final class DirectBackend: RedisBackend {
     }
 
     func awaits(_ keys: Set<DatabaseKey>, in space: GroupID) { self.machines[space]?.awaited = keys }
-
-    func settled(_ command: UnsafeRawBufferPointer, in space: GroupID) -> [UInt8]? {
-        self.machines[space]?.withLastIDs(command)
-    }
 
     func value(of setting: CacheSetting, in space: GroupID) -> [UInt8] {
         self.machines[space]?.value(of: setting) ?? []

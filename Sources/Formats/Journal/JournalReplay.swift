@@ -28,8 +28,12 @@ struct JournalReplay {
     /// What is lost may be newer than all that is read: why.
     private var lost: String?
 
+    /// A group that is named after it was dropped is another copy, which began empty.
     private mutating func at(_ id: GroupID) -> Int {
-        if let at = self.states.firstIndex(where: { $0.group == id }) { return at }
+        if let at = self.states.firstIndex(where: { $0.group == id }) {
+            self.states[at].isDropped = false
+            return at
+        }
         self.states.append(State(group: id))
         return self.states.count - 1
     }

@@ -33,6 +33,8 @@ public enum PeerMessage: Sendable, Equatable {
     /// What the sender knows to be committed contradicts the log of the group's leader in this term, the receiver; or the sender
     /// leads, and a majority has its log.
     case contradiction(group: GroupID, term: Term)
+    /// Of a space that is on some of the nodes.
+    case guest(GuestMessage)
     /// What the sender's state at a checkpoint is, for everyone to compare with theirs.
     case stateDigest(StateDigest)
     /// Does your core answer? It does so at once, with what its heartbeat says.

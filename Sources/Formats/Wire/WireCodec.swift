@@ -5,11 +5,13 @@ public import Replication
 public enum WireCodec {
     /// Lowest and highest version of what nodes say to each other, and write into their logs, that this program knows.
     public static let lowestVersion: UInt16 = 1
-    public static let highestVersion: UInt16 = 3
+    public static let highestVersion: UInt16 = 4
     /// The lowest that can encrypt a connection. The messages are the same.
     package static let encryptingVersion: UInt16 = 2
     /// The lowest that knows that entries have versions (`CommandsPayload`).
     package static let entryVersion: UInt16 = 3
+    /// The lowest that knows spaces on some of the nodes.
+    package static let placementVersion: UInt16 = 4
     /// A frame's length beyond which it is refused: the largest entry, with room.
     public static let maxFrameBytes = 24 << 20
     public static let headerBytes = 8
@@ -46,6 +48,7 @@ public enum WireCodec {
         case nodes = 51
         case forwarded = 52
         case contradiction = 53
+        case guest = 54
     }
 
     // MARK: Encoding
@@ -134,6 +137,10 @@ public enum WireCodec {
             out.append(littleEndian: node.rawValue)
             out.append(littleEndian: run)
             out.append(UInt8(isLost ? 1 : 0))
+        case .guest(let message):
+            out.append(Kind.guest.rawValue)
+            out.append(littleEndian: message.group.rawValue)
+            message.body.encode(into: &out)
         case .contradiction(let group, let term):
             out.append(Kind.contradiction.rawValue)
             out.append(littleEndian: group.rawValue)
@@ -381,6 +388,7 @@ public enum WireCodec {
             let node = NodeID(try reader.read(UInt32.self))
             let run = try reader.read(UInt64.self)
             return .suspicion(of: node, run: run, isLost: try reader.read(UInt8.self) != 0)
+        case .guest: return .guest(GuestMessage(group, try GuestMessage.Body(&reader)))
         case .contradiction:
             return .contradiction(group: group, term: try reader.read(UInt64.self))
         case .nodes:
@@ -512,7 +520,7 @@ public enum WireCodec {
             return .entries(answers)
         case .forward, .forwarded, .snapshot, .snapshotReply, .advanceTime, .copies, .copiesReply, .transfer, .runs,
             .snapshotBlocksWanted, .snapshotBlocks, .snapshotWanted, .checkpointWanted, .stateDigest, .writesRefused,
-            .question, .answer, .suspicion, .nodes, .contradiction:
+            .question, .answer, .suspicion, .nodes, .contradiction, .guest:
             throw MalformedBytes("not a replica's message")
         }
     }

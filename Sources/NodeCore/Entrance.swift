@@ -1,0 +1,79 @@
+import DequeModule
+import Replication
+
+/// Where the requests of this node's clients enter a group, and wait for their answers: at this node's member of it (`Group`), or,
+/// where it has none that could answer, at a `Guest`.
+class Entrance {
+    final let id: GroupID
+    /// A guest's stays empty: it is asked only what can be told of a command by itself.
+    final var machine: any StateMachine {
+        didSet {
+            self.stateVersion += 1
+            self.isReadPaused = false
+        }
+    }
+    /// Counts the states that took the place of one before.
+    final private(set) var stateVersion: UInt64 = 0
+    /// Has a part in the next turn.
+    final var isDue = true
+
+    /// This node's own commands.
+    final var origin: OriginStream
+    final var reads = ReadQueue()
+    /// A read has paused, or is worked on: it goes on before anything else.
+    final var isReadPaused = false
+    /// Clients whose next request is a large write that waits for its turn, and until when; oldest first.
+    final var largeWrites: Deque<(client: ClientID, until: Instant)> = []
+
+    /// (leader, term) that the stream's blocks were last sent to.
+    final var servedBy: (leader: NodeID, term: Term)?
+    /// Since when no leader has been known that could be reached.
+    final var unservedSince: Instant?
+    final var bound = LogBound()
+    /// Since when fewer copies are there than writes need.
+    final var shortSince: Instant?
+
+    init(id: GroupID, machine: any StateMachine, origin: OriginStream) {
+        self.id = id
+        self.machine = machine
+        self.origin = origin
+    }
+
+    /// The replica that answers here; nil at a guest.
+    var copy: Group? { nil }
+
+    /// All that is under way at the other one goes on here.
+    final func takeRequests(of other: Entrance) {
+        if other.isReadPaused { other.machine.abandonRead() }
+        other.isReadPaused = false
+        swap(&self.origin, &other.origin)
+        swap(&self.largeWrites, &other.largeWrites)
+        self.reads.takeOwn(of: &other.reads)
+        self.isDue = true
+    }
+
+    /// What has no answer goes out again: commands and reads.
+    final func askAgain(ofNewLeader isNew: Bool, now: Instant) {
+        if self.origin.state == .opening { self.origin.state = .closed }
+        self.origin.resend(toNewLeader: isNew, now: now)
+        self.reads.failAll()
+    }
+}
+
+/// Sorted by group.
+extension Array where Element: Entrance {
+    /// Where a group stands, or would stand. O(log count).
+    func place(of id: GroupID) -> Int {
+        var (low, high) = (0, self.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if self[middle].id < id { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+
+    subscript(id: GroupID) -> Element? {
+        let at = self.place(of: id)
+        return at < self.count && self[at].id == id ? self[at] : nil
+    }
+}

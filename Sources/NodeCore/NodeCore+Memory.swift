@@ -1,0 +1,41 @@
+import Catalog
+import Formats
+package import Replication
+
+/// What the states take, against `max-memory`.
+extension NodeCore {
+    /// Where nodes keep different spaces, this node's own memory does not tell of the others':
+    ///
+    /// 1. Node 3 keeps the spaces `a` and `b`. Node 1 keeps `a` alone, and node 5 `b`.
+    /// 2. Clients of 1 and 5 fill each to `max-memory`. Node 3 has to take both.
+    func hasRoom(for bytes: Int, in entrance: Entrance) -> Bool {
+        guard (entrance.copy.map(self.usedMemory) ?? 0) + bytes <= self.configuration.maxMemory else { return false }
+        guard self.hasPlacedSpaces else { return true }
+        for at in self.peers.indices where self.peers[at].isFull && self.peers[at].isConnected {
+            let placement = entrance.copy?.placement ?? self.guests[entrance.id]?.placement
+            if placement?.admits(self.peers[at].member.node) ?? true { return false }
+        }
+        return true
+    }
+
+    /// Of all states: this one as it is now, the others as they were at the last tick.
+    private func usedMemory(with group: Group) -> Int {
+        self.countedMemory - group.countedMemory + group.machine.usedMemory
+    }
+
+    /// What `max-memory` is compared with, the group's state being the one that changes.
+    package func usedMemory(with id: GroupID) -> Int { self.group(id).map(self.usedMemory) ?? self.countedMemory }
+
+    func countMemory() {
+        self.countedMemory = 0
+        for group in self.groups {
+            group.countedMemory = group.machine.usedMemory
+            self.countedMemory += group.countedMemory
+        }
+        self.peakMemory = max(self.peakMemory, self.countedMemory)
+        let isFull = self.hasPlacedSpaces && self.countedMemory >= self.configuration.maxMemory
+        guard isFull != self.isFull else { return }
+        self.isFull = isFull
+        for peer in self.peers { self.send(.isFull(isFull), of: .system, to: peer.member.node) }
+    }
+}

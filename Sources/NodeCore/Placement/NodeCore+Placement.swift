@@ -1,0 +1,227 @@
+import Catalog
+import Formats
+import Replication
+
+/// Spaces on some of the nodes: what each node does about `SpacePlacement`.
+///
+/// | who | does |
+/// |---|---|
+/// | the system group's leader | says where copies are wanted |
+/// | a node that is wanted | tells the group's leader that it is ready; as a holder it opens a copy |
+/// | who changes the group's members | goes by the placement as others go by the register (`Roster`) |
+/// | the group's leader | tells the catalog who is ready, and who its members are |
+/// | a node that is a holder no more | deletes its copy |
+///
+/// All the while a node's clients are answered: by its copy while that counts, else as a guest.
+extension NodeCore {
+    func roster(of group: Group) -> any Roster { group.placement ?? self.register }
+
+    /// Whether this node's copy of the catalog has all that this disk has ever acted on. No copy is opened or deleted by an older one:
+    ///
+    /// 1. Entry 120 of the system group lets go of node 4. Entry 150 makes it a holder again, and it votes.
+    /// 2. It starts again, from its catalog's snapshot at 100, and comes to entry 120 once more.
+    var isCatalogCurrent: Bool {
+        let system = self.groups[0]
+        return (system.origin.state == .open || self.catalogQuestion == .answered) && system.hasState
+            && system.appliedIndex >= system.noticedIndex
+    }
+
+    /// Where disks are full no session opens: a read tells as much.
+    enum CatalogQuestion { case none, asked, answered }
+
+    // MARK: This node's copy
+
+    func follow(_ placement: SpacePlacement, of space: Space) {
+        let id = space.group.id
+        if self.groups[id] == nil, self.guests[id] == nil {
+            self.addGuest(of: id, space.kind, placement).origin = self.firstStream(into: id)
+        }
+        guard self.isCatalogCurrent else {
+            if self.catalogQuestion == .none { self.askWhetherCatalogIsCurrent() }
+            return
+        }
+        if self.guests[id]?.placement != placement { self.guest(id)?.placement = placement }
+        let isHolder = placement.holders.contains(self.configuration.me.node)
+        if let group = self.groups[id] {
+            group.follow(placement)
+            guard !isHolder else { return }
+            if self.guests[id] == nil { self.becomeGuest(of: group, placement) }
+            self.close(group)
+            self.effects.events.append(.copyDeleted(id))
+        } else if self.isHeir(of: space) {
+            // It is made the holder first.
+            return
+        } else if isHolder {
+            self.open(space)
+        } else if self.recovered[id]?.isDropped == false {
+            // Let go of while it was away.
+            self.forget(id)
+            self.effects.events.append(.copyDeleted(id))
+        }
+    }
+
+    /// Says that this node is ready for a copy, where one is wanted here. By way of the group's leader, and so behind all that an
+    /// earlier copy has said to it: a late "I have the log up to 100" is never taken for the word of the new, empty one.
+    /// - Returns: whether it did.
+    func offerCopy(of guest: Guest, to host: NodeID) -> Bool {
+        let me = self.configuration.me.node
+        func isOfSpace(_ mark: (group: GroupID, index: LogIndex)) -> Bool { mark.group == guest.id }
+        guard guest.placement.wants(me), !guest.placement.holders.contains(me), self.followed.isCurrent,
+            !self.newMarks.contains(where: isOfSpace),
+            !self.awaitingJournal.contains(where: { $0.marks.contains(where: isOfSpace) })
+        else { return false }
+        self.send(.ready(version: guest.placement.version), of: guest.id, to: host)
+        return true
+    }
+
+    // MARK: Who answers this node's clients
+
+    /// Whether this node's copy is the one to do it.
+    func servesItself(_ group: Group) -> Bool {
+        let me = self.configuration.me
+        guard let placement = group.placement, !group.isLeader else { return true }
+        return placement.wants(me.node) && placement.members.voters.contains(me) && group.isSound
+    }
+
+    /// - Returns: false while the copy has applied less than the guest has heard of.
+    func takeOver(from guest: Guest, _ group: Group) -> Bool {
+        guard let host = group.host, group.hasState, !group.isMidEntry, group.appliedPosition >= guest.heard else {
+            return false
+        }
+        var bookmark = guest.bookmark
+        let report = host.backlog.report(since: &bookmark, to: group.appliedPosition, group.sessions, isWatching: false)
+        self.take(report, at: guest)
+        self.guests.remove(at: self.guests.place(of: guest.id))
+        host.isBesideGuest = false
+        group.noticedIndex = group.appliedIndex
+        group.takeRequests(of: guest)
+        group.askAgain(ofNewLeader: false, now: self.now)
+        self.effects.events.append(.stateReplaced(group.id, hasSkipped: report.hasSkipped))
+        self.effects.wantsTurn = true
+        return true
+    }
+
+    /// At the end of a group's part in a turn. A copy that is to go gives its clients to a guest while it is still sent the log.
+    func considerGuest(of group: Group, _ host: Host) {
+        guard !host.isBesideGuest else { return _ = self.guest(group.id) }
+        guard group.isLeaving, let placement = group.placement, !group.isLeader, !group.isMidEntry,
+            !group.origin.hasAttachedReads
+        else { return }
+        self.becomeGuest(of: group, placement)
+    }
+
+    private func becomeGuest(of group: Group, _ placement: SpacePlacement) {
+        let guest = self.addGuest(of: group.id, group.kind, placement)
+        guest.takeRequests(of: group)
+        guest.heard = group.position(of: max(group.noticedIndex, group.appliedIndex))
+        guest.term = guest.heard.term
+        group.host?.isBesideGuest = true
+        // Of an entry that is applied in part nobody knows which notices were given.
+        self.effects.events.append(.stateReplaced(group.id, hasSkipped: group.isMidEntry))
+    }
+
+    private func addGuest(of id: GroupID, _ kind: SpaceKind?, _ placement: SpacePlacement) -> Guest {
+        let guest = Guest(id: id, placement: placement, machine: self.emptyMachine(kind, id), origin: self.noStream)
+        self.guests.insert(guest, at: self.guests.place(of: id))
+        self.effects.wantsTurn = true
+        return guest
+    }
+
+    // MARK: The group's leader
+
+    func acceptCopy(of id: GroupID, at node: NodeID, madeOf version: UInt64) {
+        guard let group = self.group(id), let placement = group.placement, group.isLeader,
+            placement.version == version, group.replica.term >= placement.floor.term
+        else { return }
+        self.tell(.take(node), of: group, placement)
+    }
+
+    /// Tells the catalog who the members are, where it has others, or holders that are none.
+    func considerSettling(_ group: Group) {
+        guard group.isLeader, let placement = group.placement, group.replica.hasCommittedInTerm,
+            !group.replica.isMembershipChanging, self.followed.isCurrent
+        else { return }
+        var members = group.replica.membership
+        if group.replica.strategy.isAppointed {
+            // The catalog's own, and as new as the placement.
+            guard let appointment = group.replica.appointment else { return }
+            members = appointment.members
+            members.registerVersion = placement.version
+        }
+        if placement.surplus(beside: members).isEmpty {
+            guard (members.voters, members.learners) != (placement.members.voters, placement.members.learners) else {
+                return
+            }
+        } else if members.registerVersion < placement.version {
+            guard self.mayChangeMembers(of: group) else { return }
+            self.change(group, voters: members.voters, learners: members.learners, nil)
+            return
+        }
+        self.tell(.settle(members, group.position(of: group.replica.commitIndex)), of: group, placement)
+    }
+
+    /// One word at a time.
+    private func tell(_ change: SpacePlacement.Change, of group: Group, _ placement: SpacePlacement) {
+        let system = self.group(.system)!
+        guard let host = group.host, system.origin.isEmpty || system.origin.firstUnapplied > host.lastWord else {
+            return
+        }
+        host.lastWord = system.origin.nextSequence
+        CatalogCommand.place([PlacementChange(group.id, madeOf: placement.version, change)]).encoded()
+            .withUnsafeBytes { system.origin.append($0, for: 0, now: self.now) }
+        self.effects.wantsTurn = true
+    }
+
+    // MARK: The system group's leader
+
+    /// What placements were last found to need no change by.
+    struct PlacementsSeen: Equatable {
+        var catalog: CatalogSeen
+        var nodes: [NodeID]
+        var up: [NodeID]
+    }
+
+    /// Wants copies elsewhere where nodes come or go, or a space is to have more or fewer. O(nodes) where nothing has changed.
+    func considerPlacements() {
+        let system = self.group(.system)!
+        guard self.hasPlacedSpaces, system.isLeader, system.replica.hasCommittedInTerm, self.isCatalogCurrent,
+            system.appliedIndex == system.replica.commitIndex, !self.hasUndecided(system),
+            self.register.version == self.catalog.register.version
+        else { return }
+        // Not one that was added and has never come.
+        let nodes = self.register.nodes.filter {
+            $0.part == .member && (self.isUp($0.node) || system.replica.membership.names($0.node))
+        }.map(\.node)
+        let seen = PlacementsSeen(catalog: self.followed, nodes: nodes, up: nodes.filter(self.isUp))
+        guard seen != self.placementsSeen else { return }
+        var load = self.catalog.spaces.load
+        var changes: [PlacementChange] = []
+        for space in self.catalog.spaces.spaces {
+            guard var placement = space.placement else { continue }
+            for node in placement.wanted { load[node, default: 0] -= 1 }
+            let candidates = nodes.map { SpacePlacement.Candidate($0, isUp: seen.up.contains($0), load: load[$0] ?? 0) }
+            let change =
+                self.isHeir(of: space)
+                ? .inherit(self.configuration.me)
+                : placement.wish(copies: Int(space.copies), among: candidates, by: self.register)
+            if let change {
+                changes.append(PlacementChange(space.group.id, madeOf: placement.version, change))
+                _ = placement.apply(change, madeOf: placement.version)
+            }
+            for node in placement.wanted { load[node, default: 0] += 1 }
+        }
+        if changes.isEmpty { self.placementsSeen = seen } else { self.decide(.place(changes), in: system) }
+    }
+
+    /// `kintsugi recover` has made a cluster of this disk, with a copy of the space on it.
+    private func isHeir(of space: Space) -> Bool {
+        let me = self.configuration.me
+        return self.isAlone && space.placement?.members.all.contains(me) == false
+            && self.recovered[space.group.id]?.isDropped == false
+    }
+
+    /// Whether some placed space has a copy at a node still: the cluster does not let go of it.
+    func holdsCopies(_ node: NodeID) -> Bool {
+        self.hasPlacedSpaces && self.catalog.spaces.spaces.contains { $0.placement?.holders.contains(node) ?? false }
+    }
+}

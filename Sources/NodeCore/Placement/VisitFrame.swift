@@ -1,0 +1,147 @@
+import Formats
+import Replication
+
+/// What a guest and its host say during a visit.
+enum VisitFrame: Equatable {
+    /// The guest's reads, to be answered in their order.
+    case reads(ticket: UInt64, [[UInt8]])
+    /// The guest's clients begin to wait for these, and end for those (`HostedState`).
+    case watch(begun: [[UInt8]], ended: [[UInt8]])
+    /// To the next read under the ticket. No reply: it needs a time that no disk takes down.
+    case answer(ticket: UInt64, notices: [[UInt8]], reply: [UInt8]?)
+    case report(Report)
+}
+
+/// What a node would have learnt by applying a stretch of the log itself.
+struct Report: Equatable {
+    /// The node's session.
+    struct Stream: Equatable {
+        /// 0: it has none.
+        var run: Run = 0
+        var lastSequence: UInt64 = 0
+        /// Those that the node has not had, up to that of `lastSequence`.
+        var replies: [[UInt8]] = []
+    }
+
+    /// The session as it was when the first entry of a primary's term ended it (`NodeCore+Tails`).
+    struct Ending: Equatable {
+        var term: Term
+        var stream: Stream
+    }
+
+    struct Notice: Equatable {
+        /// The node's last command before it: a subscriber hears what is published after its SUBSCRIBE, and nothing earlier.
+        var after: UInt64
+        var bytes: [UInt8]
+    }
+
+    /// The stretch's last entry.
+    var end: LogPosition
+    var endings: [Ending] = []
+    var stream = Stream()
+    var notices: [Notice] = []
+    /// Notices of its beginning are kept no longer.
+    var hasSkipped = false
+    /// Of the state at its end.
+    var summary: [UInt8] = []
+    var size = StateSize()
+}
+
+/// How much a space holds.
+package struct StateSize: Equatable, Sendable {
+    /// Of a cache.
+    package var keys = 0
+    package var bytes = 0
+}
+
+extension StateSize {
+    init(of machine: any StateMachine) {
+        self.init(keys: (machine as? any HostedState)?.count ?? 0, bytes: machine.usedMemory)
+    }
+}
+
+/// u8 kind, from 1 in the order of the cases, then the fields in theirs: numbers and flags as u64, lists and bytes after u32 count.
+extension VisitFrame {
+    func encode(into out: inout [UInt8]) {
+        func number(_ number: UInt64) { out.append(littleEndian: number) }
+        func bytes(_ bytes: [UInt8]) {
+            out.append(littleEndian: UInt32(bytes.count))
+            out.append(contentsOf: bytes)
+        }
+        func list<Item>(_ items: [Item], _ put: (Item) -> Void) {
+            out.append(littleEndian: UInt32(items.count))
+            items.forEach(put)
+        }
+        func stream(_ stream: Report.Stream) {
+            number(stream.run)
+            number(stream.lastSequence)
+            list(stream.replies, bytes)
+        }
+        switch self {
+        case .reads(let ticket, let queries):
+            out.append(1)
+            number(ticket)
+            list(queries, bytes)
+        case .watch(let begun, let ended):
+            out.append(2)
+            list(begun, bytes)
+            list(ended, bytes)
+        case .answer(let ticket, let notices, let reply):
+            out.append(3)
+            number(ticket)
+            list(notices, bytes)
+            if let reply { bytes(reply) }
+        case .report(let report):
+            out.append(4)
+            number(report.end.term)
+            number(report.end.index)
+            list(report.endings) {
+                number($0.term)
+                stream($0.stream)
+            }
+            stream(report.stream)
+            list(report.notices) {
+                number($0.after)
+                bytes($0.bytes)
+            }
+            number(report.hasSkipped ? 1 : 0)
+            bytes(report.summary)
+            number(UInt64(report.size.keys))
+            number(UInt64(report.size.bytes))
+        }
+    }
+
+    init(_ frame: UnsafeRawBufferPointer) throws {
+        var reader = ByteReader(frame)
+        func number() throws -> UInt64 { try reader.read(UInt64.self) }
+        func size() throws -> Int { try Int(min(number(), 1 << 50)) }
+        func bytes() throws -> [UInt8] { try Array(reader.take(Int(reader.read(UInt32.self)))) }
+        func list<Item>(_ take: () throws -> Item) throws -> [Item] {
+            var items: [Item] = []
+            for _ in 0..<(try reader.read(UInt32.self)) { items.append(try take()) }
+            return items
+        }
+        func stream() throws -> Report.Stream {
+            let stream = try Report.Stream(run: number(), lastSequence: number(), replies: list(bytes))
+            guard (UInt64(stream.replies.count)..<Message.numberLimit).contains(stream.lastSequence) else {
+                throw MalformedBytes("replies to commands that cannot be")
+            }
+            return stream
+        }
+        switch try reader.read(UInt8.self) {
+        case 1: self = try .reads(ticket: number(), list(bytes))
+        case 2: self = try .watch(begun: list(bytes), ended: list(bytes))
+        case 3: self = try .answer(ticket: number(), notices: list(bytes), reply: reader.remaining > 0 ? bytes() : nil)
+        case 4:
+            var report = try Report(end: LogPosition(term: number(), index: number()))
+            report.endings = try list { try Report.Ending(term: number(), stream: stream()) }
+            report.stream = try stream()
+            report.notices = try list { try Report.Notice(after: number(), bytes: bytes()) }
+            report.hasSkipped = try number() != 0
+            report.summary = try bytes()
+            report.size = try StateSize(keys: size(), bytes: size())
+            self = .report(report)
+        default: throw MalformedBytes("a frame of unknown kind")
+        }
+    }
+}

@@ -1,0 +1,243 @@
+import Cache
+import Catalog
+import Formats
+import NodeCore
+import Replication
+
+/// Spaces on some of the nodes, which are to have more copies and fewer again and again. A client at each node, with a copy or
+/// without, appends numbers to a value, asks for its length, and publishes.
+struct PlacedLoad {
+    struct Request {
+        enum Kind { case append, length, publish }
+        var kind: Kind
+        var number: UInt32
+        /// The longest that anybody had been told the value is, when it was asked.
+        var least: Int
+    }
+
+    /// Of one process, to one space.
+    struct Connection {
+        var owed: [Request] = []
+        var lastLength = 0
+        /// It has written, so its node is told what is published.
+        var listens = false
+        var lastHeard: UInt32?
+        var heard: Set<UInt32> = []
+        var isServedSinceHealing = false
+    }
+
+    struct Space {
+        var longest = 0
+        /// The length that each was answered with.
+        var acknowledged: [UInt32: Int] = [:]
+        var refused: Set<UInt32> = []
+        /// The message that came after each, wherever both were heard.
+        var next: [UInt32: UInt32] = [:]
+    }
+
+    var random: Random
+    var lastNumber: UInt32 = 0
+    var spaces: [GroupID: Space] = [:]
+    var connections: [ClientID: Connection] = [:]
+
+    /// They are the first that are made.
+    static let groups = (2...4).map { GroupID(space: $0, shard: 0) }
+    static let clients: Range<ClientID> = (1 << 60)..<(1 << 61)
+    static let key = Array("numbers".utf8)
+
+    static func client(at node: SimulatedNode, of group: GroupID) -> ClientID {
+        Self.clients.lowerBound + ClientID(node.life) << 16 + ClientID(node.index) << 8 + group.rawValue >> 32
+    }
+
+    static func numbers(in bytes: some Sequence<UInt8>) -> [UInt32] {
+        Array(bytes).withUnsafeBytes { Array($0.bindMemory(to: UInt32.self)) }
+    }
+}
+
+extension World {
+    /// Bound: a space of fewer than three copies bears no damage, and one of three that of one node. Half of the runs have each.
+    var maxDamagedOfPlaced: Int { self.placed == nil ? .max : Int(self.options.seed % 2) }
+
+    func beginPlacement() {
+        guard self.options.workload == .placed else { return }
+        self.placed = PlacedLoad(random: Random(seed: self.options.seed ^ 0x706c_6163_6564))
+        self.after(.milliseconds(200)) { $0.placedAct() }
+    }
+
+    private func placedAct() {
+        guard self.phase != .done else { return }
+        self.after(.milliseconds(1) + self.placed!.random.below(.milliseconds(10))) { $0.placedAct() }
+        var draw = Random(seed: self.placed!.random.next())
+        let node = self.anyNode(&draw)
+        let group = PlacedLoad.groups[Int(draw.below(3))]
+        guard node.isRunning, !node.isPaused, !node.isStopping, let core = node.core else { return }
+        self.begin(node)
+        self.scheduleTurn(node)
+        let space = core.spaces.first { $0.group.id == group }
+        let connection = self.placed!.connections[PlacedLoad.client(at: node, of: group)] ?? PlacedLoad.Connection()
+        guard self.phase == .faults else {
+            if !connection.isServedSinceHealing, connection.owed.isEmpty { self.ask(.append, of: group, at: node) }
+            return
+        }
+        if space == nil || draw.chance(1, in: 25) { return self.wishCopies(of: space, core, &draw) }
+        for _ in 0...draw.below(4) where connection.owed.count < 8 {
+            self.ask([.append, .append, .length, .publish][Int(draw.below(4))], of: group, at: node)
+        }
+    }
+
+    /// - Parameter space: nil: the next one is made.
+    private func wishCopies(of space: Space?, _ core: NodeCore, _ draw: inout Random) {
+        let least = self.maxDamagedOfPlaced > 0 ? 3 : self.options.strategy.isAppointed ? 2 : 1
+        let copies = UInt8(least) + UInt8(draw.below(UInt64(max(1, self.options.nodes + 1 - least))))
+        let command: CatalogCommand
+        if let space {
+            command = .alter(SpaceTable.Change(name: space.name, copies: copies))
+        } else {
+            guard core.mayPlaceSpaces, core.nodes == self.voting.map(\.member) else { return }
+            var wish = SpaceTable.Wish(name: "placed-\(core.spaces.count)", kind: .cache, members: core.nodes)
+            (wish.isPlaced, wish.copies, wish.strategy, wish.maxLag) = (
+                true, copies, self.options.strategy, Self.maxLag
+            )
+            command = .create(wish)
+        }
+        // The catalog says what became of it.
+        command.encoded().withUnsafeBytes {
+            try? core.submit(.write, command: $0, from: PlacedLoad.clients.lowerBound, to: .system)
+        }
+    }
+
+    private func ask(_ kind: PlacedLoad.Request.Kind, of group: GroupID, at node: SimulatedNode) {
+        self.placed!.lastNumber += 1
+        let number = self.placed!.lastNumber
+        let bytes = withUnsafeBytes(of: number) { Array($0) }
+        let command =
+            switch kind {
+            case .append: CommandCoding.encode(.append, [PlacedLoad.key, bytes])
+            case .length: CommandCoding.encode(.strlen, [PlacedLoad.key])
+            case .publish: CommandCoding.encode(.publish, [PlacedLoad.key, bytes])
+            }
+        let client = PlacedLoad.client(at: node, of: group)
+        do {
+            try command.withUnsafeBytes {
+                try node.core!.submit(kind == .length ? .read : .write, command: $0, from: client, to: group)
+            }
+            let request = PlacedLoad.Request(
+                kind: kind, number: number, least: self.placed!.spaces[group]?.longest ?? 0)
+            self.placed!.connections[client, default: .init()].owed.append(request)
+        } catch {
+            self.placed!.spaces[group, default: .init()].refused.insert(number)
+        }
+    }
+
+    // MARK: What clients are told
+
+    /// - Returns: whether the reply was for this load.
+    func takePlaced(_ reply: Reply, _ bytes: ArraySlice<UInt8>, _ node: SimulatedNode) throws -> Bool {
+        guard self.placed != nil else { return false }
+        if case .notice(let group) = reply.outcome {
+            if case .message(_, _, let text)? = bytes.withUnsafeBytes({ Notice($0) }) {
+                try self.hear(PlacedLoad.numbers(in: text)[0], in: group, node)
+            }
+            return true
+        }
+        guard PlacedLoad.clients.contains(reply.client) else { return false }
+        guard var connection = self.placed!.connections[reply.client] else { return true }
+        defer { self.placed!.connections[reply.client] = connection }
+        let group = GroupID(space: UInt32(reply.client & 0xff), shard: 0)
+        guard !connection.owed.isEmpty else {
+            throw Violation(.repliesInOrder, "node \(node.number) answers what nobody has asked of \(group)")
+        }
+        let request = connection.owed.removeFirst()
+        if reply.outcome == .notWritten { self.placed!.spaces[group, default: .init()].refused.insert(request.number) }
+        guard reply.outcome == .answered else { return true }
+        if node.core!.inspect(group) == nil { self.counts.answeredWithoutCopy += 1 }
+        if request.kind != .length { connection.listens = true }
+        if self.phase != .faults { connection.isServedSinceHealing = true }
+        guard request.kind != .publish else { return true }
+        let length = Int(Clients.number(bytes.dropFirst().dropLast(2)) ?? 0)
+        let least = max(request.least, connection.lastLength) + (request.kind == .append ? 4 : 0)
+        guard length >= least || self.mayLoseTails else {
+            throw Violation(
+                .linearizability, "node \(node.number) says that \(group) has \(length) bytes, after \(least)")
+        }
+        connection.lastLength = length
+        let longest = max(length, self.placed!.spaces[group]?.longest ?? 0)
+        self.placed!.spaces[group, default: .init()].longest = longest
+        if request.kind == .append { self.placed!.spaces[group]!.acknowledged[request.number] = length }
+        return true
+    }
+
+    /// All hear one order, with nothing left out unless they are told so, and nothing twice.
+    private func hear(_ number: UInt32, in group: GroupID, _ node: SimulatedNode) throws {
+        let client = PlacedLoad.client(at: node, of: group)
+        guard !self.mayLoseTails, self.placed!.connections[client]?.listens ?? false else { return }
+        let last = self.placed!.connections[client]!.lastHeard
+        self.placed!.connections[client]!.lastHeard = number
+        let elsewhere = last.flatMap {
+            self.placed!.spaces[group, default: .init()].next.updateValue(number, forKey: $0)
+        }
+        guard self.placed!.connections[client]!.heard.insert(number).inserted, elsewhere ?? number == number else {
+            throw Violation(.messagesInOrder, "node \(node.number) hears \(number) after \(last ?? 0) in \(group)")
+        }
+    }
+
+    /// Before a turn's replies: the node ends its listeners' connections in it.
+    func noteSkips(_ events: [NodeEvent], _ node: SimulatedNode) {
+        for case .stateReplaced(let group, hasSkipped: true) in events {
+            let client = PlacedLoad.client(at: node, of: group)
+            self.placed?.connections[client]?.lastHeard = nil
+            self.placed?.connections[client]?.listens = false
+        }
+    }
+
+    // MARK: The end
+
+    /// Each space is on as many nodes as it is to be, abreast, and on no others; and every node has served it.
+    var arePlacementsSettled: Bool {
+        guard let load = self.placed, let spaces = self.present[0].core?.spaces else { return true }
+        return spaces.allSatisfy { space in
+            guard let placement = space.placement else { return true }
+            let id = space.group.id
+            let holders = self.present.filter { $0.core?.inspect(id) != nil }
+            let views = holders.map { $0.core!.inspect(id)! }
+            return placement.wanted.count == min(Int(space.copies), self.voting.count)
+                && holders.map(\.member.node) == (placement.wanted + placement.resting).sorted()
+                && holders.allSatisfy {
+                    placement.isAside($0.member.node) || placement.members.voters.contains($0.member)
+                }
+                && views.allSatisfy { $0.last == views[0].last && $0.applied == $0.last && $0.hasState }
+                && self.present.allSatisfy {
+                    let connection = load.connections[PlacedLoad.client(at: $0, of: id)]
+                    return connection?.isServedSinceHealing == true && connection?.owed.isEmpty == true
+                }
+        }
+    }
+
+    func checkPlacedSpaces() throws {
+        for group in PlacedLoad.groups {
+            let cores = self.present.compactMap(\.core).filter { $0.inspect(group) != nil }
+            guard let space = self.placed?.spaces[group], let core = cores.first else { continue }
+            guard cores.allSatisfy({ $0.stateDigest(group) == core.stateDigest(group) }) else {
+                throw Violation(.equalStates, "group \(group) differs at the end")
+            }
+            let reply = CommandCoding.encode(.get, [PlacedLoad.key]).withUnsafeBytes { core.localRead($0, in: group) }
+            var ends: [UInt32: Int] = [:]
+            for (at, number) in PlacedLoad.numbers(in: reply.drop { $0 != 0x0a }.dropFirst().dropLast(2)).enumerated() {
+                guard ends.updateValue(4 * at + 4, forKey: number) == nil, !space.refused.contains(number) else {
+                    throw Violation(.exactlyOnce, "\(group) has \(number) twice, or though it was refused")
+                }
+            }
+            let cutOff = self.cutOff(group).flatMap { CommandList.commands(of: $0.payload, $0.kind) }
+            let kept = Set(cutOff.flatMap { PlacedLoad.numbers(in: $0.bytes.suffix(4)) })
+            // What a primary alone had may have gone with its disk, or its node.
+            let isExcused =
+                self.mayLoseTails && self.counts.disksLost + self.counts.holesFound + self.counts.nodeChanges > 0
+            for (number, length) in space.acknowledged.sorted(by: <) where ends[number] != length {
+                guard ends[number] == nil, kept.contains(number) || isExcused else {
+                    throw Violation(
+                        .noAcknowledgedWriteLost, "\(group) has not \(number) at \(length), as a client was told")
+                }
+            }
+        }
+    }
+}
