@@ -28,6 +28,8 @@ final class Group: Entrance {
     var deadline: Instant?
     /// Bytes of its state at the last tick.
     var countedMemory = 0
+    /// The last tick before its last part in a turn: what ticks ask of every group changes in turns alone.
+    var advancedAfter: UInt64 = 0
 
     /// Blocks of all origins to go into the next entry, while this node leads.
     var queue: Deque<OriginBlock> = []

@@ -70,7 +70,7 @@ extension NodeCore {
     /// Notes what is sent, as far as a living core answers it soon.
     func awaitAnswers() {
         for (node, message) in self.effects.messages where Self.wantsAnswer(message) {
-            guard let at = self.peers.firstIndex(where: { $0.member.node == node && $0.run != 0 }) else { continue }
+            guard let at = self.place(ofPeer: node), self.peers[at].run != 0 else { continue }
             self.peers[at].awaited.sent(now: self.now)
         }
     }

@@ -112,6 +112,7 @@ extension NodeCore {
     }
 
     func tickDiskAccount(serving: Int) {
+        guard self.diskAccount.isOpen else { return }
         let isBack =
             self.disk.isWell && self.awaitingJournal.isEmpty
             && self.groups.allSatisfy {

@@ -60,12 +60,14 @@ extension NodeCore {
 
     /// The account follows the repair and never holds it up: reports go into the system group's stream like any command.
     func tickIncidents() {
-        let peers = self.peers.reduce(0) { $0 + (self.isServing($1) ? 1 : 0) }
+        self.bookLostDisks()
+        // Who is in full service takes a look at every group, and only an incident asks.
+        let isAsked = self.incidents.count > 0 || self.diskAccount.isOpen || self.clockAccount.isOpen
+        let peers = isAsked ? self.peers.count(where: self.isServing) : 0
         self.tickDiskAccount(serving: peers + 1)
         self.tickClockAccount(serving: peers + 1)
-        let serving = peers + (self.groups.allSatisfy(\.isSound) ? 1 : 0)
+        let serving = peers + (isAsked && self.groups.allSatisfy(\.isSound) ? 1 : 0)
         let system = self.group(.system)!
-        self.bookLostDisks()
         let spaces = self.catalog.spaces
         self.incidents.dropped { spaces.hasDropped($0) }
         self.incidents.tick(

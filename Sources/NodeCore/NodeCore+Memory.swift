@@ -29,7 +29,7 @@ extension NodeCore {
     func countMemory() {
         self.countedMemory = 0
         for group in self.groups {
-            group.countedMemory = group.machine.usedMemory
+            if self.hasAdvanced(group) { group.countedMemory = group.machine.usedMemory }
             self.countedMemory += group.countedMemory
         }
         self.peakMemory = max(self.peakMemory, self.countedMemory)

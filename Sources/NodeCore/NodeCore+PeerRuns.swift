@@ -250,7 +250,7 @@ extension NodeCore {
     /// 1. Node 5 keeps no copy of the spaces that node 4 keeps, and no group of its own names node 4 any more.
     /// 2. Did it conclude that node 4's disk is gone, it would tell all others, and a healthy disk would be refused for ever.
     func considerRetirements() {
-        for group in self.groups {
+        for group in self.groups where self.hasAdvanced(group) {
             let committed = group.replica.committedMembership
             guard committed != group.checkedMembership else { continue }
             group.checkedMembership = committed

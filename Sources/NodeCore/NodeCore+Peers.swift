@@ -71,10 +71,13 @@ struct Peer {
 
 /// Peers: their messages, their connections, and whether they live.
 extension NodeCore {
+    /// By index, for the way of a write: a closure that is handed each peer copies it.
+    func place(ofPeer node: NodeID) -> Int? { self.peers.indices.first { self.peers[$0].member.node == node } }
+
     // MARK: Messages
 
     package func receive(_ message: PeerMessage, from member: MemberID) {
-        guard let at = self.peers.firstIndex(where: { $0.member == member }) else { return }
+        guard let at = self.place(ofPeer: member.node), self.peers[at].member == member else { return }
         self.peers[at].lastGood = self.now
         self.noteAnswer(message, from: at)
         if case .runs(let runs) = message { return self.receiveRuns(runs, from: at) }
@@ -231,7 +234,7 @@ extension NodeCore {
     }
 
     package func peerDisconnected(_ node: NodeID) {
-        guard let at = self.peers.firstIndex(where: { $0.member.node == node }) else { return }
+        guard let at = self.place(ofPeer: node) else { return }
         self.peers[at].isConnected = false
         self.peers[at].awaited.disconnected(now: self.now)
         self.endVisits(with: node)
@@ -240,7 +243,7 @@ extension NodeCore {
 
     /// The connection ended, and nobody listens where the peer did.
     package func peerRefused(_ node: NodeID) {
-        guard let at = self.peers.firstIndex(where: { $0.member.node == node }), !self.peers[at].isRefused,
+        guard let at = self.place(ofPeer: node), !self.peers[at].isRefused,
             self.peers[at].run != 0
         else { return }
         let wasSuspected = self.peers[at].isSuspected
@@ -255,7 +258,7 @@ extension NodeCore {
     ///
     /// - Parameter isDatagram: not so where it came over the data connection, as the answer to a question.
     package func heard(_ node: NodeID, _ beat: Beat, at instant: Instant, isDatagram: Bool = true) {
-        guard let at = self.peers.firstIndex(where: { $0.member.node == node }) else { return }
+        guard let at = self.place(ofPeer: node) else { return }
         self.peers[at].told.removeAll { $0.run == beat.run }
         // What the core knew when it last turned: of a process that has ended since, a core that stands says for ever that it
         // answers.
@@ -282,7 +285,7 @@ extension NodeCore {
     /// Judges silence. The shell calls this only after it has handed over all that the heartbeat thread recorded.
     package func judgeSilence() {
         for (node, isSuspected) in self.detector.check(now: self.now) {
-            guard let at = self.peers.firstIndex(where: { $0.member.node == node }), self.peers[at].run != 0 else {
+            guard let at = self.place(ofPeer: node), self.peers[at].run != 0 else {
                 continue
             }
             let wasSuspected = self.peers[at].isSuspected

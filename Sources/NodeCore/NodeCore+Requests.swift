@@ -249,8 +249,7 @@ extension NodeCore {
 
     /// Whether the leader that the group's requests go to can be reached.
     func isWithinReach(_ leader: NodeID) -> Bool {
-        leader == self.configuration.me.node
-            || self.peers.contains { $0.member.node == leader && $0.isConnected }
+        leader == self.configuration.me.node || self.place(ofPeer: leader).map { self.peers[$0].isConnected } ?? false
     }
 
     /// Answers what has been held for too long.

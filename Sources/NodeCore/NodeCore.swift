@@ -242,6 +242,9 @@ package final class NodeCore {
         return self.isTimeDue(for: group)
     }
 
+    /// Since the tick before this one.
+    func hasAdvanced(_ group: Group) -> Bool { group.advancedAfter + 1 >= self.ticks }
+
     func isTurnOfQuiet(_ id: GroupID) -> Bool { (self.ticks &+ id.rawValue >> 32) % 16 == 0 }
 
     // MARK: Inputs from the journal
@@ -291,6 +294,7 @@ package final class NodeCore {
 
     func advance(_ group: Group) {
         self.advanced.append(group)
+        group.advancedAfter = self.ticks
         group.isDue = false
         let wantsTurn = self.effects.wantsTurn
         self.effects.wantsTurn = false
@@ -318,20 +322,20 @@ package final class NodeCore {
     /// Carries over what the replica wants done.
     func drain(_ group: Group) {
         for message in group.effects.sendNow { self.effects.messages.append((message.to.node, .replica(message))) }
-        group.effects.sendNow.removeAll(keepingCapacity: true)
+        group.effects.sendNow.empty()
         for answer in group.effects.reads where !self.confirmations.answered(answer.ticket, answer.index) {
             group.reads.answer(answer.ticket, answer.index)
         }
-        group.effects.reads.removeAll(keepingCapacity: true)
+        group.effects.reads.empty()
         for ticket in group.effects.failedReads where !self.confirmations.answered(ticket, nil) {
             group.reads.fail(ticket)
         }
-        group.effects.failedReads.removeAll(keepingCapacity: true)
+        group.effects.failedReads.empty()
         for (index, member) in group.effects.divergences {
             self.effects.events.append(.diverged(group.id, index, member.node))
             self.judgeContradiction(in: group, with: member)
         }
-        group.effects.divergences.removeAll(keepingCapacity: true)
+        group.effects.divergences.empty()
         if group.holes != nil { self.followHoleRepair(of: group) }
         if let successor = group.effects.successor {
             group.effects.successor = nil
@@ -347,7 +351,7 @@ package final class NodeCore {
             self.keepTail(of: group, after: index)
         }
         for member in group.effects.snapshotsNeeded { self.beginSending(group, to: member) }
-        group.effects.snapshotsNeeded.removeAll(keepingCapacity: true)
+        group.effects.snapshotsNeeded.empty()
     }
 
     /// One journal batch for all groups' writes of the turn.
@@ -363,7 +367,7 @@ package final class NodeCore {
                 case .hardState(let id, let state): self.effects.records.append(.hardState(id, state))
                 }
             }
-            group.effects.writes.removeAll(keepingCapacity: true)
+            group.effects.writes.empty()
             if let ticket = group.effects.ticket {
                 awaiting.tickets.append((group.id, ticket))
                 group.effects.ticket = nil
@@ -371,7 +375,7 @@ package final class NodeCore {
             for message in group.effects.sendAfterPersist where self.isWorthKeeping(message) {
                 awaiting.messages.append((message.to.node, .replica(message)))
             }
-            group.effects.sendAfterPersist.removeAll(keepingCapacity: true)
+            group.effects.sendAfterPersist.empty()
         }
         swap(&awaiting.marks, &self.newMarks)
         awaiting.messages.append(contentsOf: self.afterJournal)
@@ -458,4 +462,9 @@ package final class NodeCore {
             self.isStopped = true
         }
     }
+}
+
+extension Array {
+    /// Keeps the capacity. Most of a group's lists have never had an element, and then `removeAll` takes its slow way.
+    fileprivate mutating func empty() { if !self.isEmpty { self.removeAll(keepingCapacity: true) } }
 }

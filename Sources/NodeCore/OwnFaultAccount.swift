@@ -19,6 +19,7 @@ package struct OwnFaultAccount: Sendable {
     private let me: NodeID
     private let run: Run
     private var open: Open?
+    var isOpen: Bool { self.open != nil }
     private var lastEpisode: UInt64
 
     /// - Parameter first: where its numbers begin, beside those of `IncidentTracker`, which begin at the run's first.

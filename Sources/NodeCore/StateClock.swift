@@ -83,7 +83,7 @@ extension NodeCore {
         Quorum.committed(membership) { member in
             member.node == self.configuration.me.node
                 ? self.wall.nanoseconds
-                : self.peers.first { $0.member.node == member.node }?.clock.reading(at: self.now) ?? 0
+                : self.place(ofPeer: member.node).flatMap { self.peers[$0].clock.reading(at: self.now) } ?? 0
         }
     }
 

@@ -212,17 +212,23 @@ package struct JournalWriter: Sendable {
 
     private mutating func plan(_ records: [JournalRecord], in file: UInt32, at block: Int, isNew: Bool) -> Plan {
         let segment = self.segments.count - 1
-        let before = self.groups.map { ($0.group, $0.end) }
-        for record in records { self.note(record, segment) }
+        // Where each group ended that the batch has records of.
+        var before = [GroupID: LogEnd](minimumCapacity: min(records.count, self.groups.count))
+        for record in records {
+            let (group, at) = (record.group, self.place(of: record.group))
+            if before[group] == nil { before[group] = at.map { self.groups[$0].end } ?? LogEnd(0, 0) }
+            self.note(record, of: at, segment)
+        }
         // Few groups are all named in each batch: then the next one after a lost batch settles where each stands.
         let namesAll = self.groups.count <= Self.groupsAlwaysNamed
         var ends: [BatchEncoder.GroupEnds] = []
-        for group in self.groups where namesAll || records.contains(where: { $0.group == group.group }) {
-            let old = before.first { $0.0 == group.group }?.1 ?? LogEnd(0, 0)
+        for at in self.groups.indices {
+            let (group, end) = (self.groups[at].group, self.groups[at].end)
+            guard let old = before[group] ?? (namesAll ? end : nil) else { continue }
             ends.append(
                 BatchEncoder.GroupEnds(
-                    group: group.group, before: old, after: group.end,
-                    stamp: HardStateStamp(group.hardState ?? .initial)))
+                    group: group, before: old, after: end, stamp: HardStateStamp(self.groups[at].hardState ?? .initial))
+            )
         }
         var bytes: [UInt8] = []
         bytes.reserveCapacity(
@@ -259,9 +265,8 @@ package struct JournalWriter: Sendable {
     /// Groups that a batch of these records may name, at most.
     private func groupBound(_ records: [JournalRecord]) -> Int {
         var new: [GroupID] = []
-        for record in records
-        where !new.contains(record.group) && !self.groups.contains(where: { $0.group == record.group }) {
-            new.append(record.group)
+        for group in records.lazy.map(\.group) where self.place(of: group) == nil && !new.contains(group) {
+            new.append(group)
         }
         return self.groups.count + new.count
     }
@@ -284,13 +289,14 @@ package struct JournalWriter: Sendable {
         if wasBegunByIt { self.spent.append(file) }
     }
 
-    private mutating func note(_ record: JournalRecord, _ segment: Int) {
+    /// By index, as a closure that is handed each state copies it.
+    private func place(of group: GroupID) -> Int? { self.groups.indices.first { self.groups[$0].group == group } }
+
+    /// - Parameter place: of its group; nil: a new one.
+    private mutating func note(_ record: JournalRecord, of place: Int?, _ segment: Int) {
         if case .drop(let group) = record { return self.groups.removeAll { $0.group == group } }
-        var at = self.groups.firstIndex { $0.group == record.group } ?? -1
-        if at < 0 {
-            self.groups.append(GroupState(group: record.group))
-            at = self.groups.count - 1
-        }
+        let at = place ?? self.groups.count
+        if place == nil { self.groups.append(GroupState(group: record.group)) }
         switch record {
         case .entry(let entry):
             self.groups[at].append(entry.index, entry.term)
@@ -327,7 +333,7 @@ package struct JournalWriter: Sendable {
             let isNeeded = oldest.highest.contains { group, index in
                 // Of a group that is dropped nothing is needed. The record that says so is in a later segment than the
                 // entry by which the catalog dropped it, so it is there for as long as a start may read that entry.
-                self.groups.first { $0.group == group }.map { index > $0.snapshot?.index ?? 0 } ?? false
+                self.place(of: group).map { index > self.groups[$0].snapshot?.index ?? 0 } ?? false
             }
             guard !isNeeded else { return }
             self.free.append(oldest.file)
