@@ -7,11 +7,13 @@
   nodes.py addresses    nodes change their addresses, one after the other and all at once
   nodes.py recover [KEYS]  two of three disks are gone for good, and a new cluster is made of the third
 
-KINTSUGI names the program; default: .build/release/kintsugi."""
+KINTSUGI names the program; default: .build/release/kintsugi. With PLACED=1 the clients count in a cache of three copies, which
+move, and not in `default`, which is on all nodes."""
 import json, os, random, shutil, signal, socket, subprocess, sys, tempfile, threading, time
 
 PROGRAM = os.path.abspath(os.environ.get("KINTSUGI", ".build/release/kintsugi"))
 BASE = int(os.environ.get("BASE_PORT", 23400))
+DATABASE = 16 if os.environ.get("PLACED") else 0
 
 
 class Client:
@@ -43,6 +45,7 @@ class Cluster:
         self.command("init", "--peers", f"1=127.0.0.1:{self.peer(1)}", "--out", self.seed(1))
         self.serve(1)
         self.until(lambda: self.states().get(1) == "up")
+        if DATABASE: self.command("space", "create", "counts")
 
     def redis(self, node): return BASE + node
     def peer(self, node, move=0): return BASE + 100 + 10 * move + node
@@ -72,6 +75,11 @@ class Cluster:
                 return {n["id"]: n["state"] for n in json.loads(Client(self.redis(node)).ask("KINTSUGI", "NODE", "LIST"))["nodes"]}
             except (OSError, ValueError): continue
         return {}
+
+    def is_strong(self):
+        """Each space survives the loss of a node."""
+        spaces = json.loads(Client(self.redis(self.other())).ask("KINTSUGI", "SPACE", "LIST"))["spaces"]
+        return all(space["survives"] > 0 for space in spaces)
 
     def serves(self, node):
         """Others may not have noticed yet that it was gone: so it is asked itself."""
@@ -138,6 +146,7 @@ class Load:
             owed = 0
             try:
                 client = Client(cluster.redis(home))
+                if client.ask("SELECT", DATABASE) != b"+OK": raise ConnectionError("SELECT is refused")
                 while not self.over and home not in cluster.away:
                     owed = self.depth
                     client.send(*[[b"INCR", key]] * owed)
@@ -161,6 +170,7 @@ class Load:
         self.over = True
         for thread in self.threads: thread.join()
         client = Client(self.cluster.redis(next(iter(self.cluster.processes))))
+        client.ask("SELECT", DATABASE)
         lost = twice = 0
         for number, (acknowledged, unknown) in enumerate(self.counts):
             value = int(client.ask("GET", f"count:{number}") or 0)
@@ -191,6 +201,7 @@ def rounds(times):
             cluster.away.discard(node)
 
         for _ in range(2): cluster.join()
+        cluster.until(cluster.is_strong)
         fault = threading.Thread(target=crash)
         fault.start()
         for _ in range(2): cluster.join()
@@ -228,7 +239,7 @@ def spare():
     cluster.away.add(2)
     cluster.kill(2)
     del cluster.processes[2]
-    took = cluster.until(lambda: cluster.states() == {1: "up", 3: "up", 4: "up"})
+    took = cluster.until(lambda: cluster.states() == {1: "up", 3: "up", 4: "up"} and cluster.is_strong())
     print(f"full strength again after {took:.1f} s; longest gap {load.gap * 1000:.0f} ms; {load.end()}, {len(load.errors)} errors")
     cluster.end()
 

@@ -95,7 +95,7 @@ final class CommandFuzz {
         if bytes < 0 || growth < 0 { self.failures.append("\(bytes) bytes are expected, and \(growth) of growth") }
         _ = self.machine.announce(command)
         _ = self.machine.isQuick(command)
-        _ = self.machine.withLastIDs(command)
+        self.machine.noteSettled(command)
         if let (keys, seconds) = CommandTable.patience(of: command) {
             self.machine.awaited = Set(keys)
             if seconds < 0 { self.failures.append("\(seconds) s of patience") }
