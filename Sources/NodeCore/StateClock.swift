@@ -27,17 +27,20 @@ struct StateClock {
     private(set) var at = Instant(nanoseconds: 0)
     private var behindSince: Instant?
 
+    /// The year 2262, where a kernel's clock ends. What is said to be later is no clock's reading.
+    private static let latest = UInt64(Int64.max)
+
     /// - Parameter reached: by the clocks of a majority; nil where too few are known.
     mutating func advance(to now: Instant, reached: WallTime?, by rules: ClockRules) {
         let isNew = self.at.nanoseconds == 0
         let elapsed = now - self.at
         self.at = max(self.at, now)
-        let own = WallTime(nanoseconds: self.time.nanoseconds + elapsed)
-        guard let reached else {
+        let own = WallTime(nanoseconds: self.time.nanoseconds + min(elapsed, .max - self.time.nanoseconds))
+        guard let reached, reached.nanoseconds <= Self.latest else {
             self.time = own
             return
         }
-        if !isNew, reached.nanoseconds > own.nanoseconds + rules.leap {
+        if !isNew, reached > own, reached.nanoseconds - own.nanoseconds > rules.leap {
             let since = self.behindSince ?? now
             self.behindSince = since
             guard now - since >= rules.patience else {
@@ -46,7 +49,7 @@ struct StateClock {
             }
         }
         self.behindSince = nil
-        self.time = max(reached, WallTime(nanoseconds: own.nanoseconds - elapsed / rules.slowing))
+        self.time = max(self.time, reached, WallTime(nanoseconds: own.nanoseconds - elapsed / rules.slowing))
     }
 
     /// An entry has this time: whoever leads next goes on from there.

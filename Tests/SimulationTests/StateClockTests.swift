@@ -1,7 +1,8 @@
 import Cache
-import NodeCore
 import Replication
 import Testing
+
+@testable import NodeCore
 
 /// The state's time: whatever single clocks do, keys end when they should.
 @Suite struct StateClockTests {
@@ -20,6 +21,21 @@ import Testing
         cluster.submit(.write, node, CommandCoding.encode(.set, words), client)
         #expect(cluster.run(.seconds(5)) { cluster.replies[client]?.count == 1 })
         return cluster.replies[client] == ["+OK\r\n"]
+    }
+
+    /// Both come from other nodes: what their clocks show, and an entry's time.
+    @Test func timesOfAnyValue() {
+        let (now, last) = (WallTime(nanoseconds: .seconds(1_700_000_000)), WallTime(nanoseconds: .max))
+        var clock = StateClock()
+        func advance(to seconds: UInt64, _ reached: WallTime) {
+            clock.advance(to: Instant(nanoseconds: .seconds(seconds)), reached: reached, by: ClockRules())
+        }
+        advance(to: 1, now)
+        for seconds in [101, 201, 301] as [UInt64] { advance(to: seconds, last) }
+        #expect(clock.time.nanoseconds == now.nanoseconds + .seconds(300))
+        clock.follow(last)
+        advance(to: 302, now)
+        #expect(clock.time == last)
     }
 
     /// A lock of 2 s is free after 2 to 3 s.
