@@ -40,6 +40,9 @@ extension Replica {
         return true
     }
 
+    /// A mistake, for simulations.
+    package mutating func forgetSeal() { self.memberships[self.memberships.count - 1].membership.seal = 0 }
+
     /// Whether every member has all of this leader's log on disk.
     public var isHadByAll: Bool {
         self.role == .leader && self.hasCommittedInTerm && self.durableIndex == self.lastIndex

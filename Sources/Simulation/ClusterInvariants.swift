@@ -139,6 +139,7 @@ extension World {
         guard let core = node.core else { return }
         try self.invariants.check(core, of: node, maxLogBytes: self.maxLogBytes)
         try self.checkMajorities(of: core, node)
+        try self.checkSuccession(node)
         self.notePledges(of: core, node)
     }
 }

@@ -55,6 +55,8 @@ package enum FaultKind: String, Sendable, CaseIterable {
     case twin
     /// Reads are watched meanwhile, where little else goes wrong (`World+FullDisks`).
     case fullDisks = "full-disks"
+    case ambush
+    case deathAfterRot = "death-after-rot"
 }
 
 /// How a kind of fault comes into a run.
@@ -187,10 +189,18 @@ extension FaultKind {
             FaultDefinition(
                 weight: 4, explanation: "all disks become full within moments, for a while",
                 inject: World.injectFullDisks, isOptional: true)
+        case .ambush:
+            FaultDefinition(
+                weight: 4, explanation: "a change of primary or of strategy, and a second fault in the midst of it",
+                inject: World.injectAmbush, isOptional: true)
         case .deathAtElection:
             .standing(150, "during a candidacy some node is killed and comes back at once")
         case .deathAtStart:
             .standing(80, "a start ends before the journal's tail is synced again")
+        case .deathAfterRot:
+            .standing(
+                1000, "a node whose entries have rotted is killed before a scrub or a snapshot makes up for them",
+                isOptional: true)
         case .heartbeatLoss:
             .standing(20, "a heartbeat is lost")
         case .packetLoss:

@@ -35,6 +35,10 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case forgetsAdmissions = "forgets-admissions"
     case keepsTails = "keeps-tails"
     case keepsStreams = "keeps-streams"
+    case appointsByLength = "appoints-by-length"
+    case decidesLate = "decides-late"
+    case confirmsByApplied = "confirms-by-applied"
+    case ignoresSeals = "ignores-seals"
     case snapshotsGoOn = "snapshots-go-on"
     case chanceByPlace = "chance-by-place"
     case handsOutBesideTheLog = "hands-out-beside-the-log"
@@ -83,6 +87,13 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .forgetsAdmissions:
             "Whoever is asked into the set counts for the primary only when it has heard the outcome."
         case .keepsTails: "What a returned primary has and the next one lacks is taken for the next one's log."
+        case .appointsByLength:
+            "Who has the longest log leads next, whatever its term, and whether its copy counts or not."
+        case .decidesLate:
+            "That a primary is lost is carried out in a later term of the system group than it was decided in."
+        case .confirmsByApplied:
+            "Voters tell a primary that it still leads by what they have applied, not by their logs."
+        case .ignoresSeals: "Who is elected with a sealed log goes on taking commands."
         case .snapshotsGoOn: "What a checkpoint holds goes on changing until it is written."
         case .chanceByPlace: "Which member of a set chance picks depends on how the replica came to it."
         case .handsOutBesideTheLog: "A node hands a job to its own waiting client when it applies the push."
@@ -103,6 +114,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         switch self {
         case .shrinksInSilence, .forgetsAdmissions: .inSync
         case .keepsTails, .keepsStreams, .losesTails, .agreesTooSoon: .primaryBackup
+        case .appointsByLength, .decidesLate, .confirmsByApplied: .primaryBackup
         default: .consensus
         }
     }
@@ -110,6 +122,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     /// What clients ask.
     var workload: Workload {
         if self == .followsOneClock { return .locks }
+        if self == .confirmsByApplied { return .writes }
         return self.isOfMachine || self == .publishesAtOnce ? .applications : .mixed
     }
 
@@ -147,6 +160,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .keepsDeadConnections, .deliversGivenUp: .networks
         case .hearsNoDoubt: .streamCuts
         case .letsTwinsIn: .twins
+        case .appointsByLength, .decidesLate, .confirmsByApplied, .ignoresSeals: .ambushes
         case .followsOneClock: .clocks
         case .newcomerOverstates, .countsByBirth, .promotesHoles: .nodes
         case .keepsTails, .keepsStreams, .losesTails, .agreesTooSoon: .tails

@@ -6,6 +6,10 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case oneLeaderATerm
     /// A new leader has every entry that was committed in an earlier term.
     case leaderCompleteness
+    /// Once a later leader serves, an earlier one commits nothing that it did not have by then.
+    case replacedLeadersAreSilent
+    /// A primary is not passed over when all nodes have been well for a while.
+    case healthyPrimariesStay
     /// What a leader commits by votes is on a majority's disks then, with all that stands before it.
     case majorityHasIt
     /// An entry once committed on a node stands at its index for ever, on every node.
@@ -119,6 +123,8 @@ package struct SimulationReport: Sendable {
     package var open: Int
     package var refused: Int
     package var faults: Int
+    /// Those that waited for a moment, and had it.
+    package var ambushes: Int
     /// Changes of leader seen, over all groups.
     package var leaders: Int
     package var restarts: Int

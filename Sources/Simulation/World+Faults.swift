@@ -95,7 +95,7 @@ extension World {
 
     // MARK: Network
 
-    private func cut(_ from: SimulatedNode, _ to: SimulatedNode, for length: Nanoseconds) {
+    func cut(_ from: SimulatedNode, _ to: SimulatedNode, for length: Nanoseconds) {
         self.note(.cut, from, UInt64(to.number), length)
         self.network.cut(from.index, to.index)
         self.after(length, .mend(from.index, to.index, era: self.era))

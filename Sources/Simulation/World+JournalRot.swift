@@ -90,6 +90,9 @@ extension World {
             }
         }
         node.wasHitBySingleRot = kind.isSingle && wasSound
+        if !Self.holes(after).isEmpty, self.happens(.deathAfterRot) {
+            self.after(1, .kill(node.index, life: node.life))
+        }
     }
 
     private struct Target {

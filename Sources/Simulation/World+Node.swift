@@ -241,8 +241,11 @@ extension World {
     func turn(_ node: SimulatedNode) throws {
         node.isTurnScheduled = false
         self.begin(node)
+        self.forestall(node)
         node.core!.endTurn()
         node.hasBegun = false
+        self.repeatDecision(of: node)
+        self.springAmbush(at: node)
         try self.carryOut(node)
         node.lastTurn = self.now
         try self.checkInvariants(node)

@@ -77,6 +77,8 @@ package final class World {
     var spaces: SpaceLoad?
     var applications: ApplicationLoad?
     var tails = Tails()
+    var ambush: Ambush?
+    var succession = Succession()
     /// Members that were to lose their vote in a group and are to have it again.
     var demoted: [(group: GroupID, node: Int)] = []
     /// Nil where the nodes stay those of the cluster's birth.
@@ -85,6 +87,7 @@ package final class World {
 
     struct Counts {
         var faults = 0
+        var ambushes = 0
         var restarts = 0
         var installed = 0
         var checkpoints = 0
@@ -214,7 +217,8 @@ package final class World {
     private var report: SimulationReport {
         var report = SimulationReport(
             seed: self.options.seed, traceHash: self.trace.hash, events: self.step, duration: self.now, operations: 0,
-            acknowledged: 0, open: 0, refused: 0, faults: self.counts.faults, leaders: self.invariants.leaderCount,
+            acknowledged: 0, open: 0, refused: 0, faults: self.counts.faults, ambushes: self.counts.ambushes,
+            leaders: self.invariants.leaderCount,
             restarts: self.counts.restarts, snapshotsInstalled: self.counts.installed,
             checkpoints: self.counts.checkpoints, incidents: self.counts.incidents,
             sickDisks: self.counts.sickDisks, promises: self.counts.promises,

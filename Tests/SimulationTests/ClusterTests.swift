@@ -74,6 +74,8 @@ import Testing
         for seed in UInt64(chunk) * 50..<UInt64(chunk + 1) * 50 {
             var options = SimulationOptions(seed: seed)
             options.faults = .rot
+            // By chance alone a start meets a hole so seldom that 50 runs may have none.
+            options.faults[.deathAfterRot] = 1000
             if seed % 10 == 9 { options.nodes = 5 }
             let report = try World.run(options)
             rots += report.journalsRotten
@@ -204,6 +206,9 @@ import Testing
             [.leaderCompleteness, .committedEntriesStay, .noAcknowledgedWriteLost, .linearizability]
         case .keepsTails:
             [.leaderCompleteness, .committedEntriesStay, .noAcknowledgedWriteLost, .noDivergence, .liveness]
+        case .appointsByLength, .ignoresSeals: [.leaderCompleteness, .committedEntriesStay]
+        case .decidesLate: [.healthyPrimariesStay]
+        case .confirmsByApplied: [.replacedLeadersAreSilent]
         case .keepsStreams: [.requestsAnswered]
         case .snapshotsGoOn, .chanceByPlace, .handsOutBesideTheLog, .scriptsKnowTheirNode, .scriptsEndByTheClock:
             [.equalStates]

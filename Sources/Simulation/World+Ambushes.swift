@@ -1,0 +1,127 @@
+import Formats
+import NodeCore
+import Replication
+
+/// A fault that waits for its moment.
+struct Ambush {
+    /// Where the moment has not come by then, it is given up.
+    var until: Nanoseconds
+    /// Shown each node after its turn, before anything of that turn is written or sent. True: this was the moment.
+    var strike: (World, SimulatedNode) -> Bool
+}
+
+/// A change of leader or of strategy is brought about, and a second fault hits in the midst of it. Its steps take a millisecond each:
+/// faults that come by the clock meet the right one in few of a thousand runs.
+extension World {
+    func injectAmbush(_ draw: inout Random) {
+        guard self.now >= self.ambush?.until ?? 0, self.present.allSatisfy({ $0.isRunning && !$0.isPaused }),
+            let leader = self.present.first(where: { $0.servedTerm != nil })
+        else { return }
+        if leader.core!.inspect(.default)!.isElected { return self.cutOffWhoSeals(&draw) }
+        switch draw.below(3) {
+        case 0: self.killSuccessor(of: leader, &draw)
+        case 1: self.cutOffWhoDecides(about: leader, &draw)
+        default: self.wakeAmongTheForgetful(leader, &draw)
+        }
+    }
+
+    func springAmbush(at node: SimulatedNode) {
+        guard let ambush, self.phase == .faults, self.now < ambush.until, ambush.strike(self, node) else { return }
+        self.ambush = nil
+        self.counts.ambushes += 1
+    }
+
+    private static let patience = Nanoseconds.seconds(1)
+
+    private func lieInWait(_ strike: @escaping (World, SimulatedNode) -> Bool) {
+        self.ambush = Ambush(until: self.now + Self.patience, strike: strike)
+    }
+
+    private func isolate(_ node: SimulatedNode, for length: Nanoseconds) {
+        for other in self.nodes where other !== node {
+            self.cut(node, other, for: length)
+            self.cut(other, node, for: length)
+        }
+    }
+
+    /// Its request for the other strategy arrives when another leads.
+    private func cutOffWhoSeals(_ draw: inout Random) {
+        let length = Self.length(&draw) + .milliseconds(200)
+        self.injectStrategyChange(&draw)
+        self.lieInWait { world, node in
+            guard node.core!.hasSealedForAll(.default) else { return false }
+            world.isolate(node, for: length)
+            return true
+        }
+    }
+
+    /// A primary stands still with entries that nobody else has, and goes on when the next one has hardly begun and is killed.
+    private func killSuccessor(of primary: SimulatedNode, _ draw: inout Random) {
+        guard primary.heldLog == nil, let term = primary.servedTerm else { return }
+        let (life, hold, delay) = (primary.life, draw.below(.milliseconds(90)), draw.below(.milliseconds(15)))
+        self.note(.heldLog, primary, hold)
+        primary.heldLog = []
+        self.after(hold) { world in
+            guard primary.life == life else { return }
+            primary.heldLog = nil
+            if world.phase == .faults { world.pause(primary, for: Self.patience) }
+        }
+        self.lieInWait { world, node in
+            guard node.servedTerm ?? 0 > term else { return false }
+            world.after(1, .kill(node.index, life: node.life))
+            world.after(delay, .resume(primary.index, life: life))
+            return true
+        }
+    }
+
+    /// A primary stands still until it is decided that it is lost. Nobody hears of that.
+    private func cutOffWhoDecides(about primary: SimulatedNode, _ draw: inout Random) {
+        let length = .milliseconds(300) + draw.below(.milliseconds(300))
+        self.pause(primary, for: Self.patience)
+        self.lieInWait { world, node in
+            guard node.hasDecided else { return false }
+            world.isolate(node, for: length)
+            world.resume(primary)
+            return true
+        }
+    }
+
+    /// A primary that was replaced reaches none but nodes that have just started: they have that in their logs, and not applied.
+    private func wakeAmongTheForgetful(_ primary: SimulatedNode, _ draw: inout Random) {
+        let (apart, life, era) = (Self.length(&draw), primary.life, self.era)
+        let others = self.present.filter { $0 !== primary }
+        self.pause(primary, for: Self.patience)
+        for other in others { self.network.cut(other.index, primary.index) }
+        var isCut = true
+        func wake(_ world: World) {
+            guard isCut else { return }
+            isCut = false
+            for other in others { world.after(0, .mend(other.index, primary.index, era: era)) }
+            world.after(1, .resume(primary.index, life: life))
+        }
+        self.after(Self.patience) { wake($0) }
+        // At once: their next snapshots have it applied.
+        self.lieInWait { world, node in
+            guard node !== primary, node.servedTerm != nil else { return false }
+            world.isolate(node, for: apart)
+            for other in others where other !== node { world.after(1, .kill(other.index, life: other.life)) }
+            world.after(.milliseconds(3)) { wake($0) }
+            return true
+        }
+    }
+}
+
+extension SimulatedNode {
+    /// In which it leads the default group, and has committed.
+    var servedTerm: Term? {
+        self.core?.inspect(.default).flatMap { $0.role == .leader && $0.hasCommittedInTerm ? $0.term : nil }
+    }
+
+    /// As the system group's leader, in the turn that has just ended.
+    var hasDecided: Bool {
+        guard let core, core.inspect(.system)?.role == .leader else { return false }
+        return core.effects.records.contains {
+            if case .entry(let entry) = $0 { entry.kind == .decision } else { false }
+        }
+    }
+}

@@ -1,0 +1,18 @@
+import Replication
+import Simulation
+import Testing
+
+/// A second fault in the midst of a change of primary, or of strategy.
+@Suite struct AmbushTests {
+    @Test(arguments: Strategy.allCases) func changesThatAreCutShort(strategy: Strategy) throws {
+        var ambushes = 0
+        for seed in UInt64(0)..<40 {
+            var options = SimulationOptions(seed: seed)
+            options.strategy = strategy
+            options.faults = .ambushes
+            if seed % 8 == 7 { options.nodes = 5 }
+            ambushes += try World.run(options).ambushes
+        }
+        #expect(ambushes > 20, "the faults are there")
+    }
+}
