@@ -2,18 +2,20 @@
 SHELL := /bin/bash
 BUILD := .build/release
 PREFIX := /usr/local
+SWIFT_FILES := Package.swift Sources Tests tools/simulator/Package.swift tools/simulator/Seeds
 # Exclusive access is checked in the tests, which are built for debugging; checking it here costs 6 % and finds nothing new.
 # Swift's runtime is linked in: the program runs where no toolchain is.
-SWIFT_BUILD := swift build -c release --static-swift-stdlib -Xswiftc -enforce-exclusivity=unchecked
+# More jobs than processors: else the longest chain of modules, which begins with NIO, is taken up last, and ends alone.
+SWIFT_BUILD := swift build -c release --jobs $(shell expr $$(nproc) + 4) --static-swift-stdlib -Xswiftc -enforce-exclusivity=unchecked
 
-.PHONY: help build install setup demo apps test rot kills alter bench bars lint format clean
+.PHONY: help build install setup demo apps test units simulation rot kills alter bench bars lint format clean
 
 help:
 	@echo "make demo         three nodes on this machine, clients, faults, and the account (STAY=1 leaves them up)"
 	@echo "make install      the program into PREFIX/bin (/usr/local); it needs no Swift where it runs"
 	@echo "make apps         Celery, RQ and others, while nodes are killed (SECONDS=600: each for ten minutes)"
-	@echo "make test         all tests but the simulator's, from a clean clone"
-	@echo "make simulation   whole clusters under drawn faults, in one thread each"
+	@echo "make test         all tests, from a clean clone"
+	@echo "make simulation   the simulator's tests alone: whole clusters under drawn faults, in one thread each"
 	@echo "make rot          100 times a node's files rot while it is stopped: it heals, and nothing is lost"
 	@echo "make kills        100 times a space's leader is killed, under each strategy: what is missing of what was acknowledged"
 	@echo "make alter        100 times a space changes its strategy while it is written: what is lost, and the longest pause"
@@ -44,17 +46,21 @@ apps: build
 	@test -d .build/apps/arq || .build/apps/bin/pip install --quiet --disable-pip-version-check --no-warn-conflicts --target .build/apps/arq arq
 	@.build/apps/bin/python Examples/apps/run.py --kintsugi $(BUILD)/kintsugi --seconds $(or $(SECONDS),30)
 
-# Built for debugging: every check is on. The process tests run the program that was built with them.
+# Built for debugging: every check is on. The process tests run the program that was built with them, and have the machine to
+# themselves. The simulator knows no real time: it takes what the build and the first tests leave of the processors.
 test: setup
-	swift build --build-tests
-	swift test --skip-build --skip 'KintsugiCommandTests|SimulationTests|RedisServerTests'
+	@$(MAKE) --no-print-directory --jobs 2 --output-sync units simulation NICE='nice -n 19'
 	swift test --skip-build --filter RedisServerTests
 	swift test --skip-build --no-parallel --filter KintsugiCommandTests
 
-# The simulator's own tests, whole clusters under drawn faults: a quarter of an hour and more.
-simulation:
+units:
 	swift build --build-tests
-	swift test --skip-build --filter SimulationTests
+	swift test --skip-build --skip 'KintsugiCommandTests|SimulationTests\.(?!CounterTests)|RedisServerTests'
+
+# Optimised, as these are thousands of runs; invariants, overflows and exclusive access are checked all the same.
+simulation:
+	@tools/setup.sh build
+	$(NICE) swift test --package-path tools/simulator -c release -debug-info-format none $(if $(ONLY),--filter '$(ONLY)')
 
 # Some three minutes; each run is bounded by its own patience for each round.
 rot: build
@@ -76,10 +82,10 @@ bars: build
 	@Benchmarks/bars.py
 
 lint:
-	@swift format lint --strict --parallel --recursive Package.swift Sources Tests
+	@swift format lint --strict --parallel --recursive $(SWIFT_FILES)
 
 format:
-	@swift format --in-place --parallel --recursive Package.swift Sources Tests
+	@swift format --in-place --parallel --recursive $(SWIFT_FILES)
 
 clean:
-	rm -rf .build
+	rm -rf .build tools/simulator/.build

@@ -1,0 +1,41 @@
+// swift-tools-version: 6.2
+import PackageDescription
+
+// The simulator and what it stands on, of the same sources. Its tests are thousands of runs, which want an optimised build, and
+// a package's tests are built all or none.
+
+let settings: [SwiftSetting] = [
+    .enableUpcomingFeature("ExistentialAny"),
+    .enableUpcomingFeature("MemberImportVisibility"),
+    .enableUpcomingFeature("InternalImportsByDefault"),
+]
+let deque: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
+let heap: Target.Dependency = .product(name: "HeapModule", package: "swift-collections")
+
+func layer(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
+    .target(name: name, dependencies: dependencies, swiftSettings: settings)
+}
+
+let package = Package(
+    name: "simulator",
+    dependencies: [.package(url: "https://github.com/apple/swift-collections", from: "1.6.0")],
+    targets: [
+        .target(name: "CKintsugi", exclude: ["commands.txt"]),
+        .target(name: "CScripts"),
+        .systemLibrary(name: "COpenSSL"),
+        layer("Digests", ["COpenSSL"]),
+        layer("Replication", [deque]),
+        layer("Formats", ["Replication", "CKintsugi"]),
+        layer("Cache", ["Replication", "CKintsugi", "CScripts", "Digests", heap]),
+        layer("Catalog", ["Replication"]),
+        layer("NodeCore", ["Formats", "Catalog"]),
+        layer("Linearizability", ["Replication"]),
+        layer("Simulation", ["NodeCore", "Cache", "Linearizability"]),
+        .executableTarget(name: "seeds", dependencies: ["Simulation"], path: "Seeds"),
+        // The example needs a whole node, and is tested with that. The tests' own code takes longer to optimise than to run.
+        .testTarget(
+            name: "SimulationTests", dependencies: ["Simulation"], exclude: ["CounterTests.swift"],
+            swiftSettings: settings + [.unsafeFlags(["-Onone"])]),
+    ],
+    swiftLanguageModes: [.v6]
+)
