@@ -142,8 +142,17 @@ package final class CatalogMachine: StateMachine, DigestedState {
             case var record = self.records[recovery.group] ?? .ofVotingGroup,
             record.recover(from: recovery.primary, recovery.end, madeOf: recovery.version)
         {
+            if self.spaces[recovery.group]?.placement != nil {
+                let nodes = recovery.lost.map(\.node).filter { $0 != recovery.primary.member.node }
+                for copy in record.copies where nodes.contains(copy.node) || recovery.lost.contains(copy) {
+                    _ = record.apply(.exclude(copy), madeOf: record.version)
+                }
+                self.spaces.giveUp(nodes, of: recovery, in: record.term)
+            }
             self.records[recovery.group] = record
-            for member in recovery.lost where !self.retired.contains(member) { self.retired.append(member) }
+            for member in recovery.lost where !recovery.keepsDisks && !self.retired.contains(member) {
+                self.retired.append(member)
+            }
             reply.put(UInt8(1))
         } else {
             reply.put(UInt8(0))

@@ -10,6 +10,8 @@ package struct Recovery: Sendable, Equatable {
     /// Disks that are away, and may have more. Should one come back nobody would know what of it still holds: it is put aside, as a
     /// lost one's remains are, and its node begins anew.
     package var lost: [MemberID]
+    /// Other spaces wait for those disks: they stay in use, and delete their copies of this one, which is placed.
+    package var keepsDisks = false
 
     package init(
         group: GroupID, madeOf version: UInt64, primary: GroupRecord.Primary, end: GroupRecord.LogEnd, lost: [MemberID]
@@ -21,7 +23,7 @@ package struct Recovery: Sendable, Equatable {
         self.lost = lost
     }
 
-    /// u64 group, u64 version, member, u64 run, u64 index, u64 term, members.
+    /// u64 group, u64 version, member, u64 run, u64 index, u64 term, members; u8 1 where it keeps the disks.
     func encode(into out: inout FieldWriter) {
         out.put(self.group.rawValue)
         out.put(self.version)
@@ -30,15 +32,18 @@ package struct Recovery: Sendable, Equatable {
         out.put(self.end.index)
         out.put(self.end.term)
         out.put(self.lost)
+        if self.keepsDisks { out.put(UInt8(1)) }
     }
 
     init?(_ reader: inout FieldReader) {
         guard let group = reader.take(UInt64.self), let version = reader.take(UInt64.self),
             let member = reader.member(), let run = reader.take(UInt64.self), let index = reader.take(UInt64.self),
-            let term = reader.take(UInt64.self), let lost = reader.members(), reader.isAtEnd
+            let term = reader.take(UInt64.self), let lost = reader.members()
         else { return nil }
         self.init(
             group: GroupID(rawValue: group), madeOf: version, primary: .init(member: member, run: run),
             end: .init(index: index, term: term), lost: lost)
+        self.keepsDisks = reader.take(UInt8.self) == 1
+        guard reader.isAtEnd else { return nil }
     }
 }

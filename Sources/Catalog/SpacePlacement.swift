@@ -79,6 +79,15 @@ package struct SpacePlacement: Equatable, Sendable {
         }
         return true
     }
+
+    /// A person has the space go on with one copy, in the first term of a new era: these nodes are holders no more.
+    mutating func giveUp(_ nodes: [NodeID], for survivor: MemberID, in term: Term) {
+        self.holders.removeAll(where: nodes.contains)
+        self.members = Membership(voters: [survivor])
+        self.floor = LogPosition(term: term)
+        self.settledAt = self.floor
+        self.version += 1
+    }
 }
 
 // MARK: Choosing

@@ -97,6 +97,11 @@ package struct SpaceTable: Equatable, Sendable {
         return self.spaces[at]
     }
 
+    mutating func giveUp(_ nodes: [NodeID], of recovery: Recovery, in term: Term) {
+        guard let at = self.spaces.firstIndex(where: { $0.group.id == recovery.group }) else { return }
+        self.spaces[at].placement?.giveUp(nodes, for: recovery.primary.member, in: term)
+    }
+
     /// What may be changed of a space while it is used; nil: stays.
     package struct Change: Equatable, Sendable {
         package var name: String

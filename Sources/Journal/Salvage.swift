@@ -58,7 +58,7 @@ extension RecoveredGroup {
 package enum Salvage {
     /// - Parameters:
     ///   - path: an empty directory, or one that is not there yet.
-    ///   - others: count for the groups that the survivor has no copy of.
+    ///   - others: count for each group of which they have more.
     package static func make(
         at path: String, of survivor: Survivor, beside others: [Survivor] = [], key: [UInt8], segmentBytes: Int,
         random: () -> UInt64
@@ -74,14 +74,15 @@ package enum Salvage {
                 run: old.run)
             identity.history = RunHistory()
             try Files.makeDirectory(path + "/snapshots")
-            let groups = try Set((others + [survivor]).flatMap { $0.groups.map(\.group) }).sorted().map { id in
-                let source =
-                    survivor[id] != nil
-                    ? survivor : others.filter { $0[id] != nil }.max { $0.end(of: id) < $1.end(of: id) }!
+            let all = [survivor] + others
+            var (groups, sources): ([RecoveredGroup], [String]) = ([], [])
+            for id in Set(all.flatMap { $0.groups.map(\.group) }).sorted() {
+                let source = all.filter { $0[id] != nil }.max { $0.end(of: id) < $1.end(of: id) }!
                 if let mark = source[id]!.snapshot { try Self.copySnapshot(id, mark, from: source.path, to: path) }
-                return source[id]!
+                groups.append(source[id]!)
+                if !sources.contains(source.path) { sources.append(source.path) }
             }
-            try Self.copyContents(from: survivor.path + "/chunks", to: path + "/chunks")
+            try Self.copyContents(from: sources.map { $0 + "/chunks" }, to: path + "/chunks")
             let (journal, _) = try Journal.open(
                 directory: path + "/journal", identity: identity.journal, segmentBytes: segmentBytes
             ) { _ in }
@@ -131,11 +132,18 @@ package enum Salvage {
         }
     }
 
-    /// Large contents of files. Their segments tell by checksums of their own what is whole.
-    private static func copyContents(from: String, to: String) throws {
-        guard let names = try? Files.names(in: from) else { return }
+    /// Large contents of files, of each disk that a log was taken from. Their segments tell by checksums of their own what is
+    /// whole; they are numbered anew.
+    private static func copyContents(from directories: [String], to: String) throws {
         try Files.makeDirectory(to)
-        for name in names { try Self.copy("\(from)/\(name)", to: "\(to)/\(name)") }
+        var count = 0
+        for from in directories {
+            for name in ((try? Files.names(in: from)) ?? []).sorted() {
+                count += 1
+                let number = String(100_000_000 + count).dropFirst()
+                try Self.copy("\(from)/\(name)", to: "\(to)/\(number)\(name.drop(while: \.isNumber))")
+            }
+        }
         try Files.syncDirectory(to)
     }
 

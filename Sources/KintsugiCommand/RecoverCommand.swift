@@ -13,7 +13,7 @@ struct RecoverCommand: ParsableCommand {
               kintsugi recover --dir /var/lib/new --survivors /var/lib/kintsugi
               kintsugi serve --dir /var/lib/new
 
-            The one with the most recent log counts, and the others for spaces that it has no copy of; nothing in them is changed. The new cluster has one node and a new \
+            Of each space the most recent copy counts; nothing in them is changed. The new cluster has one node and a new \
             key: no node of the old one can come back into it. Writes that only the lost nodes had are missing.
             """)
 
@@ -62,8 +62,8 @@ struct RecoverCommand: ParsableCommand {
                 """)
             return
         }
-        print("A new cluster of one node is in \(self.dir), made of \(survivor.path).")
-        print("It has everything that this node had: up to entry \(index), of \(time).")
+        print("A new cluster of one node is in \(self.dir), made of \(self.survivors.joined(separator: ", ")).")
+        print("Each space is as its most recent copy had it; `default` up to entry \(index), of \(time).")
         if missing > 0 {
             print("From there on \(missing) entries were unreadable: they, and what came after them, are missing.")
         }

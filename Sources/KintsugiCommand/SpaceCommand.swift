@@ -36,11 +36,16 @@ struct SpaceCommand: ParsableCommand {
             var keys: Int?
             var bytes: Int
             var survives: Int
-            /// All of `nodes` count, and no other has a copy to give up. Nil from a node with an older program.
+            /// Where it is to be; and whether all of these count, and no other node has a copy to give up. Nil from a node with
+            /// an older program.
+            var wanted: [Int]?
             var settled: Bool?
 
             var place: String {
-                (self.nodes.count == 1 ? "node " : "nodes ") + self.nodes.map { "\($0)" }.joined(separator: ", ")
+                func text(_ nodes: [Int]) -> String { nodes.map { "\($0)" }.joined(separator: ", ") }
+                let now = (self.nodes.count == 1 ? "node " : "nodes ") + text(self.nodes)
+                guard self.settled == false, let wanted else { return now }
+                return now + (wanted == self.nodes ? " (not all count)" : " (to be on \(text(wanted)))")
             }
         }
         var spaces: [Space]
@@ -142,11 +147,11 @@ struct SpaceCommand: ParsableCommand {
             // Copies are made at 10 MB a second or more.
             let bytes = self.copies == nil ? 0 : UInt64(answer.spaces.first?.bytes ?? 0)
             let deadline = monotonicNow() + 30_000_000_000 + bytes * 100
-            var told: [Int]?
+            var told = ""
             while let space = answer.spaces.first, !self.isDone(space) {
-                if space.copies == self.copies, space.nodes != told, !self.target.json {
-                    told = space.nodes
-                    note("\(self.name), \(size(space.bytes)), is to be on \(space.place)")
+                if space.copies == self.copies, space.place != told, !self.target.json {
+                    told = space.place
+                    note("\(self.name) is on \(space.place)")
                 }
                 guard monotonicNow() < deadline else {
                     throw CommandFailure(
@@ -227,7 +232,7 @@ struct SpaceCommand: ParsableCommand {
                 + "\(space.copies)".padded(to: 8) + (space.leader.map { "\($0)" } ?? "-").padded(to: 6)
                 + (space.keys.map { "\($0)" } ?? "-").leftPadded(to: 12) + "\(space.bytes)".leftPadded(to: 14)
                 + "\(space.survives)".leftPadded(to: 10) + "  \(space.place)"
-                + (space.settled == false ? " (not all count)" : "")
+
         }
         return ([heading] + rows).joined(separator: "\n")
     }

@@ -13,7 +13,8 @@ extension SpaceCommand {
                 nobody leads, and what else there is lacks writes that were acknowledged. They are lost then. The same holds under \
                 consensus, where most of a space's copies are gone and most of the cluster's nodes are not.
                   kintsugi space recover carts --from 2 --accept-loss --dir /tmp/k
-                Disks that are away are put aside when they come back, with all that is on them.
+                Disks that are away are put aside when they come back, with all that is on them. Where another space \
+                needs them they stay in use, and only their copy of this one is deleted.
                 """)
 
         @Argument(help: "The space's name.") var name: String
@@ -30,6 +31,7 @@ extension SpaceCommand {
 
         private struct Outcome: Codable {
             var aside: [Int]
+            var deleted: [Int]?
         }
 
         func run() throws {
@@ -56,6 +58,9 @@ extension SpaceCommand {
             guard !self.target.json else { return print(encoded(outcome)) }
             print("\(self.name) goes on with what node \(self.from) has")
             for node in outcome.aside { print("node \(node)'s disk is put aside when it comes back") }
+            for node in outcome.deleted ?? [] {
+                print("node \(node) deletes its copy of \(self.name) when it comes back; other spaces need its disk")
+            }
         }
 
         /// Refuses where somebody leads, or has more.

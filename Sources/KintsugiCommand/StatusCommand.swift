@@ -121,7 +121,8 @@ struct StatusCommand: ParsableCommand {
         for group in waiting {
             lines.append("Nobody within reach leads \(group): it serves when a copy is back that has all that counts.")
         }
-        if !waiting.isEmpty { lines.append("Where those disks are gone for good, see `kintsugi recover --help`.") }
+        let command = waiting.contains("system") ? "recover" : "space recover"
+        if !waiting.isEmpty { lines.append("Where those disks are gone for good, see `kintsugi \(command) --help`.") }
         return lines.joined(separator: "\n")
     }
 

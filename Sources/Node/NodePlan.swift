@@ -76,7 +76,7 @@ extension Runtime {
         for space in self.core.spaces {
             let status = self.core.status(of: space)
             guard let placement = space.placement else {
-                if let successor, !status.members.names(successor.node) { plan.copyBytes += status.size.bytes }
+                if let successor, !status.members.names(successor.node) { plan.copyBytes += status.size?.bytes ?? 0 }
                 continue
             }
             guard placement.wants(node.node), successor != node else { continue }
@@ -86,7 +86,7 @@ extension Runtime {
                     "'\(space.name)' cannot move, as too few of its copies are there: start their nodes, or see `kintsugi space recover` and `drop`"
                 )
             }
-            if !rest.allSatisfy(placement.holders.contains) { plan.copyBytes += status.size.bytes }
+            if !rest.allSatisfy(placement.holders.contains) { plan.copyBytes += status.size?.bytes ?? 0 }
         }
         return plan
     }

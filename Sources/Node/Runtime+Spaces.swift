@@ -148,7 +148,8 @@ extension Runtime: SpaceDirectory {
         let nodes = self.core.nodes.count
         if copies > nodes { return "\(copies) copies need as many nodes, and there are \(nodes): add one first" }
         guard strategy.isAppointed, copies < 2 else { return nil }
-        return "\(strategy.name) keeps each write on two nodes or more, and there is one"
+        return
+            "\(strategy.name) keeps each write on two nodes or more, and \(nodes == 1 ? "there is one" : "one copy is asked for")"
     }
 
     private func change(_ command: CatalogCommand, _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void) {
@@ -236,21 +237,28 @@ extension Runtime {
             if let refusal = CatalogCommand.refusal(in: bytes) {
                 return reply(.failure(SpaceRefusal(.refused, refusal.description)))
             }
-            let aside = recovery.lost.map { "\($0.node)" }.joined(separator: ",")
-            reply(.success(Array("{\"aside\":[\(aside)]}".utf8)))
+            let away = recovery.lost.map(\.node).filter { !self.core.isUp($0) }
+            let (aside, deleted) = recovery.keepsDisks ? ([], away) : (away, [])
+            reply(.success(Array("{\"aside\":\(Self.json(aside)),\"deleted\":\(Self.json(deleted))}".utf8)))
         }
     }
 
     /// Why a change cannot begin now, as far as this node knows; who asks for the present strategy takes a wish back.
     private func refusal(of change: SpaceTable.Change) -> String? {
         guard let space = self.core.spaces.first(where: { $0.name == change.name }) else { return nil }
-        if change.copies != nil, space.placement == nil { return "'\(space.name)' is on every node, and stays so" }
+        if change.copies != nil, space.placement == nil {
+            return
+                "'\(space.name)' is on every node, and stays so: a cache's keys get into a new one by `space export` and `import`"
+        }
         let isOther = change.strategy.map { $0 != self.core.status(of: space).strategy } ?? false
         let copies = change.copies.map(Int.init) ?? space.placement?.wanted.count ?? self.core.nodes.count
         if isOther || change.copies != nil,
             let refusal = self.refusal(ofCopies: copies, under: change.strategy ?? space.strategy)
         {
             return refusal
+        }
+        if change.copies != nil, self.core.status(of: space).leader == nil {
+            return "nobody within reach leads '\(space.name)', so no copy can be made: see `kintsugi status`"
         }
         guard isOther else { return nil }
         return self.core.missingCopy(of: space.group.id).map {
@@ -341,19 +349,23 @@ extension Runtime {
             let needed = record?.needed ?? space.needed(of: copies)
             // A copy that is still being made is none to count on.
             let missing = nodes.count { node in
-                !self.core.isUp(node) || space.placement?.members.voters.contains { $0.node == node } == false
+                !self.core.isUp(node)
+                    || space.placement?.members.voters.contains { $0.node == node && !self.core.isAway($0) } == false
             }
             return """
                 {"name":"\(space.name)","kind":"\(space.kind)","number":\(space.number.map { "\($0)" } ?? "null"),\
                 "strategy":"\(status.strategy.name)","copies":\(copies),"min_copies":\(needed),\
-                "nodes":[\(nodes.map { "\($0)" }.joined(separator: ","))],\
+                "nodes":\(Self.json(space.placement?.holders ?? nodes)),"wanted":\(Self.json(nodes)),\
                 "leader":\(status.leader.map { "\($0)" } ?? "null"),\
-                "keys":\(space.kind == .cache ? "\(status.size.keys)" : "null"),"bytes":\(status.size.bytes),\
+                "keys":\(space.kind == .cache ? status.size.map { "\($0.keys)" } ?? "null" : "null"),\
+                "bytes":\(status.size?.bytes ?? 0),\
                 "survives":\(max(0, copies - needed - missing)),"settled":\(space.placement?.isSettled ?? true)}
                 """
         }
         return Array("{\"spaces\":[\(rows.joined(separator: ","))]}".utf8)
     }
+
+    private static func json(_ nodes: [NodeID]) -> String { "[\(nodes.map { "\($0)" }.joined(separator: ","))]" }
 
     /// What a group is called: its space's name.
     func name(of group: GroupID) -> String {

@@ -57,10 +57,13 @@ extension NodeCore {
     /// At each tick. While the clock is off another node leads, where one can.
     func superviseClock() {
         let voters = self.group(.system)!.replica.membership.voters
-        guard self.ticks % 16 == 0, voters.count > 2, voters.contains(self.configuration.me) else { return }
+        // An incident that is open is followed to its end, also by a node that has lost its vote, or all peers but one.
+        let isJudged = voters.count > 2 && voters.contains(self.configuration.me) || self.clockCheck.ahead != nil
+        guard self.ticks % 16 == 0, isJudged else { return }
+        let majority = min(voters.count / 2 + 1, voters.count { $0 != self.configuration.me })
         let others = self.peers.lazy.filter { voters.contains($0.member) }.map { $0.clock.reading(at: self.now) }
             .filter { $0 > 0 }.map { Int64(bitPattern: $0 &- self.wall.nanoseconds) }
-        let hasChanged = self.clockCheck.judge(others: Array(others), majority: voters.count / 2 + 1, now: self.now)
+        let hasChanged = self.clockCheck.judge(others: Array(others), majority: majority, now: self.now)
         if hasChanged {
             self.effects.events.append(.clock(ahead: self.clockCheck.ahead))
             if let ahead = self.clockCheck.ahead, self.agreedVersion >= Self.firstVersion {

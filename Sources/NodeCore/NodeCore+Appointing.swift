@@ -1,6 +1,6 @@
 import Catalog
 import Formats
-import Replication
+package import Replication
 
 /// Groups whose terms the catalog gives out: what the leader of the system group does about them.
 ///
@@ -197,7 +197,7 @@ extension NodeCore {
     }
 
     /// It was there, and is no more, or has another disk.
-    func isAway(_ member: MemberID) -> Bool {
+    package func isAway(_ member: MemberID) -> Bool {
         guard member != self.configuration.me else { return false }
         guard let peer = self.peers.first(where: { $0.member.node == member.node }) else { return true }
         return peer.run != 0 && (peer.isSuspected || peer.member != member)

@@ -42,8 +42,20 @@ extension NodeCore {
         if let there = others.first(where: { copy in self.peers.contains { $0.member == copy && $0.isConnected } }) {
             throw CatalogRefusal("node \(there) is there, and its copy may be a better one: try again")
         }
-        return Recovery(
+        var recovery = Recovery(
             group: group.id, madeOf: record.version, primary: self.present,
             end: GroupRecord.LogEnd(index: group.replica.lastIndex, term: group.replica.lastTerm), lost: others)
+        // A disk is put aside with all that is on it, and may have what another space cannot do without.
+        let waiting = self.spaces.filter { other in
+            guard other.group.id != group.id, let voters = other.placement?.members.voters else { return false }
+            return voters.contains(where: others.contains)
+                && voters.count { others.contains($0) || self.isAway($0) } * 2 >= voters.count
+        }
+        guard waiting.isEmpty || space.placement != nil else {
+            let names = waiting.map { "'\($0.name)'" }.joined(separator: ", ")
+            throw CatalogRefusal("the disks that would be put aside have most of \(names): recover or drop that first")
+        }
+        recovery.keepsDisks = !waiting.isEmpty
+        return recovery
     }
 }

@@ -21,7 +21,8 @@ package struct SpaceStatus: Sendable {
     package var strategy: Strategy
     package var leader: NodeID?
     package var members: Membership
-    package var size: StateSize
+    /// Nil where no copy has told.
+    package var size: StateSize?
 }
 
 package struct PeerStatus: Sendable {
@@ -136,7 +137,7 @@ extension NodeCore {
             strategy: self.catalog.records[id]?.strategy ?? space.strategy,
             leader: group?.replica.leader?.node ?? guest?.host,
             members: group?.replica.committedMembership ?? self.members(of: id),
-            size: group.map { StateSize(of: $0.machine) } ?? guest?.size ?? StateSize())
+            size: group.map { StateSize(of: $0.machine) } ?? guest?.size)
     }
 
     /// By the copy that answers here, else by the catalog.

@@ -62,6 +62,9 @@ extension Replica {
     mutating func heedAppointment(now: Instant, into effects: inout Effects) {
         guard let appointment, !self.isAbstaining, appointment.term >= self.term else { return }
         let isMine = appointment.primary == self.configuration.me
+        // 1. A takes the group over to consensus: the record names it for the era's first term, for good.
+        // 2. Its copy is deleted, and it is given a new one in the same run. That would lead, with an empty log.
+        guard !isMine || appointment.term > self.configuration.floor.term else { return }
         let isNew = appointment.term > self.term
         // Where the group votes, it goes on from there by itself.
         guard isNew || self.strategy.authority == .catalog else { return }

@@ -55,6 +55,7 @@ struct PlacementCommandTests {
             # More than a frame between nodes has, and more than a leader keeps for one guest.
             guest.setrange("large", 26 << 20, "x")
             assert [len(value) for value in guest.pipeline(False).get("large").get("large").execute()] == [(26 << 20) + 1] * 2
+            until(lambda: space()["leader"])
             assert "need as many nodes" in kintsugi("space alter jobs --copies 6", code=1)
             assert "--force" in kintsugi("space alter jobs --copies 1", code=1)
             assert "every node" in kintsugi("space alter default --copies 3 --force", code=1)
@@ -90,6 +91,49 @@ struct PlacementCommandTests {
             numbers = list(range(1, counted.result() + 1))
             for listener in listeners: assert [int(listener.get_message(timeout=10)["data"]) for _ in numbers] == numbers
             """, strategy: strategy)
+    }
+
+    @Test("a space that goes on with an older copy leaves alone the disks that another one waits for")
+    func olderCopy() throws {
+        try self.run(
+            """
+            for name in "b", "c": kintsugi(f"space create {name} --strategy in-sync --copies 2")
+            other = redis.Redis(port=int(ports[3]), db=18)
+            assert other.set("x", 1) and json.loads(kintsugi("space list"))["spaces"][3]["nodes"] == [1, 2]
+            assert client(4).pipeline(False).set("n", 1).wait(2, 10000).execute() == [True, 2]
+            kintsugi("cluster kill --node 3")
+            assert client(4).incr("n") == 2
+            for node in 1, 2: kintsugi(f"cluster kill --node {node}")
+            kintsugi("cluster restart --node 3")
+            assert json.loads(kintsugi("space recover jobs --from 3 --accept-loss"))["deleted"] == [1, 2]
+            until(lambda: space()["settled"] and space()["strategy"] == "consensus")
+            assert client(4).incr("n") == 2
+            for node in 1, 2: kintsugi(f"cluster restart --node {node}")
+            until(lambda: holders() == [3, 4, 5])
+            assert other.get("x") == b"1" and client(1).incr("n") == 3
+            """)
+    }
+
+    @Test("a cluster that is made anew has the most recent copy of each space")
+    func newCluster() throws {
+        try self.run(
+            """
+            kintsugi("space create carts --strategy in-sync --copies 2")
+            carts = redis.Redis(port=int(ports[0]), db=17)
+            assert carts.set("x", 1) and client(1).pipeline(False).set("y", 1).wait(2, 10000).execute() == [True, 2]
+            kintsugi("cluster kill --node 4")
+            assert carts.set("x", 2)
+            kintsugi("cluster kill --node 5"), kintsugi("cluster restart --node 4")
+            assert redis.Redis(port=int(ports[3])).pipeline(False).set("z", 1).wait(3, 10000).execute() == [True, 3]
+            for node in 1, 2, 3, 4: kintsugi(f"cluster kill --node {node}")
+            new = ["--dir", f"{directory}/new"]
+            subprocess.run([program, "recover", *new, "--survivors", *(f"{directory}/{n}" for n in (4, 5, 1))], check=True)
+            node = subprocess.Popen(["timeout", "60", program, "serve", *new], stdout=subprocess.PIPE, text=True)
+            try:
+                port = int(node.stdout.readline().split("redis=")[1].split()[0].split(":")[1])
+                assert [redis.Redis(port=port, db=db).incr(key) for db, key in ((17, "x"), (16, "y"), (0, "z"))] == [3, 2, 2]
+            finally: node.terminate(), node.wait()
+            """)
     }
 
     @Test("a space that has lost most of its copies for good goes on with the last one")

@@ -21,6 +21,15 @@ import Testing
         #expect(cluster.leaders.count == 1)
     }
 
+    @Test func anAppointmentOfTheCopyBeforeMakesNoLeader() {
+        let term = Term.first(ofEra: 2)
+        let cluster = self.cluster(floor: LogPosition(term: term + 1, index: 9))
+        let appointment = Appointment(
+            version: 5, strategy: .consensus, term: term, primary: member(1), members: Membership(voters: [member(1)]))
+        cluster.input(1) { $0.configure(appointment, now: $1, into: &$2) }
+        #expect(cluster.leaders.isEmpty)
+    }
+
     @Test(arguments: [Term(3), 4]) func theyFollowNoLeaderOfAnEarlierTerm(term: Term) {
         let cluster = self.cluster(floor: LogPosition(term: 4, index: 9))
         let append = Message.Append(previousIndex: 0, previousTerm: 0, entries: [], commit: 0, round: 1)

@@ -17,7 +17,7 @@ final class Guest: Entrance {
     var servedTerm: Term = 0
     /// Up to here all that concerns this node has been heard.
     var heard = LogPosition()
-    var size = StateSize()
+    var size: StateSize?
     /// When it last asked who leads, or whether anything is missing.
     var askedAt: Instant?
     /// What this node's clients wait for, and what the host knows of it.
@@ -169,7 +169,9 @@ extension NodeCore {
                 self.send(.leads(reception.term), of: id, to: member.node)
             }
         case .leads(let term):
-            guard let guest = self.guest(id), term > guest.term || term == guest.term && guest.host == nil else {
+            guard let guest = self.guest(id), term >= guest.placement.floor.term,
+                term > guest.term || term == guest.term && guest.host == nil
+            else {
                 return
             }
             self.endVisit(of: guest)
@@ -242,7 +244,9 @@ extension NodeCore {
             self.endStream(of: guest, applied: isOwn ? ending.stream.lastSequence : nil, before: ending.term)
         }
         let before = guest.origin.run
-        self.takeUpStream(of: guest, sessionRun: report.stream.run)
+        // After `space recover` the session may lack commands that were answered: all that follow would be a gap.
+        let isCut = report.stream.run == before && report.stream.lastSequence + 1 < guest.origin.firstUnapplied
+        self.takeUpStream(of: guest, sessionRun: isCut ? 0 : report.stream.run)
         if report.stream.run == guest.origin.run {
             guest.origin.state = .open
         } else if guest.origin.run != before {
