@@ -105,8 +105,17 @@ package enum Files {
         return fstat(fd, &status) == 0 ? Int(status.st_size) : 0
     }
 
-    /// Creates or replaces a small file, durably: written beside it, synced, renamed, the directory synced.
+    /// Creates or replaces a small file, durably: written beside it, synced, renamed, the directory synced. On a full disk the
+    /// directory's `SpareRoom` is drawn on.
     package static func replace(_ path: String, with bytes: [UInt8], directory: String) throws(FileError) {
+        do { try Self.replaceOnce(path, with: bytes, directory: directory) } catch {
+            guard [ENOSPC, EDQUOT].contains(error.code), SpareRoom.giveBack(bytes.count + 16 << 10, in: directory)
+            else { throw error }
+            try Self.replaceOnce(path, with: bytes, directory: directory)
+        }
+    }
+
+    private static func replaceOnce(_ path: String, with bytes: [UInt8], directory: String) throws(FileError) {
         let temporary = path + ".new"
         let fd = try Self.open(temporary, O_WRONLY | O_CREAT | O_TRUNC)
         defer { close(fd) }

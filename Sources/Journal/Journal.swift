@@ -68,10 +68,17 @@ public final class Journal: Sendable {
         var writer = JournalWriter(identity: identity, segmentBytes: segmentBytes, recovered: recovered)
         for file in blank { writer.addFree(file) }
         let files = SegmentFiles(directory: directory, identity: identity, segmentBytes: segmentBytes)
+        for name in try Files.names(in: directory) {
+            var status = stat()
+            guard let file = SegmentFiles.number(of: name), stat(directory + "/" + name, &status) == 0 else { continue }
+            if status.st_size < segmentBytes { writer.neverReuse(file) }
+        }
+        let small = writer.needsNewFile ? SpareRoom.smallSegment(in: directory, segmentBytes: segmentBytes) : nil
         // What is read is not thereby durable: a process killed between write and sync finds its bytes in the page
         // cache. Before anything is promised on them they are written again, in a fresh segment, and synced.
-        if !recovered.unproved.isEmpty || recovered.segments.isEmpty {
-            try files.perform(writer.plan(recovered.unproved))
+        if !recovered.unproved.isEmpty || recovered.segments.isEmpty || small != nil {
+            try files.perform(
+                writer.plan(recovered.unproved, newFileBlocks: small.map { $0 / JournalFormat.blockBytes }))
             for file in writer.takeSurplus(keeping: 2) { unlink(directory + "/" + SegmentFiles.name(of: file)) }
         }
         recovered.unproved = []
@@ -353,7 +360,7 @@ final class SegmentFiles: @unchecked Sendable {
 
     private func descriptor(of plan: JournalWriter.Plan, path: String) throws(FileError) -> Int32 {
         let file = plan.file
-        let bytes = max(self.segmentBytes, plan.fileBlocks * JournalFormat.blockBytes)
+        let bytes = plan.fileBlocks * JournalFormat.blockBytes
         if let at = self.open.firstIndex(where: { $0.file == file }) {
             guard plan.offset == 0, Files.size(self.open[at].fd) < bytes else { return self.open[at].fd }
             close(self.open.remove(at: at).fd)

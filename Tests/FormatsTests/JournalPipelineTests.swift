@@ -230,14 +230,27 @@ import Testing
         #expect(pipeline.takeEvents().last == .recovered)
     }
 
-    @Test func withoutAReserveAFullDiskPromisesNothing() throws {
-        var pipeline = self.pipeline(hasReserve: false)
-        pipeline.submit([self.state(3)], ticket: 1)
-        for _ in 0..<2 {
-            _ = try self.plan(pipeline.next())
-            pipeline.failed(.full)
+    @Test func withoutAReserveHalfOfTheFirstSegmentIsKeptForVotes() throws {
+        var writer = JournalWriter(
+            identity: Self.identity, segmentBytes: 4 * Self.segmentBytes, recovered: RecoveredJournal([]))
+        let first = writer.plan([], newFileBlocks: Self.segmentBytes / JournalFormat.blockBytes)
+        var pipeline = JournalPipeline(writer: writer, maxBatchBytes: Self.segmentBytes / 4, hasReserve: false)
+        pipeline.submit([self.entry(1)], ticket: 1)
+        guard case .makeReserve? = pipeline.next() else { throw NotAWrite(step: "the reserve is not tried first") }
+        pipeline.failed(.full)
+        #expect(pipeline.takeEvents() == [.failed(.full, canPromise: true)])
+        for index in 2...20 as ClosedRange<LogIndex> {
+            if let step = pipeline.next() {
+                let plan = try self.plan(step)
+                #expect(plan.file == first.file && plan.offset + plan.bytes.count <= Self.segmentBytes / 2)
+                pipeline.completed()
+            }
+            pipeline.submit([self.entry(index)], ticket: index)
         }
-        #expect(pipeline.takeEvents() == [.failed(.full, canPromise: false)])
-        #expect(pipeline.next() == nil)
+        #expect(!pipeline.takeEvents().isEmpty, "the first entries are written")
+        pipeline.submit([self.state(3)], ticket: 21)
+        #expect(try self.plan(pipeline.next()).file == first.file)
+        pipeline.completed()
+        #expect(pipeline.takeEvents() == [.promised(ticket: 21)])
     }
 }

@@ -157,6 +157,26 @@ struct SickDiskTests {
         #expect(try Program.redisCLI(cluster.port(2), "get", "a") == "1")
     }
 
+    @Test("all disks full, and all nodes killed again and again: each time they serve reads")
+    func startsOnFullDisks() throws {
+        guard let disks = try SmallDisks(megabytes: 192) else { return }
+        let cluster = disks.cluster
+        #expect(try Program.redisCLI(cluster.port(1), "set", "a", "1") == "OK")
+        var number = 0
+        for start in 1...4 {
+            for node in 1...3 { disks.fill(node) }
+            try self.wait("writes are refused") {
+                number += 1
+                return try self.write(cluster, through: number % 3 + 1, number).hasPrefix("MISCONF")
+            }
+            for node in 1...3 { try cluster.kill(node) }
+            try cluster.start()
+            for node in 1...3 {
+                #expect(try Program.redisCLI(cluster.port(node), "get", "a") == "1", "start \(start), node \(node)")
+            }
+        }
+    }
+
     @Test("objects that fill all disks: the log goes on, and they can be removed")
     func fullOfObjects() throws {
         guard let disks = try SmallDisks(megabytes: 192) else { return }

@@ -26,7 +26,11 @@ public enum JournalFault: UInt8, Sendable {
 ///   1. A's disk is full. It hands over to B, whose disk is full 20 ms later, as is C's.
 ///   2. B may not answer a read before an entry of its term is committed. Nobody can write one.
 ///
-/// - before the first entry is tried again the reserve is made again: a disk that is full once more finds it there.
+/// - before the first entry is tried again the reserve is made again: a disk that is full once more finds it there;
+/// - a start that finds no room for the reserve is failing from the beginning, and its first segment stands in for it:
+///
+///   1. All disks are full, and the reserves taken. The nodes are restarted, and each has a new segment.
+///   2. Were they well, writes would fill those to the end. Nobody could vote any more, and so nobody read.
 ///
 /// A hard state may overtake entries, as it says nothing about them; it is then taken out of what waits, or a later
 /// batch would bring an older vote back after it.
@@ -148,8 +152,8 @@ package struct JournalPipeline: Sendable {
     /// What to do next, where there is something to do and nothing under way.
     package mutating func next() -> Step? {
         guard self.underway == nil else { return nil }
-        guard self.isFailing else { return self.waiting.isEmpty ? nil : self.beginBatch() }
-        if self.isRetryDue {
+        guard self.isFailing || !self.waiting.isEmpty else { return nil }
+        if !self.isFailing || self.isRetryDue {
             guard self.hasReserve else {
                 self.underway = .makingReserve
                 return .makeReserve
@@ -213,7 +217,7 @@ package struct JournalPipeline: Sendable {
             self.fail(fault, canPromise: false)
         case .makingReserve:
             self.isRetryDue = false
-            self.fail(fault, canPromise: fault == .full && self.failure?.canPromise ?? false)
+            self.fail(fault, canPromise: fault == .full && self.failure?.canPromise ?? true)
         case nil:
             break
         }

@@ -17,8 +17,8 @@ package struct JournalWriter: Sendable {
     /// In the order in which they are written over, which is that in which they became free. A file of a batch that was torn,
     /// and written again in another, must not outlive that other one: alone it would look like damage.
     private var free: [UInt32]
-    /// With a bad block, or cut short: not written again, and deleted where they would be.
-    private let damaged: Set<UInt32>
+    /// With a bad block, or smaller than a segment: not written again, and deleted where they would be.
+    private var damaged: Set<UInt32>
     private var discarded: [UInt32] = []
     /// Files whose batches were replaced by the last batch that was read, perhaps from the page cache alone, or planned:
     /// not free before that one is durable.
@@ -128,6 +128,9 @@ package struct JournalWriter: Sendable {
         self.nextFile = max(self.nextFile, file + 1)
     }
 
+    /// A file that is smaller than a segment. To write over it would take room, which a free file is counted on not to need.
+    package mutating func neverReuse(_ file: UInt32) { self.damaged.insert(file) }
+
     /// A blank file that the next segment is to have, before others that are free.
     package mutating func addNext(_ file: UInt32) { self.free.insert(file, at: 0) }
 
@@ -181,7 +184,9 @@ package struct JournalWriter: Sendable {
 
     /// Plans one batch. The caller writes and syncs it before it plans the next; where that fails it calls
     /// `abandonSegment` and plans the same records again. O(bytes).
-    package mutating func plan(_ records: [JournalRecord]) -> Plan {
+    ///
+    /// - Parameter newFileBlocks: of a new file, where the disk has no room for a whole segment.
+    package mutating func plan(_ records: [JournalRecord], newFileBlocks: Int? = nil) -> Plan {
         if self.undo != nil, !self.spent.isEmpty {
             // The batch planned before is durable. They go first: nothing that makes them void is overwritten before
             // they are.
@@ -206,7 +211,8 @@ package struct JournalWriter: Sendable {
         self.nextGeneration += 1
         let table = self.table()
         let total = BatchEncoder.blockCount(records: table + records, groups: groupBound)
-        self.currentBlocks = max(self.segmentBlocks, total)
+        self.currentBlocks = max(isNew ? newFileBlocks ?? self.segmentBlocks : self.segmentBlocks, total)
+        if self.currentBlocks < self.segmentBlocks { self.neverReuse(file) }
         return self.plan(table + records, in: file, at: 0, isNew: isNew)
     }
 
