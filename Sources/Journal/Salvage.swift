@@ -10,6 +10,8 @@ package struct Survivor: Sendable {
     /// Where the others reached this node.
     package let address: (host: String, port: Int)
     package let groups: [RecoveredGroup]
+    /// What it knew of all nodes' starts, its own too; of some no more than that there were any.
+    fileprivate let runs: PeerRuns
 
     /// - Parameter path: of a data directory, or of one that was put aside within it (`lost-*`).
     package init(at path: String) throws(DirectoryRefused) {
@@ -24,6 +26,14 @@ package struct Survivor: Sendable {
             self.address = (own?.host ?? "127.0.0.1", own?.port ?? 7100 + Int(identity.node.rawValue))
             self.groups = try Journal.recover(directory: path + "/journal", identity: identity.journal).0.groups
                 .filter { !$0.isDropped }
+            var runs =
+                PeerRuns.read(copies: Salvage.runFiles.compactMap { try? Files.read(path + "/" + $0) }).runs
+                ?? PeerRuns()
+            runs.add(identity.member, identity.history.last)
+            for node in seed.map({ $0.peers + DataDirectory.present($0, path: path).nodes }) ?? [] {
+                runs.add(node.member, .none)
+            }
+            self.runs = runs
         } catch let refused as DirectoryRefused {
             throw refused
         } catch {
@@ -56,6 +66,8 @@ extension RecoveredGroup {
 /// votes. Key and incarnation are new, so that no node of the old cluster can come back into this one; the cluster's id, which
 /// seeds all hashes, is the old one.
 package enum Salvage {
+    fileprivate static let runFiles = [NodeFile.peerRunsA.rawValue, NodeFile.peerRunsB.rawValue]
+
     /// - Parameters:
     ///   - path: an empty directory, or one that is not there yet.
     ///   - others: count for each group of which they have more.
@@ -69,12 +81,13 @@ package enum Salvage {
                 throw DirectoryRefused("The directory \(path) is not empty: choose another with --dir.")
             }
             let old = survivor.identity
+            let all = [survivor] + others
+            let (runs, lastRun) = Self.runs(after: all, but: old.node)
             var identity = NodeIdentity(
                 cluster: old.cluster, node: old.node, incarnation: Incarnation(high: random(), low: random()),
-                run: old.run)
+                run: lastRun)
             identity.history = RunHistory()
             try Files.makeDirectory(path + "/snapshots")
-            let all = [survivor] + others
             var (groups, sources): ([RecoveredGroup], [String]) = ([], [])
             for id in Set(all.flatMap { $0.groups.map(\.group) }).sorted() {
                 let source = all.filter { $0[id] != nil }.max { $0.end(of: id) < $1.end(of: id) }!
@@ -99,6 +112,7 @@ package enum Salvage {
             for name in DataDirectory.seeds {
                 try Files.replace(path + "/" + name, with: Array(seed.text.utf8), directory: path)
             }
+            for name in Self.runFiles { try Files.replace(path + "/" + name, with: runs.file, directory: path) }
             // Last: before it the directory is nobody's.
             try DataDirectory.write(identity, path: path)
         } catch let refused as DirectoryRefused {
@@ -106,6 +120,24 @@ package enum Salvage {
         } catch {
             throw DirectoryRefused("The new cluster cannot be made in \(path): \(error).")
         }
+    }
+
+    /// The logs have sessions of the old cluster's runs. So all runs of the new one come after those, also after such that no
+    /// survivor had noted yet:
+    ///
+    /// 1. The old node 1 wrote 50 commands in its run 1.
+    /// 2. A new node 1 joins, and begins with run 1. Its first 50 commands count as done already.
+    ///
+    /// - Returns: what the new cluster remembers of the nodes but one, and the run that all of them are taken to have had.
+    private static func runs(after survivors: [Survivor], but node: NodeID) -> (PeerRuns, Run) {
+        let known = survivors.flatMap(\.runs.members)
+        let last = (known.flatMap(\.marks).map(\.run).max() ?? 0) + 10_000
+        var runs = PeerRuns()
+        for member in known.map(\.member) where member.node != node {
+            runs.add(member, RunMark(run: last, token: 0))
+            runs.retire(member)
+        }
+        return (runs, last)
     }
 
     private static func records(of group: RecoveredGroup, for identity: NodeIdentity) -> [JournalRecord] {
