@@ -98,12 +98,10 @@ extension NodeCore {
         if primary.member.node == self.configuration.me.node { return primary != self.present }
         guard let peer = self.peers.first(where: { $0.member.node == primary.member.node }) else { return true }
         // Not heard of since this node began: nobody here can have come to suspect it.
-        if peer.run == 0 { return self.now - self.startedAt >= Self.patienceForStrangers }
+        if peer.run == 0 { return peer.isMissed }
         return peer.member != primary.member || peer.run > primary.run
             || (peer.isSuspected && self.isHeldForLost(peer.member.node, run: peer.run))
     }
-
-    private static let patienceForStrangers = Nanoseconds.seconds(1)
 
     /// Whoever is there, of those whose copies count: this node first, as a primary asks it whether it still leads.
     private func successor(by record: GroupRecord, of id: GroupID) -> GroupRecord.Primary? {
@@ -215,8 +213,23 @@ extension NodeCore {
 
     func tellSuspicions(to node: NodeID) {
         guard !self.catalog.records.all.isEmpty else { return }
-        for peer in self.peers where peer.isSuspected && peer.member.node != node {
-            self.effects.messages.append((node, .suspicion(of: peer.member.node, run: peer.run, isLost: true)))
+        for peer in self.peers where (peer.isSuspected || peer.isMissed) && peer.member.node != node {
+            let run = peer.isMissed ? .max : peer.run
+            self.effects.messages.append((node, .suspicion(of: peer.member.node, run: run, isLost: true)))
+        }
+    }
+
+    private static let patienceForStrangers = Nanoseconds.seconds(1)
+
+    /// Who has not come since this node began is held for lost, in whatever run:
+    ///
+    /// 1. The primary A dies, and B with it. C suspects both, and has no majority.
+    /// 2. B is started again, and C leads the system group. B has never met A: were it silent, C would stay alone with its suspicion.
+    func missStrangers() {
+        guard self.now - self.startedAt >= Self.patienceForStrangers else { return }
+        for at in self.peers.indices where self.peers[at].run == 0 && !self.peers[at].isMissed {
+            self.peers[at].isMissed = true
+            self.tellSuspicion(of: self.peers[at].member.node, run: .max, isLost: true)
         }
     }
 

@@ -27,7 +27,9 @@ struct Peer {
     var isRefused = false
     /// Its heartbeats stay away.
     var isSilent = false
-    /// It has told us so.
+    /// It has never been connected, and the others have been told so (`missStrangers`).
+    var isMissed = false
+    /// Whom it holds for lost, as it has told us.
     var holdsForLost: [(node: NodeID, run: Run)] = []
     /// The last good sign of life.
     var lastGood = Instant(nanoseconds: 0)
@@ -227,6 +229,10 @@ extension NodeCore {
         self.peers[at].isFull = false
         if self.isFull { self.send(.isFull(true), of: .system, to: member.node) }
         self.tellDigests(to: member.node)
+        if self.peers[at].isMissed {
+            self.peers[at].isMissed = false
+            self.tellSuspicion(of: member.node, run: run, isLost: false)
+        }
         self.peers[at].holdsForLost.removeAll()
         self.tellSuspicions(to: member.node)
         self.areRecordsDue = true
@@ -292,6 +298,7 @@ extension NodeCore {
             self.peers[at].isSilent = isSuspected
             if isSuspected, !wasSuspected { self.suspect(node, run: self.peers[at].run, .silent) }
         }
+        self.missStrangers()
         // Again, while it lasts: a late message of the leader, or one from a leader whose disk hangs, ends the suspicion.
         for peer in self.peers where peer.isSuspected {
             for group in self.groups where group.replica.leader?.node == peer.member.node {

@@ -29,6 +29,25 @@ import Testing
         #expect(cluster.run(.seconds(1)) { cluster.replies[2]?.count == 1 })
     }
 
+    @Test(
+        "a primary that died while the cluster had no majority is replaced when it has one again",
+        arguments: [Strategy.inSync, .primaryBackup], [1, 2] as [UInt32])
+    func diesWithoutMajority(strategy: Strategy, distance: UInt32) {
+        let cluster = CoreCluster(3)
+        cluster.strategy = strategy
+        cluster.start(1, 2, 3)
+        #expect(cluster.run(.seconds(20)) { cluster.isReady(1, 2, 3) && cluster.leaders().count == 1 })
+        let primary = cluster.leaders()[0]
+        let (other, last) = ((primary + distance - 1) % 3 + 1, (primary + 2 - distance) % 3 + 1)
+        cluster.stop(primary)
+        cluster.stop(other)
+        _ = cluster.run(.seconds(2)) { false }
+        cluster.start(other)
+        #expect(cluster.run(.seconds(3)) { cluster.isReady(other, last) && cluster.leaders().count == 1 })
+        cluster.submit(last, set: "k", "v", client: 1)
+        #expect(cluster.run(.seconds(1)) { cluster.replies[1]?.count == 1 })
+    }
+
     /// 402: who led twice waited for commands that the leader between had had.
     @Test(arguments: [402, 421, 549, 665] as [UInt64]) func nodesThatComeAndGo(seed: UInt64) throws {
         var options = SimulationOptions(seed: seed)
