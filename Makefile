@@ -8,7 +8,7 @@ SWIFT_FILES := Package.swift Sources Tests tools/simulator/Package.swift tools/s
 # More jobs than processors: else the longest chain of modules, which begins with NIO, is taken up last, and ends alone.
 SWIFT_BUILD := swift build -c release --jobs $(shell expr $$(nproc) + 4) --static-swift-stdlib -Xswiftc -enforce-exclusivity=unchecked
 
-.PHONY: help build install setup demo apps test units simulation rot kills alter bench bars lint format clean
+.PHONY: help build install setup demo apps test units processes simulation rot kills alter bench bars lint format clean
 
 help:
 	@echo "make demo         three nodes on this machine, clients, faults, and the account (STAY=1 leaves them up)"
@@ -36,8 +36,17 @@ install: build
 setup:
 	@tools/setup.sh
 
+# In a fresh clone it does not wait for the optimiser, which takes most of a build; `make test` goes on from what is built here.
+ifeq ($(wildcard $(BUILD)/kintsugi),)
+demo:
+	@tools/setup.sh build
+	@echo "building without optimisation (some minutes); after 'make build' the demo shows the program at its real speed"
+	@swift build --product kintsugi
+	@.build/debug/kintsugi demo $(if $(STAY),--stay)
+else
 demo: build
 	@$(BUILD)/kintsugi demo $(if $(STAY),--stay)
+endif
 
 # The frameworks have a Python of their own, outside the system's; arq wants an older redis-py than the others.
 apps: build
@@ -46,10 +55,12 @@ apps: build
 	@test -d .build/apps/arq || .build/apps/bin/pip install --quiet --disable-pip-version-check --no-warn-conflicts --target .build/apps/arq arq
 	@.build/apps/bin/python Examples/apps/run.py --kintsugi $(BUILD)/kintsugi --seconds $(or $(SECONDS),30)
 
-# Built for debugging: every check is on. The process tests run the program that was built with them, and have the machine to
-# themselves. The simulator knows no real time: it takes what the build and the first tests leave of the processors.
+# Built for debugging: every check is on. The process tests run the program that was built with them, one after the other. The
+# simulator knows no real time: it takes what all of these leave of the processors. (Swift's tools undo `nice` where they may.)
 test: setup
-	@$(MAKE) --no-print-directory --jobs 2 --output-sync units simulation NICE='nice -n 19'
+	@$(MAKE) --no-print-directory --jobs 2 --output-sync=line processes simulation NICE='chrt --idle 0'
+
+processes: units
 	swift test --skip-build --filter RedisServerTests
 	swift test --skip-build --no-parallel --filter KintsugiCommandTests
 

@@ -22,6 +22,16 @@ struct CompareCommand: ParsableCommand {
 
     func run() throws {
         guard (0.5...30).contains(self.duration) else { throw CommandFailure.usage("--duration is 0.5 to 30.") }
+        let comparison = try Self.compare(seconds: self.duration, faults: Comparison.FaultKind.allCases)
+        if let svg, !LocalCluster.write(svg, Array(comparison.picture.utf8)) {
+            throw CommandFailure(code: 73, message: "\(svg) cannot be written.")
+        }
+        print(self.json ? encoded(comparison) : comparison.table)
+        if comparison.hasLost { throw ExitCode(1) }
+    }
+
+    /// - Parameter seconds: of load, for each strategy.
+    static func compare(seconds: Double, faults: [Comparison.FaultKind]) throws -> Comparison {
         var comparison = Comparison()
         for strategy in Comparison.strategies {
             let directory = try DemoCommand.temporaryDirectory()
@@ -32,12 +42,8 @@ struct CompareCommand: ParsableCommand {
             }
             note("\(strategy.name): three nodes in \(directory)")
             let trial = try StrategyTrial(strategy, directory: directory)
-            comparison.strategies.append(try trial.run(seconds: self.duration))
+            comparison.strategies.append(try trial.run(seconds: seconds, faults: faults))
         }
-        if let svg, !LocalCluster.write(svg, Array(comparison.picture.utf8)) {
-            throw CommandFailure(code: 73, message: "\(svg) cannot be written.")
-        }
-        print(self.json ? encoded(comparison) : comparison.table)
-        if comparison.hasLost { throw ExitCode(1) }
+        return comparison
     }
 }

@@ -13,7 +13,8 @@ struct DemoCommand: ParsableCommand {
         discussion: """
             Kills the leader ten times, pauses it once, restarts every node in turn, flips a byte in one node's journal, \
             and empties another's disk. Then a fourth node joins, and takes the place of one that is killed for good. Exits 1 if an acknowledged write is \
-            missing, a write was applied twice, a client of a surviving node saw an error, or a node did not come back.
+            missing, a write was applied twice, a client of a surviving node saw an error, or a node did not come back. In the end \
+            each of the three strategies loses its leader under the same load.
               kintsugi demo
               kintsugi demo --stay     leaves the cluster running afterwards
             """)
@@ -26,6 +27,16 @@ struct DemoCommand: ParsableCommand {
     func run() throws {
         guard (0...1000).contains(self.kills) else { throw CommandFailure.usage("--kills is 0 to 1000.") }
         guard (1...100).contains(self.clients) else { throw CommandFailure.usage("--clients is 1 to 100.") }
+        try self.breakOneCluster()
+        guard !self.stay, !self.json, self.kills > 0 else { return }
+        print("\nThat was consensus. The three ways to recover, in little (`kintsugi compare` has all faults):\n")
+        fflush(nil)
+        let comparison = try CompareCommand.compare(seconds: 1, faults: [.kill])
+        print("\n" + comparison.table)
+        if comparison.hasLost { throw ExitCode(1) }
+    }
+
+    private func breakOneCluster() throws {
         let directory = try Self.temporaryDirectory()
         let demo = Demo(directory: directory, asJSON: self.json)
         let interruption = Self.cleanUpWhenInterrupted(directory)

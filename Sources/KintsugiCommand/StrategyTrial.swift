@@ -21,7 +21,7 @@ final class StrategyTrial {
         self.cluster = try started(directory, nodes: 3, basePort: nil, strategy: strategy) { _ in }
     }
 
-    func run(seconds: Double) throws -> Comparison.Row {
+    func run(seconds: Double, faults: [Comparison.FaultKind]) throws -> Comparison.Row {
         let leader = try self.leader()
         var options = BenchOptions(addresses: [self.cluster.nodes[leader].redis])
         options.seconds = seconds
@@ -35,7 +35,7 @@ final class StrategyTrial {
         var row = Comparison.Row(
             strategy: self.strategy.name, ops_per_s: load.operationsPerSecond, p50_us: load.p50, p99_us: load.p99,
             copies: space.copies, survives: space.survives)
-        for fault in Comparison.FaultKind.allCases {
+        for fault in faults {
             var trials: [Comparison.Fault] = []
             for _ in 0..<fault.trials { if let result = try self.trial(fault) { trials.append(result) } }
             guard !trials.isEmpty else { continue }
