@@ -296,8 +296,9 @@ class Cluster:
     def command(self, *arguments, seconds=60, **options):
         return output([self.program, *arguments], seconds, **options)
 
-    def start(self, **options):
-        text = self.command("cluster", "start", "--nodes", "3", "--dir", self.path, "--json", seconds=120, **options)
+    def start(self, strategy="consensus", **options):
+        text = self.command("cluster", "start", "--nodes", "3", "--strategy", strategy, "--dir", self.path, "--json", seconds=120,
+                            **options)
         self.nodes = json.loads(text)["nodes"]
 
     def reload(self):
@@ -321,13 +322,13 @@ class Cluster:
     def status(self):
         return json.loads(self.command("status", "--dir", self.path, "--json", seconds=10))["nodes"]
 
-    def leader(self, seconds=15):
+    def leader(self, seconds=15, space="default"):
         """The leader's id, once there is one."""
         limit = time.monotonic() + seconds
         while time.monotonic() < limit:
             for node in self.status():
                 for group in node["groups"]:
-                    if group["group"] == "default" and group["role"] == "leader":
+                    if group["group"] == space and group["role"] in ("leader", "primary"):
                         return node["id"]
             time.sleep(0.05)
         raise NotMeasured(f"no leader within {seconds} s")

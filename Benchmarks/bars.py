@@ -59,9 +59,9 @@ class Bars:
 
     # Fail-over
 
-    def gaps(self, name, rounds, outage):
+    def gaps(self, name, rounds, outage, strategy="consensus", victim=lambda nodes: nodes.leader()):
         """Writes through `rounds` outages of the leader; the longest gap in each, and how the ledger saw it."""
-        with cluster(self.program) as nodes, directory("gaps") as path:
+        with cluster(self.program, strategy=strategy) as nodes, directory("gaps") as path:
             say(f"  loading {self.keys:,} keys")
             preload(self.program, nodes.address(nodes.leader()), self.keys)
             file = os.path.join(path, "gaps")
@@ -73,7 +73,7 @@ class Bars:
             try:
                 time.sleep(2)
                 for turn in range(rounds):
-                    leader = nodes.leader()
+                    leader = victim(nodes)
                     began = time.time()
                     nodes.signal(leader, name)
                     time.sleep(outage)

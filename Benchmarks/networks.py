@@ -4,6 +4,7 @@
   networks.py leader [N]           the leader's network fails in one way after the other: the longest gap at the others; N times each
   networks.py cut SECONDS ...      a node is cut off for so long: how long it takes after the healing until it serves
   networks.py reset [N]            the connection between a node and the leader is reset N times: the longest gap through that node
+  networks.py kills [N]            under each strategy a space's leader is killed N times: the longest gap at the others
   networks.py elections [SECONDS]  how often another leads, where datagrams are closed, and where 5 % of all packets are lost
 
 KINTSUGI names the program; default: .build/release/kintsugi."""
@@ -25,7 +26,7 @@ class Cluster:
     """Three namespaces on a bridge in a fourth."""
     made = 0
 
-    def __init__(self, rules=""):
+    def __init__(self, rules="", strategy="consensus"):
         Cluster.made += 1
         self.name, self.net = f"kn{os.getpid()}{Cluster.made}", f"10.{90 + Cluster.made}.0"
         self.dir, self.processes = tempfile.mkdtemp(prefix="kintsugi-networks-"), {}
@@ -34,14 +35,18 @@ class Cluster:
             sh(f"ip netns add {self.name}{n}; ip -n {self.name}{n} link add eth0 type veth peer name p{n} netns {self.name}s;"
                f"ip -n {self.name}s link set p{n} master br0 up; ip -n {self.name}{n} addr add {self.net}.{n}/24 dev eth0;"
                f"ip -n {self.name}{n} link set eth0 up; ip -n {self.name}{n} link set lo up")
-        sh(f"echo word > {self.dir}/word; {PROGRAM} init --out {self.dir}/seed --peers " + ",".join(f"{n}={self.net}.{n}:7101" for n in NODES))
+        sh(f"echo word > {self.dir}/word; {PROGRAM} init --out {self.dir}/seed --strategy {strategy} --peers "
+           + ",".join(f"{n}={self.net}.{n}:7101" for n in NODES))
         for n in NODES:
             if rules: self.rules(n, rules)
-            self.processes[n] = subprocess.Popen(
-                ["ip", "netns", "exec", f"{self.name}{n}", PROGRAM, "serve", "--dir", f"{self.dir}/{n}", "--node", str(n), "--seed",
-                 f"{self.dir}/seed", "--redis-listen", f"{self.net}.{n}:7001", "--password-file", f"{self.dir}/word"],
-                stdout=subprocess.DEVNULL, stderr=open(f"{self.dir}/{n}.log", "ab"))
+            self.start(n)
         for n in NODES: self.until(lambda: self.ask(n, "SET", "ready", "1") == b"+OK")
+
+    def start(self, n):
+        self.processes[n] = subprocess.Popen(
+            ["ip", "netns", "exec", f"{self.name}{n}", PROGRAM, "serve", "--dir", f"{self.dir}/{n}", "--node", str(n), "--seed",
+             f"{self.dir}/seed", "--redis-listen", f"{self.net}.{n}:7001", "--password-file", f"{self.dir}/word"],
+            stdout=subprocess.DEVNULL, stderr=open(f"{self.dir}/{n}.log", "ab"))
 
     def __enter__(self): return self
 
@@ -234,6 +239,28 @@ def of_resets(times):
         print(f"{times} resets: longest gap {ms(max(gaps))} ms ({' '.join(map(ms, gaps))}; {ms(calm)} before), {len(writers.errors[node])} errors")
 
 
+def of_kills(times):
+    for strategy in "consensus", "in-sync", "primary-backup":
+        with Cluster(strategy=strategy) as cluster:
+            gaps, errors = [], 0
+            for _ in range(times):
+                leader = cluster.leader()
+                others = [n for n in NODES if n != leader]
+                writers = Writers(cluster, others, pause=0.001)
+                time.sleep(0.3)
+                began = time.monotonic()
+                cluster.processes[leader].kill()
+                time.sleep(0.5)
+                gaps.append(max(writers.gap(n, began, time.monotonic()) for n in others))
+                errors += sum(len(e) for e in writers.errors.values())
+                writers.over = True
+                cluster.processes[leader].wait()
+                cluster.start(leader)
+                cluster.until(lambda: cluster.ask(leader, "SET", "ready", "1") == b"+OK")
+                time.sleep(1)
+            print(f"{strategy}: median {ms(sorted(gaps)[times // 2])} ms, worst {ms(max(gaps))} ms, {errors} errors", flush=True)
+
+
 def of_elections(seconds):
     """Both at once."""
     lost = "input iif eth0 numgen random mod 100 < 5"
@@ -256,4 +283,5 @@ def of_elections(seconds):
 
 mode, *rest = sys.argv[1:] or ["leader"]
 {"leader": lambda: of_leader(int(rest[0]) if rest else 3), "cut": lambda: of_cuts([float(r) for r in rest] or [2, 20]),
+ "kills": lambda: of_kills(int(rest[0]) if rest else 10),
  "reset": lambda: of_resets(int(rest[0]) if rest else 20), "elections": lambda: of_elections(int(rest[0]) if rest else 300)}[mode]()
