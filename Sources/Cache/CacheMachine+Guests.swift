@@ -1,4 +1,4 @@
-package import Replication
+import Replication
 
 /// For nodes that serve a cache without a copy of it. A key that is waited for travels as u8 database, key.
 extension CacheMachine: HostedState {

@@ -1,4 +1,4 @@
-package import Replication
+import Replication
 
 /// As bytes, in logs and snapshots, for ever.
 extension GroupRecords {

@@ -47,6 +47,12 @@ package struct SpacePlacement: Equatable, Sendable {
         self.members.voters.map(\.node) == self.wanted && !self.holders.contains(where: self.isLeaving)
     }
 
+    /// The nodes because of which it is not.
+    package var unsettled: [NodeID] {
+        let voters = Set(self.members.voters.map(\.node))
+        return voters.symmetricDifference(self.wanted).union(self.holders.filter(self.isLeaving)).sorted()
+    }
+
     /// Holders that are neither wanted nor among these members.
     package func surplus(beside members: Membership) -> [NodeID] {
         self.holders.filter { self.isLeaving($0) && !members.names($0) }
@@ -99,11 +105,14 @@ extension SpacePlacement {
         package var isUp: Bool
         /// Copies of other spaces that it has, or is to have.
         package var load: Int
+        /// Beside those it has the memory for this one.
+        package var hasRoom: Bool
 
-        package init(_ node: NodeID, isUp: Bool, load: Int) {
+        package init(_ node: NodeID, isUp: Bool, load: Int, hasRoom: Bool) {
             self.node = node
             self.isUp = isUp
             self.load = load
+            self.hasRoom = hasRoom
         }
     }
 
@@ -114,7 +123,8 @@ extension SpacePlacement {
         func rank(_ candidate: Candidate) -> (Int, Int, Int, Int, NodeID) {
             let isWanted = self.wants(candidate.node)
             let hasCopy = self.holders.contains(candidate.node)
-            let claim = isWanted ? 0 : hasCopy ? 1 : successors.contains(candidate.node) ? 2 : 3
+            let claim =
+                isWanted ? 0 : hasCopy ? 1 : !candidate.hasRoom ? 4 : successors.contains(candidate.node) ? 2 : 3
             let counts = isWanted && self.members.voters.contains { $0.node == candidate.node }
             return (
                 counts ? 0 : 1, candidate.isUp || isWanted && hasCopy && !counts ? 0 : 1, claim, candidate.load,

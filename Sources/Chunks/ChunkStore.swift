@@ -192,7 +192,7 @@ package final class ChunkStore: SpaceServer, Sendable {
             if state.spaces[group] == nil { state.spaces[group] = Space(writer: writer) }
         }
         let page = try await self.lookForHolders(of: group)
-        if page.placement.version == 0 { try await self.place(group, page.placement) }
+        if page.placement.version == 0 { _ = try await self.place(group, page.placement) }
     }
 
     /// Where chunks are to be is said by whoever sees that it is not what the cluster's nodes are.

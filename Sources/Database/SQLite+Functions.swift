@@ -117,7 +117,7 @@ extension SQLiteConnection {
                     let result = try function.body(
                         SQLiteConnection.real(one), count > 1 ? SQLiteConnection.real(other) : 0)
                     guard result.isNaN else { return sqlite3_result_double(context, result) }
-                    try SQLValue.text("NaN").set(as: context!)
+                    SQLValue.text("NaN").set(as: context!)
                 } catch let error as FunctionError {
                     sqlite3_result_error(context, error.text, -1)
                 } catch {

@@ -1,4 +1,4 @@
-package import Formats
+import Formats
 import Glibc
 package import Replication
 

@@ -151,8 +151,10 @@ struct ClusterCommand: ParsableCommand {
         private func awaitVote(of node: Int, _ cluster: LocalCluster) throws {
             var view = ClusterView(cluster)
             for _ in 0..<600 {
-                let state = view.statuses().first { $0.id == node }?.state
-                if view.wantsPassword || (state != "recovering" && state != "starting") { return }
+                let statuses = view.statuses()
+                guard !view.wantsPassword else { return }
+                let state = statuses.first { $0.id == node }?.state
+                if state != "recovering", state != "starting" { return StatusCommand.outages(statuses).forEach(note) }
                 usleep(50_000)
             }
             throw CommandFailure(

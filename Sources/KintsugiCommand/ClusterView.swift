@@ -41,6 +41,8 @@ struct NodeStatus: Codable, Sendable, Equatable {
     var peers: [Peer]?
     /// For clients; nil: they speak plain text.
     var certificate: Certificate?
+    /// It has reached `max-memory`.
+    var full: Bool?
     /// Of its machine, beside a majority's; nil: it is right.
     var clock_ahead_ms: Int64?
     /// Where other protocols than Redis's are served, by their names.
@@ -98,6 +100,19 @@ struct ClusterView: Sendable {
         }
     }
 
+    /// Whether a node's machine says that it does not run. Silence does not tell that.
+    func hasEnded(_ node: Int) -> Bool {
+        guard let address = self.addresses.first(where: { $0.id == node })?.address, address.port != 0 else {
+            return false
+        }
+        do {
+            _ = try ClientSocket(host: address.host, port: address.port, timeoutMilliseconds: Self.patienceMilliseconds)
+            return false
+        } catch {
+            return error.code == ClientError.refused
+        }
+    }
+
     private static let distrustful = "TLS "
 
     /// The same question to all, side by side.
@@ -127,6 +142,7 @@ struct ClusterView: Sendable {
         _ command: String, _ words: [String], not excluded: Int? = nil
     ) throws -> (text: String, node: HostPort) {
         var asked: Set<Int> = []
+        var failure = nobodyAnswers
         for isComplete in [false, true] {
             // All nodes of a directory may have been replaced by such that are elsewhere.
             if isComplete { _ = self.statuses() }
@@ -139,7 +155,11 @@ struct ClusterView: Sendable {
                     self.note(refusal)
                     throw self.silence
                 }
-                if case .error(let text)? = reply { throw CommandFailure(refusal: text) }
+                if case .error(let text)? = reply {
+                    failure = CommandFailure(refusal: text)
+                    if failure.code == 75, words == ["LIST"] { continue }
+                    throw failure
+                }
                 if let text = reply?.text { return (text, address) }
                 // It ended just now. What changes nothing another node can be asked; the rest may have taken effect.
                 guard words == ["LIST"] else {
@@ -150,7 +170,7 @@ struct ClusterView: Sendable {
                 }
             }
         }
-        throw nobodyAnswers
+        throw failure
     }
 
     /// Each known node's status, by number. One that does not answer is `down`, one with another password `refused`.

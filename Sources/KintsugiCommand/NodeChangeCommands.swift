@@ -33,7 +33,9 @@ struct NodeChange: ParsableArguments {
         _ node: Int, _ view: inout ClusterView, _ isDone: ([NodeCommand.Nodes.Node]) -> Bool
     ) throws {
         var told = ""
-        for _ in 0..<600 {
+        for round in 0..<600 {
+            // A copy moves only where its space has a leader.
+            if round == 30, !self.target.json { StatusCommand.outages(view.statuses()).forEach(note) }
             let text = try view.askOne("NODE", ["LIST"], not: node).text
             let nodes = try decoded(NodeCommand.Nodes.self, text).nodes
             if isDone(nodes) { return }

@@ -46,6 +46,7 @@ struct NodeCommand: ParsableCommand {
         var nodes: Int
         var copy_bytes: Int
         var seconds: Int
+        var warning: String?
 
         var text: String {
             let (before, after) = (self.survives.before, self.survives.after)
@@ -53,7 +54,8 @@ struct NodeCommand: ParsableCommand {
             return """
                 after this: \(self.nodes) \(self.nodes == 1 ? "node votes" : "nodes vote"); the cluster survives the loss of \
                 \(after) \(after == 1 ? "node" : "nodes"), \(before == after ? "as now" : "now of \(before)"); \
-                \(self.copy_bytes == 0 ? "nothing is copied first" : "\(megabytes) MB are copied first, about \(self.seconds) s")
+                \(self.copy_bytes == 0 ? "nothing is copied first" : "\(megabytes) MB are copied first, about \(self.seconds) s")\
+                \(self.warning.map { "; \($0)" } ?? "")
                 """
         }
     }

@@ -24,6 +24,11 @@ struct SpaceCommand: ParsableCommand {
 
     /// The reply to `KINTSUGI SPACE …`.
     struct Spaces: Codable {
+        struct Wish: Codable {
+            var strategy: String
+            var copies: Int
+        }
+
         struct Space: Codable {
             var name: String
             var kind: String
@@ -40,12 +45,17 @@ struct SpaceCommand: ParsableCommand {
             /// an older program.
             var wanted: [Int]?
             var settled: Bool?
+            /// Nodes that are away, where nothing else keeps it from being settled.
+            var awaits: [Int]?
+            /// What it is to have, by the last command.
+            var asked: Wish?
 
             var place: String {
                 func text(_ nodes: [Int]) -> String { nodes.map { "\($0)" }.joined(separator: ", ") }
                 let now = (self.nodes.count == 1 ? "node " : "nodes ") + text(self.nodes)
                 guard self.settled == false, let wanted else { return now }
-                return now + (wanted == self.nodes ? " (not all count)" : " (to be on \(text(wanted)))")
+                let away = self.awaits.flatMap { $0.isEmpty ? nil : "; away: \(text($0))" } ?? ""
+                return "\(now) (\(wanted == self.nodes ? "not all count" : "to be on \(text(wanted))")\(away))"
             }
         }
         var spaces: [Space]
@@ -153,6 +163,14 @@ struct SpaceCommand: ParsableCommand {
                     told = space.place
                     note("\(self.name) is on \(space.place)")
                 }
+                if let asked = space.asked,
+                    asked.strategy != self.strategy ?? asked.strategy || asked.copies != self.copies ?? asked.copies
+                {
+                    throw CommandFailure(
+                        code: 1,
+                        message: "Another command has asked for \(asked.strategy) and \(asked.copies) copies meanwhile."
+                    )
+                }
                 guard monotonicNow() < deadline else {
                     throw CommandFailure(
                         code: 75,
@@ -163,12 +181,20 @@ struct SpaceCommand: ParsableCommand {
                 answer = try ask(["LIST"], self.target)
                 answer.spaces.removeAll { $0.name != self.name }
             }
-            print(self.target.json ? encoded(SpaceCommand.Spaces(spaces: answer.spaces)) : "\(self.name) is changed")
+            guard let space = answer.spaces.first else {
+                throw CommandFailure(code: 1, message: "\(self.name) was dropped meanwhile.")
+            }
+            guard !self.target.json else { return print(encoded(SpaceCommand.Spaces(spaces: [space]))) }
+            print("\(self.name) is changed")
+            if space.awaits?.isEmpty == false {
+                note("It is on \(space.place). The rest is done when who is away is back, or removed.")
+            }
         }
 
         private func isDone(_ space: Spaces.Space) -> Bool {
             space.strategy == self.strategy ?? space.strategy
-                && (self.copies == nil || space.copies == self.copies && space.settled == true)
+                && (self.copies == nil
+                    || space.copies == self.copies && (space.settled == true || space.awaits?.isEmpty == false))
         }
 
         private func check(_ copies: Int) throws {
@@ -243,10 +269,18 @@ extension SpaceCommand {
         try ask(["LIST"], target).spaces.first { $0.name == name }
     }
 
-    /// Makes a cache. Where the node that was asked ends meanwhile, the others know what became of it.
-    static func create(_ name: String, _ target: Target) throws {
-        do { _ = try ask(["CREATE", name], target) } catch let failure as CommandFailure where failure.code == 75 {
-            if try Self.space(named: name, target) == nil { _ = try ask(["CREATE", name], target) }
+    /// The space of this name; a new cache where there is none. Whose wish made it is of no matter:
+    ///
+    /// 1. Node 1 passes the wish on, and dies. Node 2 knows no such space.
+    /// 2. The first wish takes effect, and the second is refused.
+    static func space(making name: String, _ target: Target) throws -> Spaces.Space {
+        var failures: [CommandFailure] = []
+        while true {
+            if let space = try Self.space(named: name, target) { return space }
+            if let failure = failures.last, failure.code != 75 || failures.count == 3 { throw failure }
+            do { _ = try ask(["CREATE", name], target) } catch let failure as CommandFailure {
+                failures.append(failure)
+            }
         }
     }
 }

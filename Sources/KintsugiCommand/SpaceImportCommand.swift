@@ -28,15 +28,10 @@ extension SpaceCommand {
         func run() throws {
             let file = try CacheFile(self.file)
             let contents = try file.contents { try Self.check($0) }
-            var space = try SpaceCommand.space(named: self.name, self.target)
-            if let space {
-                try SpaceCommand.mustBeCache(space)
-            } else {
-                try SpaceCommand.create(self.name, self.target)
-                space = try SpaceCommand.cache(named: self.name, self.target)
-            }
+            let space = try SpaceCommand.space(making: self.name, self.target)
+            try SpaceCommand.mustBeCache(space)
             // The space `default` has 16 databases, any other one.
-            let number = space?.number == 0 ? nil : space?.number
+            let number = space.number == 0 ? nil : space.number
             if let highest = contents.databases.max(), highest > (number == nil ? 15 : 0) {
                 throw CommandFailure(
                     code: 1,
@@ -86,26 +81,23 @@ struct CacheSender {
 
     mutating func makeRoom(in name: String, replaces: Bool) throws {
         do {
-            let client = try self.connected()
-            // Sent once: a second one might take away what has come since.
             if replaces {
-                for words in [["FLUSHALL"], ["FUNCTION", "FLUSH"]] {
-                    if case .error(let text) = try client.command(words) { throw ClientError(description: text) }
-                }
+                // Sent once: one whose outcome is not known might take away what has come since.
+                let replies = try self.connected().pipeline(Self.commands("FLUSHALL", "FUNCTION FLUSH"))
+                for case .error(let text) in replies { throw ClientError(description: text) }
             }
-            for number in self.number.map({ $0...$0 }) ?? 0...15 {
-                _ = try client.command("SELECT", "\(number)")
-                guard case .integer(let keys) = try client.command("DBSIZE") else {
-                    throw ClientError(description: "the node does not say how many keys there are")
-                }
-                guard keys == 0 else {
-                    throw CommandFailure(
-                        code: 1, message: "\(name) has keys: --replace removes them, or name a new space.")
-                }
+            let numbers = self.number.map { $0...$0 } ?? 0...15
+            let sizes = try self.replies(to: numbers.flatMap { Self.commands("SELECT \($0)", "DBSIZE") })
+            for case .integer(1...) in sizes {
+                throw CommandFailure(code: 1, message: "\(name) has keys: --replace removes them, or name a new space.")
             }
         } catch let error as ClientError {
             throw CommandFailure(code: 75, message: "\(name): \(error.description). Nothing was imported.")
         }
+    }
+
+    private static func commands(_ lines: String...) -> [[[UInt8]]] {
+        lines.map { $0.split(separator: " ").map { Array($0.utf8) } }
     }
 
     mutating func send(_ file: CacheFile) throws {
@@ -143,30 +135,33 @@ struct CacheSender {
     private mutating func flush() throws {
         guard !self.batch.isEmpty else { return }
         defer { (self.batch, self.batchBytes) = ([], 0) }
-        let selection = [Array("SELECT".utf8), Array("\(self.number ?? self.database)".utf8)]
+        do { _ = try self.replies(to: Self.commands("SELECT \(self.number ?? self.database)") + self.batch) } catch {
+            throw CommandFailure(code: 1, message: "\(error.description). The space holds a part of the file.")
+        }
+    }
+
+    /// Asks until all have been carried out.
+    private mutating func replies(to commands: [[[UInt8]]]) throws(ClientError) -> [RedisReply] {
         let deadline = monotonicNow() + Self.patience
         var isAgain = false
         while true {
-            let errors = self.errors(of: [selection] + self.batch, isAgain: isAgain)
-            let lasting = errors.first { !Self.mayPass($0) }
-            guard let reason = lasting ?? errors.first else { return }
-            guard lasting == nil, monotonicNow() < deadline else {
-                throw CommandFailure(code: 1, message: "\(reason). The space holds a part of the file.")
+            let replies = self.attempt(commands)
+            let errors = replies.compactMap { reply in
+                if case .error(let text) = reply, !(isAgain && Self.isDone(text)) { text } else { nil }
             }
+            let lasting = errors.first { !Self.mayPass($0) }
+            guard let reason = lasting ?? errors.first else { return replies }
+            guard lasting == nil, monotonicNow() < deadline else { throw ClientError(description: reason) }
             isAgain = true
             usleep(100_000)
         }
     }
 
-    private mutating func errors(of commands: [[[UInt8]]], isAgain: Bool) -> [String] {
-        do {
-            return try self.connected().pipeline(commands).compactMap { reply in
-                if case .error(let text) = reply, !(isAgain && Self.isDone(text)) { text } else { nil }
-            }
-        } catch {
+    private mutating func attempt(_ commands: [[[UInt8]]]) -> [RedisReply] {
+        do { return try self.connected().pipeline(commands) } catch {
             self.client = nil
             self.next += 1
-            return ["UNKNOWN \(error.description)"]
+            return [.error("UNKNOWN \(error.description)")]
         }
     }
 

@@ -13,6 +13,8 @@ extension SpaceCommand {
                 nobody leads, and what else there is lacks writes that were acknowledged. They are lost then. The same holds under \
                 consensus, where most of a space's copies are gone and most of the cluster's nodes are not.
                   kintsugi space recover carts --from 2 --accept-loss --dir /tmp/k
+                A majority of copies that is only cut off goes on serving its own clients under consensus, and those writes \
+                would be lost too. So where their machines do not say that they have ended, stop them, and say --stopped.
                 Disks that are away are put aside when they come back, with all that is on them. Where another space \
                 needs them they stay in use, and only their copy of this one is deleted.
                 """)
@@ -20,6 +22,7 @@ extension SpaceCommand {
         @Argument(help: "The space's name.") var name: String
         @Option(help: "The node whose copy counts from now on.") var from: Int
         @Flag(help: "Writes that only the lost copies had are gone.") var acceptLoss = false
+        @Flag(help: "The nodes that do not answer run no more: somebody has seen to it.") var stopped = false
         @OptionGroup var target: Target
 
         private struct Copy: Decodable {
@@ -44,8 +47,11 @@ extension SpaceCommand {
             guard let address = view.addresses.first(where: { $0.id == self.from })?.address else {
                 throw CommandFailure.usage("--from names a node: there is no node \(self.from).")
             }
-            let compared = try self.compare(view).map { "\($0)" }.joined(separator: ",")
-            let outcome: Outcome = try self.ask(address, ["RECOVER", self.name, compared], view, patience: 15_000)
+            let compared = try self.compare(view)
+            if !self.stopped { try self.refuseBesideMajority(compared, view) }
+            let outcome: Outcome = try self.ask(
+                address, ["RECOVER", self.name, compared.map { "\($0)" }.joined(separator: ",")], view, patience: 15_000
+            )
             let deadline = monotonicNow() + 15_000_000_000
             while try !self.copy(at: address, view).leads {
                 guard monotonicNow() < deadline else {
@@ -90,6 +96,24 @@ extension SpaceCommand {
                         "Node \(self.from) has no copy, or one that is damaged or being read: see `kintsugi status`.")
             }
             return copies.map(\.id)
+        }
+
+        /// A primary needs the cluster's majority for each write. A space that votes needs nobody but its own:
+        ///
+        /// 1. Nodes 1 and 2 of five are cut off, with two of the three copies. They go on.
+        /// 2. On the other side the space goes on with node 3's copy: there are two histories, and one is given up.
+        private func refuseBesideMajority(_ compared: [Int], _ view: ClusterView) throws {
+            guard let space = try SpaceCommand.space(named: self.name, self.target),
+                space.strategy == Strategy.consensus.name
+            else { return }
+            let silent = space.nodes.filter { !compared.contains($0) && !view.hasEnded($0) }
+            guard silent.count * 2 > space.copies else { return }
+            throw CommandFailure(
+                code: 1,
+                message: """
+                    Most copies of \(self.name) may only be cut off, and serve it still: what they acknowledge would be lost. \
+                    See to it that these nodes do not run, then say --stopped: \(silent.map { "\($0)" }.joined(separator: ", ")).
+                    """)
         }
 
         private func copy(at address: HostPort, _ view: ClusterView) throws -> Copy {

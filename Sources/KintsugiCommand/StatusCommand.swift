@@ -112,18 +112,28 @@ struct StatusCommand: ParsableCommand {
                 "The clock of node \(status.id) is \(abs(ahead) / 1000) s \(ahead > 0 ? "ahead of" : "behind") the others': set it by a time server."
             )
         }
+        for status in statuses where status.full == true {
+            lines.append(
+                "Node \(status.id) has reached max-memory: in the spaces that it keeps nothing may grow. Delete something, or give it more."
+            )
+        }
         let refusing = statuses.filter { $0.state == "refused" }.map { "\($0.id)" }
         if !refusing.isEmpty {
             lines.append(
                 "Refused, as it has another password or certificate: node \(refusing.joined(separator: ", ")).")
         }
-        let waiting = refusing.isEmpty ? Self.withoutLeader(statuses) : []
-        for group in waiting {
-            lines.append("Nobody within reach leads \(group): it serves when a copy is back that has all that counts.")
-        }
+        return (lines + (refusing.isEmpty ? Self.outages(statuses) : [])).joined(separator: "\n")
+    }
+
+    /// Sentences about groups that nobody leads.
+    static func outages(_ statuses: [NodeStatus]) -> [String] {
+        let waiting = Self.withoutLeader(statuses)
+        guard !waiting.isEmpty else { return [] }
         let command = waiting.contains("system") ? "recover" : "space recover"
-        if !waiting.isEmpty { lines.append("Where those disks are gone for good, see `kintsugi \(command) --help`.") }
-        return lines.joined(separator: "\n")
+        return waiting.map {
+            "Nobody within reach leads \($0): it serves when a copy is back that has all that counts."
+        }
+            + ["Where those disks are gone for good, see `kintsugi \(command) --help`."]
     }
 
     /// By name.

@@ -7,6 +7,8 @@ package struct ClientError: Error, Sendable, CustomStringConvertible {
     package var code: String?
     /// In the place of a server's own: neither side got so far.
     package static let tls = "TLS"
+    /// The same: the machine says that nobody listens there.
+    package static let refused = "ECONNREFUSED"
 
     package init(description: String, code: String? = nil) {
         self.description = description
@@ -51,7 +53,9 @@ package final class ClientSocket {
             address.ai_family, address.ai_socktype | Int32(SOCK_CLOEXEC.rawValue) | Int32(SOCK_NONBLOCK.rawValue), 0)
         func refused(_ code: Int32) -> ClientError {
             close(descriptor)
-            return ClientError(description: "connect: \(String(cString: strerror(code)))")
+            return ClientError(
+                description: "connect: \(String(cString: strerror(code)))",
+                code: code == ECONNREFUSED ? ClientError.refused : nil)
         }
         if connect(descriptor, address.ai_addr, address.ai_addrlen) != 0 {
             guard errno == EINPROGRESS else { throw refused(errno) }

@@ -15,6 +15,8 @@ struct NodePlan {
     var isUnderWay = false
     /// A node that leaves and does not answer: what it alone has is lost.
     var givenUp: NodeID?
+    /// Half a sentence about a node that would get more than it has memory for.
+    var overfilling: String?
 
     /// About 50 MB a second beside what clients do, and a moment to begin.
     var seconds: Int { 1 + self.copyBytes / 50_000_000 }
@@ -23,7 +25,8 @@ struct NodePlan {
         Array(
             """
             {"survives":{"before":\(self.before),"after":\(self.after)},"nodes":\(self.nodes),\
-            "copy_bytes":\(self.copyBytes),"seconds":\(self.seconds)}
+            "copy_bytes":\(self.copyBytes),"seconds":\(self.seconds),\
+            "warning":\(self.overfilling.map { "\"\($0)\"" } ?? "null")}
             """.utf8)
     }
 }
@@ -88,6 +91,16 @@ extension Runtime {
             }
             if !rest.allSatisfy(placement.holders.contains) { plan.copyBytes += status.size?.bytes ?? 0 }
         }
+        var next = register
+        if (try? next.apply(change, madeOf: next.version)) != nil {
+            plan.overfilling = self.overfilling(by: self.core.moves(of: self.core.spaces, by: next))
+        }
         return plan
+    }
+
+    func overfilling(by moves: NodeCore.Moves) -> String? {
+        moves.overfilled.map { node, bytes in
+            "node \(node) would hold \(bytes / 1_000_000) MB, past its max-memory, and writes would stop in all its spaces"
+        }
     }
 }

@@ -50,7 +50,7 @@ extension Runtime {
             {"id":\(self.configuration.node),"state":"\(self.state)","disk":"\(disk)","run":\(self.identity.run),\
             "groups":[\(groups.joined(separator: ","))],"peers":[\(peers.joined(separator: ","))],\
             "spaces":[\(self.core.spaces.map { "\"\($0.name)\"" }.joined(separator: ","))],\
-            "certificate":\(certificate ?? "null"),\
+            "certificate":\(certificate ?? "null"),"full":\(self.core.usedMemory(with: .system) >= self.configuration.maxMemory),\
             "clock_ahead_ms":\(self.core.clockAhead.map { "\($0 / 1_000_000)" } ?? "null"),\
             "listeners":{\(listeners.joined(separator: ","))}}
             """.utf8)
@@ -64,7 +64,7 @@ extension Runtime {
                 ? "cut-off"
                 : self.core.groupStatus.contains { $0.isRecovering }
                     ? "recovering"
-                    : self.core.isReady || (self.hasServed && self.core.isReadyForOthers) ? "up" : "starting"
+                    : self.hasServed && self.core.isReadyForOthers ? "up" : "starting"
     }
 
     private func transfer(_ words: [String], into reply: inout ReplyBuffer) {

@@ -1,4 +1,5 @@
 import Cache
+import Formats
 import NodeCore
 import Replication
 
@@ -8,11 +9,19 @@ extension Runtime {
     /// second.
     func considerListeners() {
         let silent = self.nodesSilentForLong()
-        guard !silent.isEmpty else { return }
-        for group in self.core.groupStatus where group.role == .leader {
+        let led = self.core.groupStatus.filter { $0.role == .leader }
+        var runs = Dictionary(uniqueKeysWithValues: self.core.peerStatus.map { ($0.node.rawValue, $0.run) })
+        runs[self.configuration.node] = self.identity.run
+        if runs != self.listenersSeen.runs || !silent.isEmpty { self.listenersSeen = (runs, [:]) }
+        for group in led where self.listenersSeen.terms.updateValue(group.term, forKey: group.id) != group.term {
             guard let cache = self.core.machine(of: group.id) as? CacheMachine else { continue }
-            for listener in cache.listeners where silent.contains(NodeID(listener.node)) {
-                self.write(CommandCoding.subscriptions(of: listener, []), to: group.id) { _ in }
+            // A run that was followed by another, or whose node was removed, is over too: in most spaces no session says so.
+            for listener in cache.listeners
+            where silent.contains(NodeID(listener.node)) || listener.run < runs[listener.node] ?? .max {
+                self.write(CommandCoding.subscriptions(of: listener, []), to: group.id) { answer in
+                    if case .reply = answer { return }
+                    self.listenersSeen.terms[group.id] = nil
+                }
             }
         }
     }

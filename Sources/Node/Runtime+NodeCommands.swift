@@ -117,6 +117,9 @@ extension Runtime {
         func refuse(_ reason: String) { reply(.failure(SpaceRefusal(.refused, reason))) }
         let plan: NodePlan
         do throws(SpaceRefusal) { plan = try self.plan(change) } catch { return reply(.failure(error)) }
+        if let overfilling = plan.overfilling, !isForced, !isDry {
+            return refuse("\(overfilling): add a node first, or say --force")
+        }
         guard plan.after >= plan.before || isForced || isDry else {
             return refuse(
                 "after this \(plan.nodes) nodes vote, and the cluster survives the loss of \(plan.after), not of \(plan.before) as now: add a node first, or say --force"

@@ -186,7 +186,14 @@ extension Runtime {
         func reply(_ outcome: Result<[UInt8], SpaceRefusal>) { self.deliver(outcome, to: connection) }
         switch (words.first?.uppercased(), words.count) {
         case ("LIST", 1):
-            reply(.success(self.spacesJSON(self.core.spaces)))
+            // With all that any node has said to be done. Without a majority as far as this one knows, if it has ever known all.
+            func list(isCurrent: Bool) {
+                guard isCurrent || self.hasServed else {
+                    return reply(.failure(SpaceRefusal(.notInTime, "the node is starting, and has no catalog yet")))
+                }
+                reply(.success(self.spacesJSON(self.core.spaces)))
+            }
+            if self.core.reachesMajority { self.catchUp(list) } else { list(isCurrent: false) }
         case ("DROP", 2):
             self.change(.drop(name: words[1])) { outcome in reply(outcome.map { self.spacesJSON([$0]) }) }
         case ("ALTER", 4...):
@@ -259,6 +266,13 @@ extension Runtime {
         }
         if change.copies != nil, self.core.status(of: space).leader == nil {
             return "nobody within reach leads '\(space.name)', so no copy can be made: see `kintsugi status`"
+        }
+        if let copies = change.copies, copies > space.copies {
+            var spaces = self.core.spaces
+            spaces[spaces.firstIndex(of: space)!].copies = copies
+            if let overfilling = self.overfilling(by: self.core.moves(of: spaces, by: self.core.register)) {
+                return "\(overfilling): add a node first"
+            }
         }
         guard isOther else { return nil }
         return self.core.missingCopy(of: space.group.id).map {
@@ -352,6 +366,7 @@ extension Runtime {
                 !self.core.isUp(node)
                     || space.placement?.members.voters.contains { $0.node == node && !self.core.isAway($0) } == false
             }
+            let unsettled = space.placement?.unsettled ?? []
             return """
                 {"name":"\(space.name)","kind":"\(space.kind)","number":\(space.number.map { "\($0)" } ?? "null"),\
                 "strategy":"\(status.strategy.name)","copies":\(copies),"min_copies":\(needed),\
@@ -359,7 +374,9 @@ extension Runtime {
                 "leader":\(status.leader.map { "\($0)" } ?? "null"),\
                 "keys":\(space.kind == .cache ? status.size.map { "\($0.keys)" } ?? "null" : "null"),\
                 "bytes":\(status.size?.bytes ?? 0),\
-                "survives":\(max(0, copies - needed - missing)),"settled":\(space.placement?.isSettled ?? true)}
+                "survives":\(max(0, copies - needed - missing)),"settled":\(space.placement?.isSettled ?? true),\
+                "awaits":\(Self.json(unsettled.contains(where: self.core.isUp) ? [] : unsettled)),\
+                "asked":{"strategy":"\(space.strategy.name)","copies":\(space.placement == nil ? copies : Int(space.copies))}}
                 """
         }
         return Array("{\"spaces\":[\(rows.joined(separator: ","))]}".utf8)

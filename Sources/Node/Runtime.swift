@@ -64,6 +64,8 @@ final class Runtime {
     var expectedVersion: UInt64?
     /// Peers that do not answer.
     var silentSince: [NodeID: Instant] = [:]
+    /// The nodes' runs, and the terms in which this node has looked since for listeners that are gone.
+    var listenersSeen: (runs: [UInt32: Run], terms: [GroupID: Term]) = ([:], [:])
     /// What the journal's disk last said, for the log.
     var diskText = ""
     private var tick: Scheduled<Void>?
@@ -228,7 +230,7 @@ final class Runtime {
         let ended = Clock.now
         self.heartbeats.coreTurned(at: ended)
         self.armDeadline()
-        if !self.hasServed, self.core.isReady {
+        if !self.hasServed, self.core.mayServe {
             self.hasServed = true
             for group in self.core.groupStatus { self.measure(group.id) }
             self.redis.askPostponed()

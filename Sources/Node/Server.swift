@@ -240,11 +240,12 @@ package final class Server: Sendable {
         let end = loop.makePromise(of: ServerEnd.self)
         let runtime: NIOLoopBound<Runtime>
         do {
-            runtime = try await loop.submit { () -> EventLoopFuture<NIOLoopBound<Runtime>> in
+            runtime = try await loop.submit { [start] () -> EventLoopFuture<NIOLoopBound<Runtime>> in
                 let runtime = Runtime(start, loop: loop)
                 runtime.onEnd = { end.succeed($0) }
                 inbox.attach(runtime)
-                return runtime.listen().map { NIOLoopBound(runtime, eventLoop: loop) }
+                let bound = NIOLoopBound(runtime, eventLoop: loop)
+                return runtime.listen().map { bound }
             }.flatMap { $0 }.flatMapError { error in loop.makeFailedFuture(Self.explain(error, configuration)) }.get()
         } catch {
             // It never began: nobody else ends it.

@@ -1,5 +1,5 @@
 import Catalog
-package import Replication
+import Replication
 
 /// Whether this machine's wall clock is what the others' are. Expiry does not go by it (`StateClock`); what databases call `now()`,
 /// signatures of requests and certificates do.

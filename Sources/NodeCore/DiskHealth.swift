@@ -1,6 +1,6 @@
 import Catalog
-package import Formats
-package import Replication
+import Formats
+import Replication
 
 /// What a node's own disk can do, by what its journal says of it.
 package struct DiskHealth: Sendable, Equatable {

@@ -1,4 +1,4 @@
-package import Formats
+import Formats
 package import Replication
 
 /// A space's state at one instant, for somebody outside: that of a snapshot.

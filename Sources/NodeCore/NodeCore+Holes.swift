@@ -1,6 +1,6 @@
 import Catalog
 import Formats
-package import Replication
+import Replication
 
 /// What a group does about entries of its log that are missing. The replica fills them (`Replica+Holes`); here are the
 /// snapshots that cover what peers have compacted, and the account.

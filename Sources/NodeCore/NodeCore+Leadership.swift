@@ -1,4 +1,4 @@
-package import Replication
+import Replication
 
 /// What follows from who leads: where requests go, what the shell is told, what an incident's account notes.
 extension NodeCore {

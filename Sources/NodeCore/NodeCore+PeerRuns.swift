@@ -1,5 +1,5 @@
 import Catalog
-package import Formats
+import Formats
 package import Replication
 
 /// What this node remembers of others' runs, and how much of it is in its file.
@@ -150,13 +150,13 @@ extension NodeCore {
     }
 
     /// What this node promised is forgotten: it must not go on under its name. Of one that was at work already, and is told of
-    /// a later run, another process has taken the place; where its disk is retired, and none came after it, the node was
-    /// removed while it was cut off.
+    /// a later run, another process has taken the place. Its disk is retired where the node was removed while it was cut off; but
+    /// also where a space went on without it, and then it stays.
     func loseDisk(seenBy node: NodeID, _ runs: PeerRuns) {
         let me = self.configuration.me
         if self.isProven {
             if runs.latestRun(of: me.node) > self.configuration.run { return self.end(.superseded) }
-            if runs.isRetired(me) { return self.end(.removed) }
+            if runs.isRetired(me), self.register.isLeaving(me.node) { return self.end(.removed) }
         }
         self.isDiskLost = true
         for group in self.everyGroup() { group.replica.abstain(true) }

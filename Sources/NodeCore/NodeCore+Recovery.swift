@@ -39,7 +39,7 @@ extension NodeCore {
             copy != self.configuration.me
                 && !(compared.contains(copy.node) && self.peers.contains { $0.member == copy && $0.isConnected })
         }
-        if let there = others.first(where: { copy in self.peers.contains { $0.member == copy && $0.isConnected } }) {
+        if let there = others.first(where: { self.isUp($0.node) && !self.isAway($0) }) {
             throw CatalogRefusal("node \(there) is there, and its copy may be a better one: try again")
         }
         var recovery = Recovery(

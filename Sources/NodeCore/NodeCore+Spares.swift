@@ -25,11 +25,20 @@ extension NodeCore {
         guard self.now - self.soleLoss!.since >= patience, system.isLeader, system.replica.hasCommittedInTerm,
             system.hasState, system.appliedIndex == system.replica.commitIndex,
             self.register.version == self.catalog.register.version,
-            !self.register.nodes.contains(where: \.isLeaving), !self.hasUndecided(system),
+            !self.register.nodes.contains(where: self.isHandingOver), !self.hasUndecided(system),
             let spare = self.register.nodes.first(where: { $0.part == .spare && self.isUp($0.node) })
         else { return }
         self.decide(.changeNodes(.replace(node, by: spare.node), madeOf: self.register.version), in: system)
         self.effects.events.append(.replaced(node, by: spare.node))
+    }
+
+    /// Not one that is dead, and stays in the register only as the last copies of some space are with it: that may last for ever.
+    private func isHandingOver(_ node: NodeRegister.Node) -> Bool {
+        node.isLeaving
+            && (self.isUp(node.node)
+                || self.groups.contains { group in
+                    group.placement == nil && group.replica.membership.voters.contains { $0.node == node.node }
+                })
     }
 
     package func isUp(_ node: NodeID) -> Bool {

@@ -28,6 +28,8 @@ package struct SpaceStatus: Sendable {
 package struct PeerStatus: Sendable {
     package var node: NodeID
     package var isUp: Bool
+    /// Of its present or last connection; 0 before the first.
+    package var run: Run
     /// That its program knows; 0 before the first connection.
     package var version: UInt16
     /// Of the default group, where this node leads it; else 0.
@@ -43,7 +45,8 @@ extension NodeCore {
                 commit: group.replica.commitIndex, applied: group.appliedIndex, last: group.replica.lastIndex,
                 isRecovering: !group.hasState || !group.replica.isWhole
                     || !(group.replica.committedMembership.voters.contains(self.configuration.me)
-                        || self.register.isAside(self.configuration.me.node) || group.isLeaving)
+                        || self.register.isAside(self.configuration.me.node) || group.isLeaving
+                        || self.isStranded(group))
             )
         }
     }
@@ -52,7 +55,8 @@ extension NodeCore {
         let group = self.group(.default)!
         return self.peers.map { peer in
             PeerStatus(
-                node: peer.member.node, isUp: peer.isConnected && !peer.isSuspected, version: peer.version,
+                node: peer.member.node, isUp: peer.isConnected && !peer.isSuspected, run: peer.run,
+                version: peer.version,
                 matchIndex: group.isLeader ? group.replica.matchIndex(of: peer.member) : 0)
         }
     }
@@ -68,12 +72,28 @@ extension NodeCore {
             && group.isSound
     }
 
-    /// Whether it would be ready but for spaces whose copies that count are all away: those are in nobody's power.
+    /// Whether a node that has started is to take clients: it is ready, but for spaces that wait for other nodes.
+    ///
+    /// 1. Node 1 alone counts in `carts`, and dies. Nobody leads that space; all others serve.
+    /// 2. Nodes 2 and 3 are restarted, one after the other. Were they to wait for `carts`, nothing would be served any more.
+    package var mayServe: Bool { self.groups.allSatisfy { self.isReady($0) || self.isStranded($0) } }
+
+    /// Whether a node that has served still does, but for spaces that are between two primaries, or have none.
     package var isReadyForOthers: Bool {
-        self.groups.allSatisfy { group in
-            (group.replica.strategy.isAppointed && group.servedBy == nil && group.replica.leader == nil)
-                || self.isReady(group)
-        }
+        self.groups.allSatisfy { self.isReady($0) || ($0.replica.strategy.isAppointed && $0.unservedSince != nil) }
+    }
+
+    /// Longer than a fail-over takes, or the first connection after a start.
+    private static let strandedAfter = Nanoseconds.seconds(1)
+
+    /// Whether a space has no leader because nodes are away, while the cluster has its majority: nothing that this node could do
+    /// mends that.
+    private func isStranded(_ group: Group) -> Bool {
+        guard group.replica.strategy.isAppointed || group.placement != nil, group.incoming?.machine == nil,
+            let since = group.unservedSince, self.now - since >= Self.strandedAfter
+        else { return false }
+        let voters = self.catalog.records.ofAppointed(group.id)?.counting ?? group.replica.membership.voters
+        return self.isCatalogCurrent && voters.contains { !self.isUp($0.node) || self.isAway($0) }
     }
 
     /// Whether so many voters are within reach that each group that votes on all nodes can decide.

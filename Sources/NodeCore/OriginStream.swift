@@ -1,6 +1,6 @@
 import DequeModule
-package import Formats
-package import Replication
+import Formats
+import Replication
 
 /// This run's stream of commands into one group: gives each its sequence, keeps it until its outcome is known, and sends
 /// it again, in order and unchanged, to whoever leads next.

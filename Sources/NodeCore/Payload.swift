@@ -1,6 +1,6 @@
 import Catalog
-package import Formats
-package import Replication
+import Formats
+import Replication
 
 /// Reads little-endian fields from bytes that may end anywhere; nil past the end.
 package struct ByteCursor {

@@ -1,5 +1,5 @@
 import DequeModule
-package import Replication
+import Replication
 
 /// Reads on their way: gathered for a turn, waiting for an index under one ticket, then for the state to reach it.
 /// Answered strictly in the order asked.

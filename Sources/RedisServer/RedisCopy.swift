@@ -1,6 +1,6 @@
 import Cache
 import Listening
-package import NIOCore
+import NIOCore
 
 /// A space on its way to a client as one file of Redis's. Nobody knows before how long it will be: a mark says what ends it.
 /// Redis sends a replica its data so, and `redis-cli --rdb` takes it.

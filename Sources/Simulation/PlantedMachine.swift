@@ -70,7 +70,7 @@ final class PlantedMachine: StateMachine, DigestedState {
     func read(_ query: UnsafeRawBufferPointer, _ call: inout Call) -> Completion { self.cache.read(query, &call) }
     func isQuick(_ query: UnsafeRawBufferPointer) -> Bool { self.cache.isQuick(query) }
     func abandonRead() { self.cache.abandonRead() }
-    func growth(by command: UnsafeRawBufferPointer) throws(Refusal) -> Int { try self.cache.growth(by: command) }
+    func growth(by command: UnsafeRawBufferPointer) -> Int { self.cache.growth(by: command) }
     func expectedReplyBytes(_ command: UnsafeRawBufferPointer) -> Int { self.cache.expectedReplyBytes(command) }
     var nextChange: WallTime? { self.cache.nextChange }
     func advance(_ call: inout Call) { self.cache.advance(&call) }

@@ -1,5 +1,5 @@
 import Glibc
-package import NIOCore
+import NIOCore
 package import Replication
 
 /// Where a node is reached. Of `member` only the node counts: which disk it has by now, it says itself.

@@ -8,7 +8,7 @@ import Testing
         let id = bytes(words[0]).withUnsafeBytes { CommandTable.spec(named: $0)!.id }
         let command = CommandCoding.encode(id, database: database, words.dropFirst().map(bytes))
         var reply = ReplyBuffer()
-        command.withUnsafeBytes { machine.apply($0, index: index, reply: &reply) }
+        _ = command.withUnsafeBytes { machine.apply($0, index: index, reply: &reply) }
         return String(decoding: reply.bytes, as: UTF8.self)
     }
 
@@ -52,7 +52,7 @@ import Testing
             let command = CommandCoding.encode(id, database: database, words.dropFirst().map(bytes))
             for machine in [one, other] {
                 var reply = ReplyBuffer()
-                command.withUnsafeBytes { machine.apply($0, index: index, reply: &reply) }
+                _ = command.withUnsafeBytes { machine.apply($0, index: index, reply: &reply) }
             }
             let look = CommandCoding.encode(.get, database: Int(random.below(16)), [bytes(key)])
             var reply = ReplyBuffer()
@@ -87,7 +87,7 @@ import Testing
             let command = CommandCoding.encode(
                 .exec, [count, watch, CommandCoding.encode(.incr, database: 1, [bytes("a")])])
             var reply = ReplyBuffer()
-            command.withUnsafeBytes { machine.apply($0, index: applied, reply: &reply) }
+            _ = command.withUnsafeBytes { machine.apply($0, index: applied, reply: &reply) }
             return String(decoding: reply.bytes, as: UTF8.self)
         }
         #expect(exec(since: 10, at: 12) == "*-1\r\n")

@@ -40,7 +40,7 @@ import Testing
         ]
         for copy in 0..<5 { arguments.append(CommandCoding.encode(.copy, [bytes("a"), bytes("b\(copy)")])) }
         var reply = ReplyBuffer()
-        CommandCoding.encode(.exec, arguments).withUnsafeBytes {
+        _ = CommandCoding.encode(.exec, arguments).withUnsafeBytes {
             machine.apply($0, index: 1, reply: &reply)
         }
         let text = String(decoding: reply.bytes, as: UTF8.self)
@@ -53,7 +53,7 @@ import Testing
         }
         let before = machine.digest
         reply.removeAll()
-        CommandCoding.encode(.exec, arguments).withUnsafeBytes {
+        _ = CommandCoding.encode(.exec, arguments).withUnsafeBytes {
             machine.apply($0, index: 2, reply: &reply)
         }
         #expect(String(decoding: reply.bytes, as: UTF8.self).hasPrefix("-EXECABORT Transaction discarded"))

@@ -115,7 +115,7 @@ import Testing
             let command = CommandCoding.encode(
                 .exec, [count, watch, CommandCoding.encode(.decr, [bytes("n")])])
             var reply = ReplyBuffer()
-            command.withUnsafeBytes { machine.apply($0, index: applied, reply: &reply) }
+            _ = command.withUnsafeBytes { machine.apply($0, index: applied, reply: &reply) }
             return String(decoding: reply.bytes, as: UTF8.self)
         }
         machine.write("set", "a", "1", index: 10)

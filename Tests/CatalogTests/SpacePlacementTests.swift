@@ -10,13 +10,14 @@ import Testing
     private func nodes(_ numbers: UInt32...) -> [NodeID] { numbers.map { NodeID($0) } }
 
     /// - Parameter down: the others are there, each with as many copies as its number.
-    private func wish(copies: Int = 3, down: UInt32 = 0, after changes: NodeRegister.Change...) throws -> SpacePlacement
-        .Change?
-    {
+    private func wish(
+        copies: Int = 3, down: UInt32 = 0, full: UInt32 = 0, after changes: NodeRegister.Change...
+    ) throws -> SpacePlacement.Change? {
         var register = NodeRegister(founders: self.members(1, 2, 3, 4, 5))
         for change in changes { try register.apply(change, madeOf: register.version) }
         let candidates = register.nodes.filter { $0.part == .member }.map {
-            SpacePlacement.Candidate($0.node, isUp: $0.node.rawValue != down, load: Int($0.node.rawValue))
+            let number = $0.node.rawValue
+            return SpacePlacement.Candidate($0.node, isUp: number != down, load: Int(number), hasRoom: number != full)
         }
         return SpacePlacement(founders: self.members(3, 4, 5)).wish(copies: copies, among: candidates, by: register)
     }
@@ -26,6 +27,8 @@ import Testing
         #expect(try self.wish(down: 4) == nil)
         #expect(try self.wish(after: .remove(NodeID(4))) == .want(self.nodes(1, 3, 5), resting: []))
         #expect(try self.wish(down: 1, after: .remove(NodeID(4))) == .want(self.nodes(2, 3, 5), resting: []))
+        #expect(try self.wish(full: 4) == nil)
+        #expect(try self.wish(full: 1, after: .remove(NodeID(4))) == .want(self.nodes(2, 3, 5), resting: []))
         #expect(try self.wish(after: .replace(NodeID(4), by: NodeID(2))) == .want(self.nodes(2, 3, 5), resting: []))
         #expect(try self.wish(copies: 2, down: 3) == .want(self.nodes(4, 5), resting: []))
         #expect(

@@ -41,6 +41,40 @@ struct BackupTests {
         _ = victim()
     }
 
+    @Test("an import goes on whichever request its node dies over, also where that takes effect later")
+    func lostReplies() throws {
+        let cluster = try TestCluster()
+        let file = cluster.path + "/backup"
+        #expect(try Program.redisCLI(cluster.port(1), "SET", "a", "b") == "OK")
+        #expect(try self.space("export", "default", file, in: cluster).code == 0)
+        // Stands before node 1, and ends a connection at the first of each of these requests. The first CREATE arrives all the
+        // same, just before the second.
+        let script = """
+            import redis, socket, subprocess, sys, threading
+            program, file, port = sys.argv[1:]
+            door, fatal = socket.create_server(("127.0.0.1", 0)), [b"CREATE", b"DBSIZE"]
+            def carry(source, sink):
+                with source, sink:
+                    while data := source.recv(1 << 16):
+                        if fatal and fatal[0] in data:
+                            fatal.pop(0)
+                            return source.shutdown(socket.SHUT_RDWR)
+                        if b"CREATE" in data: redis.Redis(port=int(port)).execute_command("KINTSUGI SPACE CREATE copy")
+                        sink.sendall(data)
+            def serve():
+                while True:
+                    ends = door.accept()[0], socket.create_connection(("127.0.0.1", int(port)))
+                    for source, sink in ends, ends[::-1]:
+                        threading.Thread(target=carry, args=(source.dup(), sink.dup()), daemon=True).start()
+            threading.Thread(target=serve, daemon=True).start()
+            subprocess.run([program, "space", "import", "copy", file, "--connect", "%s:%d" % door.getsockname()], check=True)
+            assert not fatal
+            """
+        let outcome = try Program.run(Program.python, ["-c", script, Program.kintsugi, file, "\(cluster.port(1))"])
+        #expect(outcome.code == 0, "\(outcome)")
+        #expect(try Program.redisCLI(cluster.port(2), "-n", "16", "GET", "a") == "b")
+    }
+
     @Test("what Redis's own tools take, and what is refused")
     func filesOfRedis() throws {
         let secret = try TemporaryDirectory()

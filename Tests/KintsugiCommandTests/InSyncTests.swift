@@ -108,7 +108,6 @@ struct InSyncTests {
         Glibc.kill(try #require(cluster.pids[second]), SIGKILL)
         usleep(100_000)
         Glibc.kill(try #require(cluster.pids[primary]), SIGKILL)
-        // Neither is said to serve, as nobody leads the space.
         let alsoRestarted = Program.inBackground(
             Program.kintsugi, ["cluster", "restart", "--node", "\(second)", "--dir", cluster.path])
         _ = (restarted(), alsoRestarted())
@@ -136,6 +135,9 @@ struct InSyncTests {
         var lost: (dead: Int, Int, Int)?
         for _ in 0..<5 where lost == nil { lost = try self.loseAllThatCount("carts", cluster) }
         let (dead, better, worse) = try #require(lost)
+        // Both have started since, and serve what does not wait for the dead one.
+        for node in [better, worse] { #expect(try Program.redisCLI(cluster.port(node), "set", "other", "1") == "OK") }
+        _ = try cluster.leader(up: [better, worse])
 
         #expect(try space("recover", "carts", "--from", "\(better)").code == 64)
         let refused = try space("recover", "carts", "--from", "\(worse)", "--accept-loss")

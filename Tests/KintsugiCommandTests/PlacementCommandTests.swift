@@ -13,6 +13,9 @@ struct PlacementCommandTests {
             done = subprocess.run([program, *words.split(), "--dir", directory, "--json"], capture_output=True, text=True)
             assert done.returncode == code, (words, done)
             return done.stdout + done.stderr
+        def serve(*words):
+            command = ["setpriv", "--pdeathsig", "KILL", program, "serve", *words]
+            return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
         def client(node): return redis.Redis(port=int(ports[node - 1]), db=16, socket_timeout=30)
         def space(): return json.loads(kintsugi("space list"))["spaces"][1]
         def holders():
@@ -28,11 +31,12 @@ struct PlacementCommandTests {
 
         """
 
-    private func run(_ script: String, strategy: String = "consensus") throws {
-        let cluster = try TestCluster(nodes: 5)
+    private func run(_ script: String, strategy: String = "consensus", settings: [String: String] = [:]) throws {
+        let cluster = try TestCluster(nodes: 5, environment: settings)
         let ports = (1...5).map { "\(cluster.port($0))" }
         let outcome = try Program.run(
             Program.python, ["-c", Self.prelude + script, Program.kintsugi, cluster.path, strategy] + ports,
+            environment: settings,
             seconds: 150)
         #expect(outcome.code == 0, "\(outcome.errors)")
     }
@@ -56,6 +60,11 @@ struct PlacementCommandTests {
             guest.setrange("large", 26 << 20, "x")
             assert [len(value) for value in guest.pipeline(False).get("large").get("large").execute()] == [(26 << 20) + 1] * 2
             until(lambda: space()["leader"])
+            listener = other.pubsub()
+            listener.subscribe("news")
+            until(lambda: guest.pubsub_numsub("news") == [(b"news", 1)])
+            kintsugi("cluster kill --node 5"), kintsugi("cluster restart --node 5")
+            until(lambda: guest.pubsub_numsub("news") == [(b"news", 0)])
             assert "need as many nodes" in kintsugi("space alter jobs --copies 6", code=1)
             assert "--force" in kintsugi("space alter jobs --copies 1", code=1)
             assert "every node" in kintsugi("space alter default --copies 3 --force", code=1)
@@ -128,12 +137,82 @@ struct PlacementCommandTests {
             for node in 1, 2, 3, 4: kintsugi(f"cluster kill --node {node}")
             new = ["--dir", f"{directory}/new"]
             subprocess.run([program, "recover", *new, "--survivors", *(f"{directory}/{n}" for n in (4, 5, 1))], check=True)
-            node = subprocess.Popen(["timeout", "60", program, "serve", *new], stdout=subprocess.PIPE, text=True)
-            try:
-                port = int(node.stdout.readline().split("redis=")[1].split()[0].split(":")[1])
-                assert [redis.Redis(port=port, db=db).incr(key) for db, key in ((17, "x"), (16, "y"), (0, "z"))] == [3, 2, 2]
-            finally: node.terminate(), node.wait()
+            node = serve(*new)
+            port = int(node.stdout.readline().split("redis=")[1].split()[0].split(":")[1])
+            assert [redis.Redis(port=port, db=db).incr(key) for db, key in ((17, "x"), (16, "y"), (0, "z"))] == [3, 2, 2]
+            # Under the number of a node that wrote in the old cluster, in as many starts.
+            own = int(ports[0]) if port != int(ports[0]) else int(ports[3])
+            number, home = own - int(ports[0]) + 1, f"{directory}/again"
+            add = f"node add {number}=127.0.0.1:{own + 100} --out {home}.join --connect 127.0.0.1:{port}"
+            subprocess.run([program, *add.split()], check=True)
+            again = serve(*f"--dir {home} --node {number} --seed {home}.join --redis-listen 127.0.0.1:{own}".split())
+            assert again.stdout.readline().startswith("ready")
+            assert [redis.Redis(port=own, db=db).incr(key) for db, key in ((17, "x"), (16, "y"), (0, "z"))] == [4, 3, 3]
             """)
+    }
+
+    @Test("copies that are silent, and may serve still, are given up only on a person's word")
+    func silentMajority() throws {
+        try self.run(
+            """
+            assert client(4).pipeline(False).set("kept", 1).wait(2, 10000).execute() == [True, 2]
+            for node in 1, 2: kintsugi(f"cluster kill --node {node} --signal STOP")
+            try:
+                until(lambda: space()["leader"] != 3 and space()["survives"] == 0)
+                assert "--stopped: 1, 2" in kintsugi("space recover jobs --from 3 --accept-loss", code=1)
+                kintsugi("space recover jobs --from 3 --accept-loss --stopped")
+                assert client(5).incr("kept") == 2
+            finally:
+                for node in 1, 2: kintsugi(f"cluster kill --node {node} --signal CONT")
+            # They were not removed: they put their disks aside, and join anew.
+            until(lambda: space()["settled"] and space()["survives"] == 1)
+            until(lambda: [node["state"] for node in json.loads(kintsugi("status"))["nodes"]] == ["up"] * 5)
+            assert client(1).incr("kept") == 3
+            """)
+    }
+
+    @Test("a copy goes where there is memory for it; where there is none a command says so")
+    func memory() throws {
+        try self.run(
+            """
+            kintsugi("space create carts --copies 1")
+            for name in "a", "b": kintsugi(f"space create {name} --copies 1")
+            def place(name): return next(s for s in json.loads(kintsugi("space list"))["spaces"] if s["name"] == name)
+            assert place("carts")["nodes"] == [4] and place("a")["nodes"] == [5]
+            for db in 16, 17: redis.Redis(port=int(ports[0]), db=db).setrange("large", 12 << 20, "x")
+            until(lambda: min(space()["bytes"], place("carts")["bytes"]) > 12 << 20)
+            kintsugi("space alter jobs --copies 4")
+            assert space()["nodes"] == [1, 2, 3, 5]
+            assert "node 4 would hold" in kintsugi("space alter jobs --copies 5", code=1).lower()
+            assert "node 4 would hold" in kintsugi("node remove 2", code=1).lower()
+            assert "node 4 would hold" in kintsugi("node remove 2 --force")
+            until(lambda: "Node 4 has reached max-memory" in subprocess.getoutput(f"{program} status --dir {directory}"))
+            """, settings: ["KINTSUGI_MAX_MEMORY": "22mb"])
+    }
+
+    @Test("a change of copies does not wait for a dead node, nor a spare for a space that is lost")
+    func deadHolder() throws {
+        try self.run(
+            """
+            for name in "a", "b", "lone": kintsugi(f"space create {name} --copies 1")
+            assert json.loads(kintsugi("space list"))["spaces"][4]["nodes"] == [1]
+            spares = []
+            for node in 6, 7:
+                port, home = int(ports[0]) + node - 1, f"{directory}/spare{node}"
+                kintsugi(f"node add {node}=127.0.0.1:{port + 100} --spare --out {home}.join")
+                spares.append(serve(*f"--dir {home} --node {node} --seed {home}.join --redis-listen 127.0.0.1:{port}".split()))
+            def nodes(): return {node["id"]: node["state"] for node in json.loads(kintsugi("node list"))["nodes"]}
+            until(lambda: nodes()[6] == nodes()[7] == "spare")
+            kintsugi("transfer --group jobs --to 1")
+            until(lambda: space()["leader"] == 1)
+            kintsugi("cluster kill --node 1")
+            until(lambda: space()["leader"] not in (None, 1))
+            assert json.loads(kintsugi("space alter jobs --copies 4"))["spaces"][0]["copies"] == 4
+            until(lambda: nodes()[6] == "up")
+            kintsugi("cluster kill --node 2")
+            until(lambda: nodes()[7] == "up")
+            assert 1 in nodes() and client(3).set("k", 1)
+            """, strategy: "primary-backup", settings: ["KINTSUGI_REPLACE_AFTER": "3s"])
     }
 
     @Test("a space that has lost most of its copies for good goes on with the last one")

@@ -1,6 +1,6 @@
-import Catalog
+package import Catalog
 import Formats
-import Replication
+package import Replication
 
 /// Spaces on some of the nodes: what each node does about `SpacePlacement`.
 ///
@@ -188,29 +188,64 @@ extension NodeCore {
             system.appliedIndex == system.replica.commitIndex, !self.hasUndecided(system),
             self.register.version == self.catalog.register.version
         else { return }
-        // Not one that was added and has never come.
-        let nodes = self.register.nodes.filter {
-            $0.part == .member && (self.isUp($0.node) || system.replica.membership.names($0.node))
-        }.map(\.node)
+        let nodes = self.candidates(in: self.register)
         let seen = PlacementsSeen(catalog: self.followed, nodes: nodes, up: nodes.filter(self.isUp))
         guard seen != self.placementsSeen else { return }
-        var load = self.catalog.spaces.load
+        let changes = self.moves(of: self.spaces, by: self.register).changes
+        if changes.isEmpty { self.placementsSeen = seen } else { self.decide(.place(changes), in: system) }
+    }
+
+    /// Who may be given a copy: not one that was added and has never come.
+    private func candidates(in register: NodeRegister) -> [NodeID] {
+        register.nodes.filter {
+            $0.part == .member && (self.isUp($0.node) || self.groups[0].replica.membership.names($0.node))
+        }.map(\.node)
+    }
+
+    /// What it takes to have spaces where they belong.
+    package struct Moves {
         var changes: [PlacementChange] = []
-        for space in self.catalog.spaces.spaces {
+        /// A node that gets a copy for which it has no room, as no other has any; and the bytes of all its copies then.
+        package var overfilled: (node: NodeID, bytes: Int)?
+    }
+
+    /// Also of spaces and nodes as a command would have them. Others are taken to have this node's `max-memory`.
+    /// O(spaces x nodes).
+    package func moves(of spaces: [Space], by register: NodeRegister) -> Moves {
+        let nodes = self.candidates(in: register)
+        let sizes = spaces.map { self.status(of: $0).size?.bytes ?? 0 }
+        var loads: [NodeID: (copies: Int, bytes: Int)] = [:]
+        func add(_ copies: Int, of bytes: Int, to nodes: [NodeID]) {
+            for node in nodes {
+                let load = loads[node] ?? (0, 0)
+                loads[node] = (load.copies + copies, load.bytes &+ copies &* bytes)
+            }
+        }
+        for (space, bytes) in zip(spaces, sizes) { add(1, of: bytes, to: space.placement?.wanted ?? nodes) }
+        var moves = Moves()
+        for (space, bytes) in zip(spaces, sizes) {
             guard var placement = space.placement else { continue }
-            for node in placement.wanted { load[node, default: 0] -= 1 }
-            let candidates = nodes.map { SpacePlacement.Candidate($0, isUp: seen.up.contains($0), load: load[$0] ?? 0) }
+            add(-1, of: bytes, to: placement.wanted)
+            defer { add(1, of: bytes, to: placement.wanted) }
+            func total(at node: NodeID) -> Int { (loads[node]?.bytes ?? 0) &+ bytes }
+            let candidates = nodes.map {
+                SpacePlacement.Candidate(
+                    $0, isUp: self.isUp($0), load: loads[$0]?.copies ?? 0,
+                    hasRoom: total(at: $0) < self.configuration.maxMemory)
+            }
             let change =
                 self.isHeir(of: space)
                 ? .inherit(self.configuration.me)
-                : placement.wish(copies: Int(space.copies), among: candidates, by: self.register)
-            if let change {
-                changes.append(PlacementChange(space.group.id, madeOf: placement.version, change))
-                _ = placement.apply(change, madeOf: placement.version)
+                : placement.wish(copies: Int(space.copies), among: candidates, by: register)
+            guard let change else { continue }
+            moves.changes.append(PlacementChange(space.group.id, madeOf: placement.version, change))
+            _ = placement.apply(change, madeOf: placement.version)
+            for candidate in candidates
+            where !candidate.hasRoom && placement.wants(candidate.node) && !placement.holders.contains(candidate.node) {
+                moves.overfilled = (candidate.node, total(at: candidate.node))
             }
-            for node in placement.wanted { load[node, default: 0] += 1 }
         }
-        if changes.isEmpty { self.placementsSeen = seen } else { self.decide(.place(changes), in: system) }
+        return moves
     }
 
     /// `kintsugi recover` has made a cluster of this disk, with a copy of the space on it.
