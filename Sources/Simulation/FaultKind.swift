@@ -57,6 +57,8 @@ package enum FaultKind: String, Sendable, CaseIterable {
     case fullDisks = "full-disks"
     case ambush
     case deathAfterRot = "death-after-rot"
+    /// Service is watched meanwhile, where little else goes wrong (`World+Service`).
+    case outage
 }
 
 /// How a kind of fault comes into a run.
@@ -193,6 +195,10 @@ extension FaultKind {
             FaultDefinition(
                 weight: 4, explanation: "a change of primary or of strategy, and a second fault in the midst of it",
                 inject: World.injectAmbush, isOptional: true)
+        case .outage:
+            FaultDefinition(
+                weight: 4, explanation: "several nodes die within moments, and one of them stays away for long",
+                inject: World.injectOutage, isOptional: true)
         case .deathAtElection:
             .standing(150, "during a candidacy some node is killed and comes back at once")
         case .deathAtStart:

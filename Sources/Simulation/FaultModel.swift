@@ -181,6 +181,14 @@ package struct FaultModel: Sendable, Equatable {
         return model
     }
 
+    /// A majority comes back, and has to do without the rest.
+    package static var outages: FaultModel {
+        var model = FaultModel.none
+        model.meanInterval = .milliseconds(700)
+        model[.outage] = FaultKind.outage.definition.weight
+        return model
+    }
+
     /// Spaces change their strategies again and again, in the midst of all other faults.
     package static var strategies: FaultModel {
         var model = FaultModel()
@@ -226,7 +234,7 @@ package struct FaultModel: Sendable, Equatable {
 // MARK: Words
 
 /// As words, separated by commas: first a preset (`default`, `elections`, `disks`, `states`, `rot`,
-/// `full-logs`, `any-file`, `networks`, `nodes`, `strategies`, `tails`, `twins`, `clocks`, `ambushes`, `none`; without one, `none`), then changes:
+/// `full-logs`, `any-file`, `networks`, `nodes`, `strategies`, `tails`, `twins`, `clocks`, `ambushes`, `outages`, `none`; without one, `none`), then changes:
 /// `KIND` with its usual weight, `KIND=WEIGHT`, `no-KIND`, `every=MS` for the mean interval, `swarm` or `steady`.
 extension FaultModel: CustomStringConvertible {
     private static var presets: [(name: String, model: FaultModel)] {
@@ -234,7 +242,7 @@ extension FaultModel: CustomStringConvertible {
             ("default", FaultModel()), ("none", .none), ("elections", .elections), ("disks", .disks),
             ("states", .states), ("rot", .rot), ("full-logs", .fullLogs), ("any-file", .anyFile),
             ("networks", .networks), ("nodes", .nodes), ("strategies", .strategies),
-            ("tails", .tails), ("twins", .twins), ("clocks", .clocks), ("ambushes", .ambushes),
+            ("tails", .tails), ("twins", .twins), ("clocks", .clocks), ("ambushes", .ambushes), ("outages", .outages),
         ]
     }
 

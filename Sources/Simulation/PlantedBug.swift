@@ -39,6 +39,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case decidesLate = "decides-late"
     case confirmsByApplied = "confirms-by-applied"
     case ignoresSeals = "ignores-seals"
+    case missesNoStranger = "misses-no-stranger"
     case snapshotsGoOn = "snapshots-go-on"
     case chanceByPlace = "chance-by-place"
     case handsOutBesideTheLog = "hands-out-beside-the-log"
@@ -94,6 +95,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .confirmsByApplied:
             "Voters tell a primary that it still leads by what they have applied, not by their logs."
         case .ignoresSeals: "Who is elected with a sealed log goes on taking commands."
+        case .missesNoStranger: "A node holds nobody for lost whom it has not met since it began."
         case .snapshotsGoOn: "What a checkpoint holds goes on changing until it is written."
         case .chanceByPlace: "Which member of a set chance picks depends on how the replica came to it."
         case .handsOutBesideTheLog: "A node hands a job to its own waiting client when it applies the push."
@@ -112,7 +114,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     /// Of the space that clients use.
     package var strategy: Strategy {
         switch self {
-        case .shrinksInSilence, .forgetsAdmissions: .inSync
+        case .shrinksInSilence, .forgetsAdmissions, .missesNoStranger: .inSync
         case .keepsTails, .keepsStreams, .losesTails, .agreesTooSoon: .primaryBackup
         case .appointsByLength, .decidesLate, .confirmsByApplied: .primaryBackup
         default: .consensus
@@ -142,7 +144,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         // What has to be long against every patience needs time.
         case .networks: 1000
         case .clocks: 600
-        case .streamCuts: 500
+        case .streamCuts, .outages: 500
         case .nodes: 400
         default: SimulationOptions(seed: 0).ticks
         }
@@ -159,6 +161,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .keepsAllOfTheLog: .fullLogs
         case .keepsDeadConnections, .deliversGivenUp: .networks
         case .hearsNoDoubt: .streamCuts
+        case .missesNoStranger: .outages
         case .letsTwinsIn: .twins
         case .appointsByLength, .decidesLate, .confirmsByApplied, .ignoresSeals: .ambushes
         case .followsOneClock: .clocks

@@ -116,6 +116,7 @@ extension World {
         if case .stateDigest(let said) = message {
             return self.takingTheLeadersWord(said, from: member, at: node).map { .stateDigest($0) }
         }
+        if self.options.bug == .missesNoStranger, case .suspicion(_, .max, _) = message { return nil }
         if let overstated = self.overstated(message, at: node) { return overstated }
         if self.options.bug == .keepsTails, case .replica(var said) = message, said.group == .default,
             case .appendReply(var reply) = said.body, case .rejected(let index, _, _) = reply.outcome

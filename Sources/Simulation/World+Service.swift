@@ -16,7 +16,7 @@ struct ServiceWatch {
     }
 }
 
-/// Where the network alone goes wrong, writes go on within a bound wherever a majority of the nodes runs and its members can
+/// Where the network alone goes wrong, or processes, writes go on within a bound wherever a majority of the nodes runs and its members can
 /// talk to each other: whatever the leader's own network does, and whatever the others' heartbeats say.
 extension World {
     /// A second and a half of waiting on a link that loses packets, then elections, one of them split or two.
@@ -26,10 +26,25 @@ extension World {
     var watchesService: Bool {
         let kinds: [FaultKind] = [
             .streamCut, .datagramCut, .deadConnection, .oneWayCut, .partition, .partialPartition, .flappingLink,
-            .connectionDrop, .processCrash, .pause, .heartbeatLoss, .packetLoss, .clientDisconnect,
+            .connectionDrop, .processCrash, .pause, .heartbeatLoss, .packetLoss, .clientDisconnect, .outage,
         ]
-        return self.schedule.model[.streamCut] + self.schedule.model[.deadConnection] > 0
+        return [.streamCut, .deadConnection, .outage].contains { self.schedule.model[$0] > 0 }
             && FaultKind.allCases.allSatisfy { kinds.contains($0) || self.schedule.model[$0] == 0 }
+    }
+
+    /// After any other fault a node is back within two seconds, and mends what the others should have mended without it.
+    func injectOutage(_ draw: inout Random) {
+        guard self.present.allSatisfy({ $0.isRunning && $0.core!.isReady }) else { return }
+        let absent = self.anyNode(&draw)
+        for node in self.present where node === absent || draw.chance(1, in: 2) {
+            var own = Random(seed: draw.next())
+            self.after(draw.chance(1, in: 2) ? 0 : draw.below(.milliseconds(30))) { world in
+                guard world.phase == .faults, node.isRunning else { return }
+                world.kill(node, &own)
+                guard node === absent else { return world.restart(node, &own) }
+                world.after(Self.maxStandstill + .seconds(3), .start(node.index, life: node.life))
+            }
+        }
     }
 
     func watchService() throws {

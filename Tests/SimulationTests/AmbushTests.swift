@@ -15,4 +15,11 @@ import Testing
         }
         #expect(ambushes > 20, "the faults are there")
     }
+
+    @Test(arguments: Strategy.allCases) func aMajorityDoesWithoutWhoStaysAway(strategy: Strategy) throws {
+        for seed in 0..<12 {
+            let token = "\(seed)+nodes=\(seed % 4 == 3 ? 5 : 3)+strategy=\(strategy.name)+faults=outages+ticks=500"
+            _ = try World.run(SimulationOptions(token: token))
+        }
+    }
 }

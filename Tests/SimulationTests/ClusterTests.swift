@@ -198,7 +198,7 @@ import Testing
         case .retiresByInference: [.liveness, .requestsAnswered, .runsGrow]
         // Also after the healing: it goes on carrying nothing.
         case .keepsDeadConnections: [.majorityServes, .liveness, .requestsAnswered]
-        case .hearsNoDoubt: [.majorityServes]
+        case .hearsNoDoubt, .missesNoStranger: [.majorityServes]
         case .deliversGivenUp: [.givenUpStaysSo]
         case .letsTwinsIn: [.numbersAreKept, .runsGrow]
         case .followsOneClock: [.keysEndInTime]
