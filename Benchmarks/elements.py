@@ -1,17 +1,19 @@
 #!/usr/bin/env python3
 """What values of many elements cost, beside SET and beside Valkey:
 
-    python3 elements.py rates|wait --kintsugi PROGRAM [--valkey PROGRAM]
+    python3 elements.py rates|wait|large --kintsugi PROGRAM [--valkey PROGRAM]
     python3 elements.py memory|reads --kintsugi PROGRAM --valkey PROGRAM
 
 `rates`: commands a second at the leader, 64 connections of redis-benchmark, each command and SET in turn. `wait`: how long a push and
-the answer of who waits for it take. `memory`: bytes an element, as INFO has them. `reads`: of values of 10 and 100 elements. Needs
+the answer of who waits for it take. `memory`: bytes an element, as INFO has them. `reads`: of values of 10 and 100 elements. `large`:
+what other writers feel of a sorted set of `--count` members: of its checkpoint, a leader's death, its DEL. Needs
 redis-py (Debian: python3-redis) and redis-benchmark.
 """
 import argparse
 import json
 import os
 import signal
+import socket
 import statistics
 import subprocess
 import sys
@@ -98,6 +100,33 @@ def wait(cluster, count):
     print(f"BRPOP that waited: p50 {one:.2f} ms from the push's start, SET {other:.2f} ms: {one / other:.1f} x")
 
 
+def large(cluster, count):
+    client = redis.Redis(port=cluster.port)
+    for first in range(0, count, 10_000):
+        client.execute_command("ZADD", "z", *(word for i in range(first, first + 10_000) for word in (i, f"{i:012}")))
+    time.sleep(15)
+    leader = cluster.ports.index(cluster.port) + 1
+    other = cluster.ports[leader % 3]
+
+    def gap(what, seconds, action):
+        writers = subprocess.Popen([cluster.program, "bench", "--connect", f"127.0.0.1:{other}", "--failover", "--connections", "2",
+                                    "--keys", "1000", "--duration", str(seconds), "--json"], stdout=subprocess.PIPE, text=True)
+        time.sleep(0.5)
+        action()
+        print(f"{what}: longest gap {json.loads(writers.communicate()[0])['gap_ms']:.0f} ms", flush=True)
+
+    def export():
+        # Has every node write a checkpoint at once.
+        with socket.create_connection(("127.0.0.1", cluster.port)) as copy:
+            copy.sendall(b"REPLCONF CAPA EOF\r\nREPLCONF RDB-ONLY 1\r\nSYNC\r\n")
+            time.sleep(1)
+
+    gap("nothing", 10, lambda: None)
+    gap("a checkpoint", 10, export)
+    gap("the leader's death", 2, lambda: cluster.run("kill", "--node", str(leader)))
+    gap("DEL", 3, lambda: redis.Redis(port=other).delete("z"))
+
+
 def event(number):
     return ["type", "order", "customer", f"c{number * 7 % 5000}", "amount", number % 1000, "currency", "EUR", "state", "paid"]
 
@@ -155,7 +184,7 @@ def reads(cluster, valkey, count):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("what", choices=["rates", "wait", "memory", "reads"])
+    parser.add_argument("what", choices=["rates", "wait", "large", "memory", "reads"])
     parser.add_argument("--kintsugi", required=True)
     parser.add_argument("--valkey", default="valkey-server")
     parser.add_argument("--count", type=int, default=20_000)
@@ -165,6 +194,8 @@ def main():
     try:
         if options.what == "rates":
             return rates(cluster, options.count)
+        if options.what == "large":
+            return large(cluster, options.count)
         if options.what == "wait":
             return wait(cluster, min(options.count, 300))
         beside = subprocess.Popen([options.valkey, "--port", "27999", "--save", "", "--appendonly", "no"], stdout=subprocess.DEVNULL)
