@@ -278,10 +278,12 @@ package final class Server: Sendable {
         if isRequested { stop() }
         let outcome = try await end.futureResult.get()
         self.stopping.withLock { $0.ask = nil }
-        if case .stopped = outcome {
-            // Clients read their last replies.
-            try? await loop.flatSubmit { runtime.value.redis.ended(within: .milliseconds(500)) }.get()
-        }
+        // Clients read their last replies; who waited for a node that begins anew hears `LOADING`.
+        let lingering: TimeAmount = if case .stopped = outcome { .milliseconds(500) } else { .milliseconds(20) }
+        try? await loop.flatSubmit {
+            if !runtime.value.hasServed { runtime.value.redis.endAfterReplies() }
+            return runtime.value.redis.ended(within: lingering)
+        }.get()
         try? await loop.submit { runtime.value.close() }.get()
         return outcome
     }

@@ -62,8 +62,11 @@ extension RedisConnection {
         _ kind: OperationKind, _ command: [UInt8], to space: GroupID, _ reason: PostponedRequest.Reason,
         since: NIODeadline?
     ) {
-        let (now, patience) = (NIODeadline.now(), self.server.options.requestTimeout)
-        let isInTime = reason == .start ? self.server.isStarting : now - (since ?? now) < patience
+        let (now, options) = (NIODeadline.now(), self.server.options)
+        let waited = now - (since ?? now)
+        let isInTime =
+            reason == .start
+            ? self.server.isStarting && waited < options.patienceAtStart : waited < options.requestTimeout
         guard isInTime, !self.isInputEnded else { return self.refuse(reason, command) }
         self.postpone(
             PostponedRequest(work: .operation(kind, command, space), reason: reason, since: since ?? now))
@@ -93,7 +96,8 @@ extension RedisConnection {
         if self.postponed == nil { self.process() }
     }
 
-    /// The client sends no more. It may have given up, and asked another node since: what it asked for is not done.
+    /// The server ends, or the client sends no more. It may have given up, and asked another node since: what it asked for is not
+    /// done.
     func giveUpPostponed() {
         guard let request = self.postponed else { return }
         self.postponed = nil

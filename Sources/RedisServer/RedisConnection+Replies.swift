@@ -163,6 +163,7 @@ extension RedisConnection {
 
     /// The server stops.
     func endAfterReplies() {
+        if self.postponed?.reason == .start { self.giveUpPostponed() }
         if !self.isClosing { self.closeAfterReplies() }
     }
 

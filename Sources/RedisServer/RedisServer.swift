@@ -20,6 +20,8 @@ package struct RedisServerOptions: Sendable {
     package var clientsLimit: Int
     /// So long a request waits until the node takes it in.
     package var requestTimeout = TimeAmount.seconds(5)
+    /// No longer than this for a node that starts: its client may know another one.
+    package var patienceAtStart = TimeAmount.milliseconds(750)
     /// What the node takes of requests at once, and their bytes.
     package var maxRequests = 131_072
     package var maxRequestBytes = 64 << 20

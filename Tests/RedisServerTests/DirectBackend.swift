@@ -210,6 +210,7 @@ final class TestServer: Sendable {
     init(
         password: String? = nil, maxClients: Int = 20000, maxMemory: Int = 1 << 40, outputLimit: Int = 256 << 20,
         clientsLimit: Int = 1 << 30, requestTimeout: TimeAmount = .seconds(5),
+        patienceAtStart: TimeAmount = .seconds(5),
         maxRequestBytes: Int = 64 << 20, isDeferred: Bool = false,
         spaces: [UInt32] = []
     ) throws {
@@ -219,6 +220,7 @@ final class TestServer: Sendable {
                 host: "127.0.0.1", port: 0, password: password, maxClients: maxClients, maxMemory: maxMemory,
                 outputLimit: outputLimit, clientsLimit: clientsLimit)
             options.requestTimeout = requestTimeout
+            options.patienceAtStart = patienceAtStart
             options.maxRequestBytes = maxRequestBytes
             let server = RedisServer(
                 loop: loop, options: options, logger: Logger(label: "test", factory: { _ in SwiftLogNoOpLogHandler() }))

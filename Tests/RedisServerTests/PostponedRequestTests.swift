@@ -56,6 +56,19 @@ import Testing
         }
     }
 
+    @Test(arguments: [false, true]) func aLongStartIsNotWaitedFor(isEnded: Bool) throws {
+        let server = try TestServer(requestTimeout: .hours(1), patienceAtStart: isEnded ? .hours(1) : .milliseconds(50))
+        defer { try? server.stop() }
+        try server.inspect { _, backend in backend.refusals = .max }
+        let socket = try server.connect()
+        try socket.pushAll(Self.pipeline)
+        if isEnded {
+            while try server.inspect({ server, _ in server.postponed.isEmpty }) {}
+            try server.inspect { server, _ in server.endAfterReplies() }
+        }
+        #expect(try socket.replies(to: [], count: 1)[0].starts(with: "-LOADING".utf8))
+    }
+
     /// It may have asked another node since.
     @Test func nothingIsWrittenForAClientThatHasLeft() throws {
         let server = try TestServer()
