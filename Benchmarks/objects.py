@@ -13,6 +13,7 @@ import http.client
 import json
 import os
 import re
+import shutil
 import socket
 import subprocess
 import sys
@@ -25,6 +26,7 @@ import boto3
 from boto3.s3.transfer import TransferConfig
 from botocore.client import Config
 
+from arrangements import end, free_port, listens, wait_until
 from files import BUCKET, MIB, Cluster
 
 SECONDS = int(os.environ.get("SECONDS", 10))
@@ -74,6 +76,27 @@ def large(server):
             count += 1
         there = min(there, count)
         print(f"{method} of 64 MiB, one connection: {count * 64 / (time.monotonic() - began):.0f} MiB/s", flush=True)
+    if shutil.which("nginx"): print(f"the same of nginx's static files: {nginx(contents):.0f} MiB/s", flush=True)
+
+
+def nginx(contents):
+    with tempfile.TemporaryDirectory() as home:
+        os.chmod(home, 0o755)
+        port = free_port()
+        with open(f"{home}/large", "wb") as file: file.write(contents)
+        with open(f"{home}/conf", "w") as file:
+            file.write(f"daemon off; pid pid; events {{}} http {{ access_log off; sendfile on; server {{ listen 127.0.0.1:{port}; root .; }} }}")
+        process = subprocess.Popen(["nginx", "-p", home, "-c", "conf", "-e", "stderr"])
+        try:
+            wait_until(lambda: listens(port), 10, "nginx")
+            connection, began, count = http.client.HTTPConnection("127.0.0.1", port, timeout=60), time.monotonic(), 0
+            while time.monotonic() < began + SECONDS:
+                connection.request("GET", "/large")
+                assert len(connection.getresponse().read()) == len(contents)
+                count += 1
+            return count * len(contents) / MIB / (time.monotonic() - began)
+        finally:
+            end(process)
 
 
 def slow(server):
