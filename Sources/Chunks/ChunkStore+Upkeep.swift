@@ -53,6 +53,7 @@ extension ChunkStore {
         let disk = self.disk.changes
         let page = try await self.lookForHolders(of: group)
         if try await self.place(group, page.placement) { return true }
+        for holder in page.holders { try await self.settleIfAway(holder, in: group) }
         // It goes on without this too, once a second.
         if page.isReleasing {
             while case .releasing(true) = try await client.send(.release, to: group) {}
@@ -70,6 +71,33 @@ extension ChunkStore {
             _ = try await client.send(.whole(me, version: placement.version), to: group)
         }
         return true
+    }
+
+    /// Longer than a client waits for a node that is cut off.
+    private static let patienceWithWriters = Duration.seconds(10)
+
+    /// A writer says every few seconds which of its numbers are settled. For one that is away others do, as far as they have chunks:
+    ///
+    /// 1. Objects fill the disks through node 1, which dies before it has settled their numbers.
+    /// 2. They are deleted. For all that the others know their names are still to come: no room is made.
+    ///
+    /// Where it was only cut off, the state refuses what it had under way, and takes what it writes from then on.
+    private func settleIfAway(_ holder: ChunkHolder, in group: GroupID) async throws {
+        let isUp = try await self.client().isUp(holder.member.node)
+        let due = self.withState { state -> ContinuousClock.Instant? in
+            let known = state.spaces[group]?.absent[holder.writer]
+            let due = known ?? .now + Self.patienceWithWriters
+            state.spaces[group]?.absent[holder.writer] = isUp ? .none : .some(due)
+            return isUp ? nil : due
+        }
+        guard let due, due <= .now, let held = self.disk.held(in: group) else { return }
+        if let last = held.last(where: { $0.writer == holder.writer })?.number, last >= holder.settled, last < .max {
+            do {
+                _ = try await self.client().send(
+                    .settle(node: holder.member.node.rawValue, writer: holder.writer, below: last + 1), to: group)
+            } catch FilesFailure.declined(.disksFull) { return }
+        }
+        self.withState { $0.spaces[group]?.absent[holder.writer] = .some(nil) }
     }
 
     /// - Returns: whether nothing is left to be done.

@@ -80,6 +80,8 @@ package final class ChunkStore: SpaceServer, Sendable {
         /// As the last comparison found: it is repeated when one of them has changed.
         var compared: (state: UInt64, disk: UInt64)?
         var missing: Set<ChunkName> = []
+        /// Writers whose nodes are away, and when their numbers are to be settled for them; nil: that is done.
+        var absent: [UInt32: ContinuousClock.Instant?] = [:]
     }
 
     /// What contents are cut into, where there is room in memory for that.
@@ -357,8 +359,8 @@ package final class ChunkStore: SpaceServer, Sendable {
                 } catch { reasons.append("\(error)") }
             }
         }
-        throw ChunkFailure(
-            description: "No copy of a part of the contents can be read now: \(reasons.joined(separator: "; ")).")
+        let reason = reasons.isEmpty ? "there is no other node" : reasons.joined(separator: "; ")
+        throw ChunkFailure(description: "No copy of a part of the contents can be read now: \(reason).")
     }
 
     private func cut(

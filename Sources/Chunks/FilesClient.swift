@@ -75,6 +75,10 @@ package struct FilesClient: Sendable {
         try await self.onCore { node, answer in answer(node.spaces.members) }
     }
 
+    func isUp(_ node: NodeID) async throws -> Bool {
+        try await self.onCore { own, answer in answer(own.spaces.isUp(node)) }
+    }
+
     func isDropped(_ group: GroupID) async throws -> Bool {
         try await self.onCore { node, answer in answer(node.spaces.isDropped(group)) }
     }

@@ -65,6 +65,8 @@ extension Runtime: SpaceDirectory {
 
     var members: (members: [MemberID], version: UInt64) { self.core.agreedNodes }
 
+    func isUp(_ node: NodeID) -> Bool { self.core.isUp(node) }
+
     func isDropped(_ group: GroupID) -> Bool { self.core.hasDropped(group) }
 
     func names(of kind: SpaceKind) -> [String] {
@@ -366,6 +368,9 @@ extension Runtime {
                 !self.core.isUp(node)
                     || space.placement?.members.voters.contains { $0.node == node && !self.core.isAway($0) } == false
             }
+            // A primary is confirmed by a majority of the cluster.
+            let ofCluster = self.core.nodes.count { self.core.isUp($0.node) } - self.core.nodes.count / 2 - 1
+            let survives = min(copies - needed - missing, status.strategy.isAppointed ? ofCluster : .max)
             let unsettled = space.placement?.unsettled ?? []
             return """
                 {"name":"\(space.name)","kind":"\(space.kind)","number":\(space.number.map { "\($0)" } ?? "null"),\
@@ -374,7 +379,7 @@ extension Runtime {
                 "leader":\(status.leader.map { "\($0)" } ?? "null"),\
                 "keys":\(space.kind == .cache ? status.size.map { "\($0.keys)" } ?? "null" : "null"),\
                 "bytes":\(status.size?.bytes ?? 0),\
-                "survives":\(max(0, copies - needed - missing)),"settled":\(space.placement?.isSettled ?? true),\
+                "survives":\(max(0, survives)),"settled":\(space.placement?.isSettled ?? true),\
                 "awaits":\(Self.json(unsettled.contains(where: self.core.isUp) ? [] : unsettled)),\
                 "asked":{"strategy":"\(space.strategy.name)","copies":\(space.placement == nil ? copies : Int(space.copies))}}
                 """

@@ -155,7 +155,7 @@ extension NodeCore {
         let group = guest == nil ? self.groups[id] : nil
         return SpaceStatus(
             strategy: self.catalog.records[id]?.strategy ?? space.strategy,
-            leader: group?.replica.leader?.node ?? guest?.host,
+            leader: (group?.replica.leader?.node ?? guest?.host).flatMap { self.isUp($0) ? $0 : nil },
             members: group?.replica.committedMembership ?? self.members(of: id),
             size: group.map { StateSize(of: $0.machine) } ?? guest?.size)
     }

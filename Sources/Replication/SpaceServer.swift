@@ -30,6 +30,8 @@ package protocol SpaceDirectory: AnyObject {
     func drop(_ name: String, _ kind: SpaceKind, _ answer: @escaping (SpaceRefusal?) -> Void)
     /// Who is to have the contents of every space: the cluster's voters, and a number that grows with each change of them.
     var members: (members: [MemberID], version: UInt64) { get }
+    /// Whether a node answers this one just now.
+    func isUp(_ node: NodeID) -> Bool
     /// The catalog says that the group is gone; that it lacks one says nothing.
     func isDropped(_ group: GroupID) -> Bool
 }

@@ -34,6 +34,7 @@ private final class AgreedSpace: SpaceGateway, SpaceDirectory {
 
     func group(of name: String, _ kind: SpaceKind) -> GroupID? { photos }
     func names(of kind: SpaceKind) -> [String] { ["photos"] }
+    func isUp(_ node: NodeID) -> Bool { true }
     func isDropped(_ group: GroupID) -> Bool { false }
     func catchUp(_ answer: @escaping (Bool) -> Void) { answer(true) }
     func create(_ name: String, _ kind: SpaceKind, _ answer: @escaping (Result<GroupID, SpaceRefusal>) -> Void) {}

@@ -184,9 +184,10 @@ struct SickDiskTests {
         #expect(try Program.kintsugi("space", "create", "photos", "--kind", "files", "--dir", cluster.path).code == 0)
         let key = try Program.kintsugi("files", "env", "--json", "--dir", cluster.path).json()
         try Data(repeating: 7, count: 24 << 20).write(to: URL(fileURLWithPath: cluster.path + "/film"))
+        var node = 1
         func request(_ name: String, _ arguments: String...) throws -> String {
             try Program.s3(
-                key, cluster.port(1) + 300, "/photos/\(name)", arguments + ["--write-out", "%{http_code}"]
+                key, cluster.port(node) + 300, "/photos/\(name)", arguments + ["--write-out", "%{http_code}"]
             ).output
         }
         var there = 0
@@ -202,6 +203,13 @@ struct SickDiskTests {
         #expect(try request("0", "--request", "DELETE") == "204")
         try self.wait("there is room for another") {
             try request("new", "--upload-file", cluster.path + "/film", "--output", "/dev/null") == "200"
+        }
+        // Also what a node wrote in its last moment, and has said nothing more of.
+        Glibc.kill(try #require(cluster.pids[1]), SIGKILL)
+        node = 2
+        #expect(try request("new", "--request", "DELETE") == "204")
+        try self.wait("there is room for one more", seconds: 60) {
+            try request("newer", "--upload-file", cluster.path + "/film", "--output", "/dev/null") == "200"
         }
     }
 

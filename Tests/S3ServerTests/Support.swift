@@ -55,6 +55,7 @@ final class LocalSpaces: SpaceGateway, SpaceDirectory {
 
     var members: (members: [MemberID], version: UInt64) { ([Self.member], 1) }
     static let member = MemberID(node: NodeID(1), incarnation: Incarnation(high: 1, low: 1))
+    func isUp(_ node: NodeID) -> Bool { true }
     func isDropped(_ group: GroupID) -> Bool { false }
     func catchUp(_ answer: @escaping (Bool) -> Void) { answer(true) }
 
