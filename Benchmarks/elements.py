@@ -110,7 +110,8 @@ def large(cluster, count):
 
     def gap(what, seconds, action):
         writers = subprocess.Popen([cluster.program, "bench", "--connect", f"127.0.0.1:{other}", "--failover", "--connections", "2",
-                                    "--keys", "1000", "--duration", str(seconds), "--json"], stdout=subprocess.PIPE, text=True)
+                                    "--keys", "1000", "--duration", str(seconds), "--json"],
+                                   stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
         time.sleep(0.5)
         action()
         print(f"{what}: longest gap {json.loads(writers.communicate()[0])['gap_ms']:.0f} ms", flush=True)
@@ -124,6 +125,8 @@ def large(cluster, count):
     gap("nothing", 10, lambda: None)
     gap("a checkpoint", 10, export)
     gap("the leader's death", 2, lambda: cluster.run("kill", "--node", str(leader)))
+    cluster.run("restart", "--node", str(leader))
+    time.sleep(15)
     gap("DEL", 3, lambda: redis.Redis(port=other).delete("z"))
 
 

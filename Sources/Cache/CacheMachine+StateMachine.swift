@@ -61,8 +61,11 @@ extension CacheMachine: StateMachine, DigestedState {
         self.announcer = Announcer()
     }
 
-    /// When the first key is to be freed.
-    package var nextChange: WallTime? { self.nextExpiry }
+    /// When the first key is to be freed; at once where a large value was deleted, which goes in slices, one with each entry:
+    ///
+    /// 1. A queue fills `max-memory`, and is deleted.
+    /// 2. Writes are refused as before, so no entry comes that would free it.
+    package var nextChange: WallTime? { self.nodes.hasDropped ? WallTime(nanoseconds: 0) : self.nextExpiry }
 
     package func advance(_ call: inout Call) {
         // An entry without commands frees keys too, which somebody may have looked at after the last one that had some.

@@ -89,7 +89,7 @@ extension CacheMachine {
     /// Frees expired keys: called after each entry. Which ones follows from the contents and the state's time alone, so that
     /// every replica frees the same: shard by shard from the first, all of a shard that are over.
     package func expire() {
-        self.nodes.reclaim(256)
+        self.nodes.reclaim(Self.freedAtOnce)
         // The last second of all stands for none.
         let second = min(UInt32(clamping: self.nowMilliseconds >> 10), .max - 1)
         guard self.expiries.next <= second else { return }

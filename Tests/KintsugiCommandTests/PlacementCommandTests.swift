@@ -190,6 +190,20 @@ struct PlacementCommandTests {
             """, settings: ["KINTSUGI_MAX_MEMORY": "22mb"])
     }
 
+    @Test("a large value that filled the memory is deleted: writes go on")
+    func deletion() throws {
+        try self.run(
+            """
+            def isTaken(*words):
+                try: return client(4).execute_command(*words)
+                except redis.ResponseError as error: assert "memory" in str(error), error
+            while isTaken("RPUSH", "queue", *[b"x" * 900] * 1000): time.sleep(0.05)
+            assert client(4).delete("queue") == 1
+            until(lambda: space()["bytes"] < 1 << 20)
+            until(lambda: isTaken("SET", "k", "v"))
+            """, settings: ["KINTSUGI_MAX_MEMORY": "16mb"])
+    }
+
     @Test("a change of copies does not wait for a dead node, nor a spare for a space that is lost")
     func deadHolder() throws {
         try self.run(

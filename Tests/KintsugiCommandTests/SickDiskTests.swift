@@ -83,7 +83,11 @@ struct SickDiskTests {
             }
         }
 
-        deinit { for path in self.mounted { umount2(path, Int32(MNT_DETACH)) } }
+        deinit {
+            // First: nodes are found by their locks, which are on these disks.
+            _ = try? Program.kintsugi("cluster", "stop", "--dir", self.cluster.path)
+            for path in self.mounted { umount2(path, Int32(MNT_DETACH)) }
+        }
 
         func fill(_ node: Int) {
             let fd = open(self.ballast(node), O_WRONLY | O_CREAT, 0o600)
