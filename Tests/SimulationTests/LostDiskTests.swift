@@ -1,3 +1,4 @@
+import Catalog
 import Formats
 import NodeCore
 import Replication
@@ -297,16 +298,24 @@ import Testing
         #expect(!node.effects.events.contains { if case .superseded = $0 { true } else { false } })
     }
 
-    /// 1. 3 is cut off, and removed.
-    /// 2. Its link to 2 is still open, or is there again: 2 tells what it knows of all disks. Nobody has taken 3's place.
-    @Test func whoWasRemovedWhileCutOffHearsSo() {
+    /// 1. 3 is cut off, and its disk is retired: it is removed, or a space goes on without it.
+    /// 2. Its link to 2 is still open, or is there again: 2 tells of the nodes, where they have changed, and then what it knows of
+    ///    all disks. Nobody has taken 3's place.
+    @Test(arguments: [true, false]) func whoseDiskWasRetiredWhileCutOffHearsWhy(isRemoved: Bool) throws {
         let cluster = self.led(3, by: 1)
         let old = cluster.cores[3]!
+        if isRemoved {
+            var register = NodeRegister(founders: cluster.founders)
+            try register.apply(.remove(NodeID(3)), madeOf: 0)
+            let system = Membership(voters: Array(cluster.founders[..<2]))
+            old.receive(.nodes(register.encoded(), system: system, index: 100), from: cluster.founders[1])
+        }
         var runs = PeerRuns()
         runs.note(cluster.founders[2], cluster.disks[3]!.history.last)
         runs.retire(cluster.founders[2])
         old.receive(.runs(runs), from: cluster.founders[1])
-        #expect(old.effects.events.contains { if case .removed = $0 { true } else { false } })
+        #expect(old.effects.events.contains { if case .removed = $0 { true } else { false } } == isRemoved)
+        #expect(old.effects.events.contains { if case .diskLost = $0 { true } else { false } } == !isRemoved)
         #expect(!old.effects.events.contains { if case .superseded = $0 { true } else { false } })
     }
 
