@@ -35,6 +35,8 @@ extension Database {
     private static let patience = 400
     /// A process whose sessions have advisory locks, or listen, makes sure this often that it is shown the newest states.
     static let lookEvery = 1000
+    /// Milliseconds that a transaction waits for others at most: see `isGathering`.
+    static let longestGathering = 4
     /// Bytes of changes in one command.
     private static let maxCommandBytes = 8 << 20
 
@@ -105,6 +107,7 @@ extension Database {
                         step = .seize(tenure: holder.tenure)
                     }
                 }
+                if self.isGathering { deadline = min(deadline, self.gathersUntil) }
                 if let step, !self.isBusy {
                     self.isBusy = true
                     return step
@@ -127,9 +130,17 @@ extension Database {
 
     // MARK: Commits
 
+    /// More transactions are about to be executed than wait for the next entry, which waits for them a moment (group commit).
+    /// An entry for each would take the processors from the one that has the lane, and so from all. The second half of a crowd
+    /// runs while the first is on its way. Not where another node waits: the lane leaves after all that was executed. Under the
+    /// lock.
+    private var isGathering: Bool {
+        !self.unsent.isEmpty && self.line.count > self.unsent.count && !self.isLaneFree && .now < self.gathersUntil
+    }
+
     /// What was executed and is not on its way, if nothing else is: whoever gets it has to `send` it. Under the lock.
     func nextCommit() -> Commit? {
-        guard let tenure = self.tenure, !self.isBusy, !self.unsent.isEmpty else { return nil }
+        guard let tenure = self.tenure, !self.isBusy, !self.unsent.isEmpty, !self.isGathering else { return nil }
         self.isBusy = true
         self.sent = self.unsent
         self.unsent = []

@@ -29,6 +29,8 @@ package final class Database: @unchecked Sendable {
     var generation: UInt64 = 0
     /// Of the transactions that no entry has yet.
     var unsent: [Outcome] = []
+    /// Until when they may wait for those in line, so as to share an entry with them.
+    var gathersUntil = Deadline.now
     /// Of the entry on its way.
     var sent: [Outcome] = []
     /// The last that was executed: who builds on it waits for it.
@@ -61,6 +63,8 @@ package final class Database: @unchecked Sendable {
     var lastLock: UInt64 = 0
     let locksChanged = Monitor.Condition()
     var lookedAt = Deadline.now
+    /// All that was committed anywhere before this instant is in `published`; nil: nobody has asked yet.
+    private var currentAt: Deadline?
     /// Of others about locks, how many were answered.
     var answeredQuestions: UInt64 = 0
     /// Why nothing is done any more.
@@ -255,8 +259,21 @@ extension Database {
         }
     }
 
-    private func begin(_ round: CatchUp) {
+    private func catchUp(_ answer: @escaping @Sendable (SpaceAnswer) -> Void) {
+        let asked = Deadline.now
         self.log.catchUp(self.query) { [self] result in
+            if case .reply = result { self.monitor.locked { self.currentAt = max(asked, self.currentAt ?? asked) } }
+            answer(result)
+        }
+    }
+
+    /// Milliseconds that `stale` is behind at most. Nil: not known.
+    package var staleness: UInt64? {
+        self.monitor.locked { self.currentAt.map { (Deadline.now.nanoseconds - $0.nanoseconds) / 1_000_000 } }
+    }
+
+    private func begin(_ round: CatchUp) {
+        self.catchUp { [self] result in
             if case .refused(.unknownGroup) = result { self.finish(.dropped) }
             let next = self.monitor.locked {
                 // Taken here: the machine may be made anew after this, and publish older states again.
@@ -295,7 +312,7 @@ extension Database {
         }
         guard view.state.version > 0 else { return try self.current() }
         // A machine that was made anew has forgotten whom to show its states.
-        if isDue { self.log.catchUp(self.query) { _ in } }
+        if isDue { self.catchUp { _ in } }
         return view
     }
 
@@ -361,9 +378,14 @@ extension Database {
             guard !written.isEmpty else { return (turn.last, nil) }
             self.draft.add(written)
             let outcome = Outcome()
+            let isFirst = self.unsent.isEmpty
+            if isFirst { self.gathersUntil = .after(milliseconds: Self.longestGathering) }
             self.unsent.append(outcome)
             self.last = outcome
-            return (outcome, self.nextCommit())
+            let commit = self.nextCommit()
+            // The thread sees to it that the time is kept.
+            if isFirst, commit == nil, !self.isBusy { self.work.signal() }
+            return (outcome, commit)
         }
         // Where all was quiet it goes at once, and no other thread has to wake up for it.
         if let commit { self.send(commit) }

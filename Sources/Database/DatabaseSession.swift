@@ -91,12 +91,13 @@ package final class DatabaseSession {
     }
 
     /// Waits for this transaction's turn to write, if it does not have it. The same holds as for `beginReading`.
-    package func beginWriting() throws {
+    /// - Parameter deadline: an earlier one than `lockDeadline`.
+    package func beginWriting(until deadline: Deadline = .never) throws {
         if let turn = self.turn {
             guard self.database.stands(turn) else { throw DatabaseError.undone }
             return
         }
-        let turn = try self.database.enter(until: self.lockDeadline(), isCancelled: self.isCancelled)
+        let turn = try self.database.enter(until: min(deadline, self.lockDeadline()), isCancelled: self.isCancelled)
         self.turn = turn
         if let pinned = self.pinned, !turn.isBased(on: pinned.state) { throw DatabaseError.undone }
         try self.open(in: turn.generation)

@@ -8,7 +8,7 @@ package struct DecimalNumber: Equatable, Sendable {
     package static let maxDigits = 15
     private static let limit: Int128 = 1_000_000_000_000_000
     /// Beyond it a product of two would not fit.
-    private static let maxScale = 18
+    static let maxScale = 18
     private static let powers: [Int128] = (0...37).map { (0..<$0).reduce(1) { power, _ in power * 10 } }
 
     private init(digits: Int128, scale: Int) {

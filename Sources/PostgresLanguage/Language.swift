@@ -84,10 +84,14 @@ package enum PostgresLanguage {
         guard let tree else { throw LanguageError("54000", "no memory for this statement") }
         defer { pg_query__parse_result__free_unpacked(tree, nil) }
         guard tree.pointee.n_stmts > 0, let first = tree.pointee.stmts[0] else { return nil }
+        guard tree.pointee.n_stmts == 1 else {
+            throw LanguageError("42601", "cannot insert multiple commands into a prepared statement")
+        }
         let translator = Translator(schema, in: zone)
         translator.parameters = types
         var statement = try translator.statement(first.pointee.stmt, text)
         statement.parameters = translator.parameters
+        statement.isImpatient = translator.isImpatient
         statement.redefinitions += translator.repairs.redefinitions()
         if !translator.changes.isEmpty {
             guard case .run = statement.action else { throw LanguageError.unsupported("a change in WITH here") }

@@ -90,16 +90,16 @@ package struct Moment: Equatable, Sendable {
         let sign: Int64
         if scanner.take("+") { sign = 1 } else if scanner.take("-") { sign = -1 } else { return false }
         guard var hours = scanner.number() else { return false }
-        var minutes = 0
+        var (minutes, seconds) = (0, 0)
         if hours > 99 {
             (hours, minutes) = (hours / 100, hours % 100)
         } else if scanner.take(":") {
             guard let more = scanner.number() else { return false }
             minutes = more
-            if scanner.take(":") { _ = scanner.number() }
+            if scanner.take(":") { seconds = scanner.number() ?? 0 }
         }
-        guard hours < 24, minutes < 60 else { return false }
-        offset = sign * Int64(hours * 3600 + minutes * 60) * 1_000_000
+        guard hours < 24, minutes < 60, seconds < 60 else { return false }
+        offset = sign * Int64(hours * 3600 + minutes * 60 + seconds) * 1_000_000
         return true
     }
 

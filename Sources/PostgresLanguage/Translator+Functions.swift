@@ -397,7 +397,15 @@ extension Translator {
 
     /// A relation with one column, named as the function.
     func tableFunction(_ name: String, _ nodes: [Node]) throws -> Expression {
-        let arguments = try nodes.map { try self.expression($0) }
+        // What tells no type has that of the other end, and would never come to it as a text. A step of moments is an interval.
+        let plain = try nodes.map { try self.expression($0) }
+        let end = plain.prefix(2).compactMap(\.type).first ?? .int4
+        let arguments = try nodes.indices.map { at in
+            guard plain[at].type == nil, nodes[at].isParameter || nodes[at].constantText != nil else {
+                return plain[at]
+            }
+            return try self.expression(nodes[at], expecting: at == 2 && end.isMoment ? PostgresType(.interval) : end)
+        }
         switch name {
         case "generate_series" where arguments.count == 2 || arguments.count == 3:
             let step = arguments.count == 3 ? arguments[2].sql : "1"

@@ -32,7 +32,7 @@ package enum QualifiedName {
     }
 
     /// A relation as SQL has it, with its schema or without: `app."My_table"`.
-    static func read(_ text: String) -> (schema: String, name: String) {
+    package static func read(_ text: String) -> (schema: String, name: String) {
         var (schema, name, isQuoted) = ("", "", false)
         for character in text {
             switch character {

@@ -11,7 +11,8 @@ extension Translator {
         let plain = DecimalText.plain(digits) ?? digits
         let scale = plain.firstIndex(of: ".").map { plain[$0...].utf8.count - 1 } ?? 0
         let type = PostgresType.shortNumeric(scale: scale)
-        return (try? Constant(plain, as: type)) != nil ? Expression(plain, type) : Expression("'\(plain)'", .numeric)
+        let isShort = scale <= DecimalNumber.maxScale && (try? Constant(plain, as: type)) != nil
+        return isShort ? Expression(plain, type) : Expression("'\(plain)'", .numeric)
     }
 
     /// SQL of a number with all its digits, and how many places it shows at least.
@@ -74,7 +75,12 @@ extension Translator {
     }
 
     func negated(_ value: Expression) -> Expression {
-        value.type?.isLong ?? false ? self.decimal(of: "-", value) : Expression("(- \(value.sql))", value.type)
+        if value.type?.isLong ?? false { return self.decimal(of: "-", value) }
+        // NaN is a text, of which SQLite would make 0.
+        if value.type?.isReal ?? false, Double(value.sql) == nil {
+            return Expression("pg_real_times2(\(value.sql), -1)", value.type)
+        }
+        return Expression("(- \(value.sql))", value.type)
     }
 
     /// What an aggregate takes: with DISTINCT 1.0 and 1.00 are one.

@@ -66,7 +66,14 @@ extension Translator {
             return (try self.expression(left, expecting: second.type), second)
         }
         let first = try self.expression(left)
-        return (first, try self.expression(right, expecting: first.type))
+        let second = try self.expression(right, expecting: first.type)
+        // `pg_typeof(x) = 'int4'::regtype`: one is a type's name here, the other its number.
+        if left.kind == PG_QUERY__NODE__NODE_FUNC_CALL, second.type == PostgresType(.oid),
+            strings(left.call.funcname, left.call.n_funcname).last == "pg_typeof"
+        {
+            return (Expression("pg_type_oid(\(first.sql))", second.type), second)
+        }
+        return (first, second)
     }
 
     private func prefix(_ name: String, _ operand: Node) throws -> Expression {

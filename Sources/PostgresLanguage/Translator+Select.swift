@@ -16,7 +16,12 @@ extension Translator {
             self.isRecursive = false
             defer { self.commonTables = common }
             let with = try self.with(statement.with_clause)
-            if statement.n_locking_clause > 0 { self.locksRows = true }
+            for clause in list(statement.locking_clause, statement.n_locking_clause)
+            where clause.kind == PG_QUERY__NODE__NODE_LOCKING_CLAUSE {
+                self.locksRows = true
+                let policy = clause.pointee.locking_clause.pointee.wait_policy
+                if policy == PG_QUERY__LOCK_WAIT_POLICY__LockWaitError { self.isImpatient = true }
+            }
             var query =
                 statement.op == PG_QUERY__SET_OPERATION__SETOP_NONE
                     || statement.op == PG_QUERY__SET_OPERATION__SET_OPERATION_UNDEFINED

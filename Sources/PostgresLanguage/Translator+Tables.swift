@@ -11,6 +11,7 @@ extension Translator {
         }
         let name = try self.newName(statement.relation.pointee)
         let elements = list(statement.table_elts, statement.n_table_elts)
+        guard !elements.isEmpty else { throw LanguageError.unsupported("a table without columns") }
         let columns = elements.filter { $0.kind == PG_QUERY__NODE__NODE_COLUMN_DEF }.map {
             $0.columnDefinition
         }

@@ -195,6 +195,9 @@ extension Translator {
             let isAlike = from.isArray && (from.kind == type.kind || from.isTextual && type.isTextual)
             if isVector || isAlike && type.length == nil { return Expression(value.sql, type) }
         }
+        if self.isZoned, type.kind == .timestamptz, value.type?.kind != .timestamptz {
+            return Expression("pg_moments(\(value.sql))", PostgresType(.timestamptz, isArray: true))
+        }
         let size = type.length.map { "(\($0)\(type.scale.map { ",\($0)" } ?? ""))" } ?? ""
         return Expression("pg_cast(\(value.sql), '\(type.kind.rawValue)\(size)[]')", type)
     }

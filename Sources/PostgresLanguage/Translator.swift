@@ -107,6 +107,8 @@ package struct Statement: Sendable {
     package var draws: String?
     /// It changes a row only once: `pg_unchanged` tells whether it has.
     package var changesOnce = false
+    /// `NOWAIT`.
+    package var isImpatient = false
     /// Nil: all, as SQLite has them.
     package var columns: [OutputColumn]?
     /// By number, from 1.
@@ -150,6 +152,7 @@ final class Translator {
     /// Queries within expressions.
     var subqueries = 0
     var locksRows = false
+    var isImpatient = false
     /// What the innermost query has outside its aggregates.
     var grouping = Grouping()
     /// Within one of GROUPING SETS: SQL of the keys that are in others alone, which are NULL.

@@ -170,6 +170,10 @@ extension Functions {
         try self.strict(connection, "pg_moment", 1, isConstant: false) { arguments in
             SQLValue(try Constant(Self.text(arguments[0]), as: .timestamptz, in: facts.zone))
         }
+        try self.strict(connection, "pg_moments", 1, isConstant: false) { arguments in
+            SQLValue(
+                try Constant(Self.text(arguments[0]), as: PostgresType(.timestamptz, isArray: true), in: facts.zone))
+        }
         try define("pg_extract_local", 2) { zone, moment, arguments in
             guard let value = zone.field(Self.text(arguments[0]), of: moment) else { throw Self.unknown(arguments[0]) }
             return Int64(exactly: value).map { .integer($0) } ?? .real(value)

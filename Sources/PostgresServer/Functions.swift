@@ -109,7 +109,8 @@ struct Functions {
             Schema.type(of: Self.integer(arguments[1]), in: Self.text(arguments[0])).map { .text($0) } ?? arguments[2]
         }
         try self.strict(connection, "to_regtype", 1) { arguments in
-            PostgresType(name: Self.text(arguments[0])).map { .integer(Int64($0.oid)) } ?? .null
+            PostgresType(name: QualifiedName.read(Self.text(arguments[0])).name).map { .integer(Int64($0.oid)) }
+                ?? .null
         }
         try self.strict(connection, "set_config", 3, isConstant: false) { arguments in
             try facts.set?(Self.text(arguments[0]), Self.text(arguments[1]), Self.integer(arguments[2]) != 0)

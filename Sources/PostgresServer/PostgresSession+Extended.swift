@@ -19,12 +19,13 @@ extension PostgresSession {
         if self.skipsToSync {
             guard message.kind == UInt8(ascii: "S") else { return }
             self.skipsToSync = false
-            self.unit = []
             return try self.ready()
         }
         if self.unit.isEmpty {
             self.cancellation.clear()
-            self.hasAnswered = false
+            // Answers to what is not in the unit would be lost.
+            self.isPastReturn = self.out.count > 0
+            self.unnamedBeforeUnit = self.statements[""]
         }
         let canBeginAnew = self.block == .idle || self.block == .implicit
         if canBeginAnew { self.unit.append(message) }
@@ -39,8 +40,9 @@ extension PostgresSession {
                 throw error
             } catch {
                 var error = self.fail(error)
-                while canBeginAnew, !self.hasAnswered, error as? DatabaseError == .undone, .now < giveUp {
+                while canBeginAnew, !self.isPastReturn, error as? DatabaseError == .undone, .now < giveUp {
                     self.out.truncate(to: 0)
+                    self.statements[""] = self.unnamedBeforeUnit
                     do {
                         // All but the last are as they were; the last may be Sync, which answers.
                         for earlier in self.unit { try self.process(earlier, again: true) }
@@ -50,6 +52,8 @@ extension PostgresSession {
                     } catch let other { error = self.fail(other) }
                 }
                 try self.tell(error)
+                // Its client has heard of it: it never runs again.
+                self.unit = []
                 if message.kind == UInt8(ascii: "S") { return try self.ready() }
                 self.skipsToSync = true
                 // A client may wait for this alone: asyncpg asks for a Flush, not for the end.
@@ -75,7 +79,7 @@ extension PostgresSession {
             // Nothing has run yet: the transaction begins after this.
             if self.block == .idle {
                 self.unit = []
-                self.hasAnswered = false
+                self.isPastReturn = false
             }
         default:
             if self.block == .implicit { try self.endImplicit() }

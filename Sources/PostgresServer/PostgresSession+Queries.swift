@@ -51,7 +51,7 @@ extension PostgresSession {
                 throw error
             } catch {
                 let error = self.fail(error)
-                if wasIdle, !self.hasAnswered, error as? DatabaseError == .undone, .now < giveUp {
+                if wasIdle, !self.isPastReturn, error as? DatabaseError == .undone, .now < giveUp {
                     // Nothing took effect, and nobody has heard anything: it may run again as if for the first time.
                     self.block = .idle
                     self.out.truncate(to: 0)
@@ -123,8 +123,12 @@ extension PostgresSession {
         var parameterCount = statement.parameters.keys.max() ?? 0
         if case .run(let writes) = statement.action, let last = statement.sql.last {
             let known = statement.columns
-            if known == nil || known!.contains(where: { $0.type == nil }) || !writes {
-                // Compiled before it runs, so that a mistake is told at once.
+            let changesRows =
+                statement.table != nil && statement.countsRows && statement.sql.count == 1
+                && statement.redefinitions.isEmpty
+            if known == nil || known!.contains(where: { $0.type == nil }) || !writes || changesRows {
+                // Compiled before it runs, so that a mistake is told at once; and so that `prepare` learns of a table that this
+                // node does not know yet, without which parameters have no types.
                 guard let own = try self.sql.statement(last) else { return nil }
                 let names = known?.count == own.columnCount ? known : nil
                 columns = (0..<own.columnCount).map { index in
@@ -247,7 +251,8 @@ extension PostgresSession {
     }
 
     private func show(_ name: String, _ describes: Bool) throws {
-        guard let value = self.settings.value(name) else {
+        let age = name == "kintsugi.staleness" ? self.sql.database.staleness.map { "\($0)ms" } ?? "unknown" : nil
+        guard let value = age ?? self.settings.value(name) else {
             throw PostgresError("42704", "unrecognized configuration parameter \"\(name)\"")
         }
         if describes { self.describe([(name, .text)], []) }
@@ -288,7 +293,8 @@ extension PostgresSession {
         self.beginUnit()
         if writes {
             try self.requireWritable(prepared.statement.tag)
-            try self.sql.beginWriting()
+            // Any writer is in the way here, whatever its rows: NOWAIT waits as long as a line of short ones may take.
+            try self.sql.beginWriting(until: prepared.statement.isImpatient ? .after(milliseconds: 1000) : .never)
             if let schema = self.schema?.1 { self.watchUniqueness(in: schema) }
         } else {
             try self.sql.beginReading()

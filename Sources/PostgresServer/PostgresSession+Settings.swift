@@ -58,7 +58,7 @@ extension PostgresSession {
             }
         }
         self.settings.begin()
-        self.facts.zone = self.settings.zone.zone
+        self.settingsChanged([])
     }
 
     /// `-c name=value`, `-cname=value`, `--name=value`; a backslash keeps a blank within a value.

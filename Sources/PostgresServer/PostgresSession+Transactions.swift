@@ -56,7 +56,9 @@ extension PostgresSession {
             try self.characterize(characteristics, ofSession: false)
         case .commit:
             switch self.block {
-            case .idle, .implicit: self.notice("25P01", "there is no transaction in progress")
+            case .idle, .implicit:
+                self.notice("25P01", "there is no transaction in progress")
+                if self.block == .implicit { try self.endImplicit() }
             case .open:
                 try self.endTemporaryTables()
                 self.block = .idle
@@ -68,6 +70,7 @@ extension PostgresSession {
                 self.block = .idle
                 try self.sql.rollback()
             }
+            self.isPastReturn = true
         case .rollback:
             if self.block == .idle || self.block == .implicit {
                 self.notice("25P01", "there is no transaction in progress")
@@ -75,6 +78,7 @@ extension PostgresSession {
             self.block = .idle
             self.endTransaction(isCommit: false)
             try self.sql.rollback()
+            self.isPastReturn = true
         case .savepoint(let name):
             try self.requireBlock("SAVEPOINT")
             try self.sql.savepoint(name)

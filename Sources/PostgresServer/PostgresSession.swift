@@ -37,14 +37,19 @@ final class PostgresSession {
     var statementEnd = Deadline.never
     /// The last statement took longer than it may.
     var isTimedOut = false
-    /// Something went to the client since the transaction began, so it cannot begin anew unseen.
-    var hasAnswered = false
+    /// What the client asked for cannot begin anew unseen: something of the answer has left, or a transaction within it has ended.
+    ///
+    /// 1. One text has two transactions. The first is committed; a fail-over cuts the second.
+    /// 2. The text runs again, and the first takes effect twice.
+    var isPastReturn = false
     /// After an error in the extended protocol everything up to Sync is passed over.
     var skipsToSync = false
     /// The result is kept for a client that takes it in pieces.
     var holdsResults = false
     /// Messages of the extended protocol since the last time that nothing was open: to run them again.
     var unit: [ClientMessage] = []
+    /// The statement without a name as it was before them: they may bind it, and then put another in its place.
+    var unnamedBeforeUnit: Prepared?
 
     final class Facts {
         var user = ""
@@ -202,7 +207,7 @@ final class PostgresSession {
 
     func flush() throws {
         guard self.out.count > 0 else { return }
-        self.hasAnswered = true
+        self.isPastReturn = true
         try self.stream.write(self.out.take())
     }
 
@@ -235,7 +240,7 @@ final class PostgresSession {
             self.block == .open
                 ? "idle in transaction" : self.block == .failed ? "idle in transaction (aborted)" : "idle")
         try self.flush()
-        self.hasAnswered = false
+        self.isPastReturn = false
     }
 
     func notice(_ code: String, _ message: String) {

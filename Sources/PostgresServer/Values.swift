@@ -26,10 +26,10 @@ enum WireValue {
         case .oid, .xid, .regclass, .regtype, .regproc, .regnamespace: return .integer(try integer() & 0xffff_ffff)
         case .float4:
             guard bytes.count == 4 else { throw self.wrong(type) }
-            return .real(Double(Float(bitPattern: UInt32(truncatingIfNeeded: try integer()))))
+            return self.real(Double(Float(bitPattern: UInt32(truncatingIfNeeded: try integer()))))
         case .float8:
             guard bytes.count == 8 else { throw self.wrong(type) }
-            return .real(Double(bitPattern: UInt64(bitPattern: try integer())))
+            return self.real(Double(bitPattern: UInt64(bitPattern: try integer())))
         case .bytea: return .blob(Array(bytes))
         case .date:
             let days = try integer()
@@ -70,6 +70,9 @@ enum WireValue {
             return .text(String(decoding: bytes, as: UTF8.self))
         }
     }
+
+    /// SQLite would make NULL of NaN.
+    private static func real(_ value: Double) -> SQLValue { value.isNaN ? .text("NaN") : .real(value) }
 
     /// The greatest number and the least stand for infinity.
     private static func endless<Number: FixedWidthInteger>(_ value: Int64, _ kind: Number.Type) -> SQLValue? {

@@ -1,3 +1,4 @@
+import Database
 import PostgresLanguage
 import Testing
 
@@ -5,6 +6,11 @@ import Testing
 
 /// What clients send in binary is read or refused: a trap would end the node, for all.
 @Suite struct BinaryValueTests {
+    @Test func whatIsNoNumberDoesNotBecomeNull() throws {
+        #expect(try WireValue.decode([0x7f, 0xf8, 0, 0, 0, 0, 0, 0], as: .float8, isBinary: true) == .text("NaN"))
+        #expect(try WireValue.decode([0x7f, 0xc0, 0, 0], as: PostgresType(.float4), isBinary: true) == .text("NaN"))
+    }
+
     @Test func nothingTraps() {
         var state: UInt64 = 0x9e37_79b9_7f4a_7c15
         func random(_ count: Int) -> Int {

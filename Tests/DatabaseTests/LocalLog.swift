@@ -15,6 +15,8 @@ final class LocalCluster: Sendable {
         /// Commands without an answer that are still to take effect.
         var late: [[UInt8]] = []
         var cutOff: Set<Int> = []
+        /// To the next commands, which do not take effect; nil: one that does.
+        var nextAnswers: [SpaceAnswer?] = []
         /// Commands are kept, with who waits for their answers.
         var isHolding = false
         var held: [@Sendable (SpaceAnswer) -> Void] = []
@@ -38,6 +40,7 @@ final class LocalCluster: Sendable {
         }
         for answer in held { answer(.notDone) }
     }
+    func answerNext(_ answers: SpaceAnswer?...) { self.state.withLock { $0.nextAnswers = answers } }
     func cutOff(_ node: Int) { self.state.withLock { _ = $0.cutOff.insert(node) } }
 
     /// One more node, with its clients' side.
@@ -75,6 +78,7 @@ final class LocalCluster: Sendable {
     private func write(_ command: [UInt8], from node: Int) -> SpaceAnswer {
         self.state.withLock { state in
             guard !state.cutOff.contains(node) else { return .notDone }
+            if !state.nextAnswers.isEmpty, let answer = state.nextAnswers.removeFirst() { return answer }
             if !state.late.isEmpty, state.random.chance(1, in: 3) { _ = Self.apply(state.late.removeFirst(), &state) }
             if state.random.chance(state.faults, in: 100) {
                 switch state.random.below(3) {

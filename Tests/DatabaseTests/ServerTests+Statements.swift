@@ -1,7 +1,104 @@
+import Glibc
+import Replication
 import Testing
 
 /// Each of these once gave another answer than PostgreSQL, without an error.
 extension ServerTests {
+    @Test func nothingOfAPreparedTextIsLeftOut() async throws {
+        try await Self.withServer { _, ports in
+            let client = try Self.connect(ports[0])
+            #expect(try client.run("select $1::int; select 2", ["1"]).errors == ["42601"])
+            #expect(try client.run("select $1::int;", ["1"]).rows == [["1"]])
+        }
+    }
+
+    /// As after a restart: the node has not looked at the database since the table was made.
+    @Test func parametersHaveTheTypesOfATableMadeElsewhere() async throws {
+        try await Self.withServer(nodes: 2) { _, ports in
+            _ = try Self.connect(ports[0]).query("create table t(n int, w text)")
+            let other = try Self.connect(ports[1])
+            #expect(try other.run("insert into t values ($1, $2)", ["1", "one"]).tags == ["INSERT 0 1"])
+        }
+    }
+
+    /// 1. A statement's commit is refused, and its client hears so. 2. The next one is cut by a fail-over, and runs again.
+    /// 3. The first must not run with it.
+    @Test func whatHasFailedDoesNotRunAgain() async throws {
+        try await Self.withServer { cluster, ports in
+            let client = try Self.connect(ports[0])
+            _ = try client.query("create table t(n int)")
+            cluster.answerNext(.refused(.outOfMemory))
+            #expect(try client.run("insert into t values ($1)", ["1"]).errors.count == 1)
+            cluster.answerNext(.unknown)
+            #expect(try client.run("insert into t values ($1)", ["2"]).tags == ["INSERT 0 1"])
+            #expect(try client.query("select n from t").rows == [["2"]])
+        }
+    }
+
+    @Test(arguments: ["begin; insert into t values (1); commit", "insert into t values (1); commit"])
+    func whatIsCommittedDoesNotRunAgain(_ first: String) async throws {
+        try await Self.withServer { cluster, ports in
+            let client = try Self.connect(ports[0])
+            _ = try client.query("create table t(n int)")
+            cluster.answerNext(nil, .unknown)
+            #expect(try client.query("\(first); insert into t values (2)").errors == ["40001"])
+            #expect(try client.query("select n from t").rows == [["1"]])
+        }
+    }
+
+    @Test func whatRunsAgainIsWhatWasAskedFor() async throws {
+        try await Self.withServer { cluster, ports in
+            let client = try Self.connect(ports[0])
+            _ = try client.query("create table t(n int)")
+            func parse(_ text: String) { client.message("P", [0], Array(text.utf8) + [0], [0, 0]) }
+            func run() {
+                client.message("B", [0, 0, 0, 0, 0, 0, 0, 0])
+                client.message("E", [0, 0, 0, 0, 0])
+            }
+            parse("insert into t values (1)")
+            client.message("S")
+            _ = try client.answer()
+            cluster.answerNext(.unknown)
+            run()
+            parse("insert into t values (2)")
+            run()
+            client.message("S")
+            #expect(try client.answer().tags == ["INSERT 0 1", "INSERT 0 1"])
+            #expect(try client.query("select n from t order by n").rows == [["1"], ["2"]])
+        }
+    }
+
+    @Test func whoAsksForOldStatesWhenItConnectsNeedsNoOtherNode() async throws {
+        try await Self.withServer { cluster, ports in
+            let client = try WireClient(port: ports[0], options: "-c kintsugi.read=stale")
+            _ = try client.answer()
+            _ = try Self.connect(ports[0]).query("create table t(n int); insert into t values (1)")
+            cluster.cutOff(0)
+            usleep(20_000)
+            #expect(try client.query("select n from t").rows == [["1"]])
+            let age = try #require(try client.query("show kintsugi.staleness").rows.first?[0])
+            #expect(Int(age.dropLast(2)) ?? 0 >= 20)
+        }
+    }
+
+    @Test func noWaitGivesUp() async throws {
+        try await Self.withServer { _, ports in
+            let (one, other) = (try Self.connect(ports[0]), try Self.connect(ports[0]))
+            _ = try one.query("create table t(n int); commit; begin; select * from t for update nowait")
+            #expect(try other.query("select * from t for update nowait").errors == ["55P03"])
+        }
+    }
+
+    /// A number never comes to a text: the series had no end.
+    @Test func aSeriesEndsAtAParameter() async throws {
+        try await Self.withServer { _, ports in
+            let client = try Self.connect(ports[0])
+            let count = "select count(*) from (select generate_series(1, $1, $2) limit 10) s"
+            #expect(try client.run(count, ["5", "2"]).rows == [["3"]])
+            #expect(try client.run(count, ["0", "1"]).rows == [["0"]])
+        }
+    }
+
     @Test func joinsHaveSharedColumnsOnce() async throws {
         try await Self.withServer { _, ports in
             let client = try Self.connect(ports[0])

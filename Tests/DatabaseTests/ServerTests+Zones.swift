@@ -22,6 +22,7 @@ extension ServerTests {
         ("make_timestamptz(2024, 7, 31, 12, 0, 0)", "2024-07-31 12:00:00+02"),
         ("to_json(timestamptz '2024-07-31 10:00+00')", "\"2024-07-31T12:00:00+02:00\""),
         ("array[timestamptz '2024-07-31 10:00+00']", "{\"2024-07-31 12:00:00+02\"}"),
+        ("'{2024-07-31 10:00}'::timestamp[]::timestamptz[]", "{\"2024-07-31 10:00:00+02\"}"),
         ("now()::date = current_date and localtimestamp = now()::timestamp", "t"),
         ("greatest(timestamptz '2024-07-31 10:00+00', timestamp '2024-07-31 12:01')", "2024-07-31 12:01:00+02"),
         ("age(timestamptz '2024-07-31 10:00+00', date '2024-07-30')", "1 day 12:00:00"),

@@ -1,10 +1,11 @@
-import Database
+import Glibc
 import Journal
 import Pages
 import Replication
 import Synchronization
 import Testing
 
+@testable import Database
 @testable import PostgresServer
 
 @Suite struct TransactionTests {
@@ -133,6 +134,34 @@ import Testing
         thread.join()
         loss.join()
         #expect(try Self.number(b, "SELECT count(*) FROM t") == 0)
+    }
+
+    /// 1. A commits while three wait in line: its entry waits for theirs. 2. The first of them leaves its transaction open.
+    /// 3. A's entry goes all the same.
+    @Test func aCommitWaitsForOthersOnlyForAMoment() throws {
+        let cluster = LocalCluster(seed: 1)
+        let database = cluster.addNode()
+        defer { database.stop() }
+        let a = DatabaseSession(database)
+        try Self.write(a, ["CREATE TABLE t(v)"])
+        try a.beginWriting()
+        _ = try a.statement("INSERT INTO t VALUES (1)")!.run()
+        let mayEnd = Signal()
+        let others = (0..<3).map { _ in JoinableThread() }
+        for other in others {
+            other.start(name: "other") {
+                let turn = try? database.enter(until: .never, isCancelled: { false })
+                mayEnd.wait()
+                _ = turn.flatMap { try? database.leave($0, written: [:]) }
+            }
+        }
+        while database.monitor.locked({ database.line.count }) < 3 { usleep(1000) }
+        let earliest = Deadline.after(milliseconds: Database.longestGathering)
+        try a.commit()
+        #expect(.now >= earliest)
+        #expect(try Self.number(a, "SELECT count(*) FROM t") == 1)
+        for _ in others { mayEnd.raise() }
+        for other in others { other.join() }
     }
 
     /// A node that has the lane and dies with a transaction open holds nobody up for long.
