@@ -8,7 +8,7 @@ SWIFT_FILES := Package.swift Sources Tests tools/simulator/Package.swift tools/s
 # More jobs than processors: else the longest chain of modules, which begins with NIO, is taken up last, and ends alone.
 SWIFT_BUILD := swift build -c release --jobs $(shell expr $$(nproc) + 4) --static-swift-stdlib -Xswiftc -enforce-exclusivity=unchecked
 
-.PHONY: help build install setup demo apps test units processes simulation rot kills alter bench bars lint format clean
+.PHONY: help build install setup demo apps test units processes simulation differential rot kills alter bench bars lint format clean
 
 help:
 	@echo "make demo         three nodes on this machine, clients, faults, and the account (STAY=1 leaves them up)"
@@ -16,6 +16,7 @@ help:
 	@echo "make apps         Celery, RQ and others, while nodes are killed (SECONDS=600: each for ten minutes)"
 	@echo "make test         all tests, from a clean clone"
 	@echo "make simulation   the simulator's tests alone: whole clusters under drawn faults, in one thread each"
+	@echo "make differential 1,000,000 random requests to us and to redis-server, reply by reply"
 	@echo "make rot          100 times a node's files rot while it is stopped: it heals, and nothing is lost"
 	@echo "make kills        100 times a space's leader is killed, under each strategy: what is missing of what was acknowledged"
 	@echo "make alter        100 times a space changes its strategy while it is written: what is lost, and the longest pause"
@@ -72,6 +73,9 @@ units:
 simulation:
 	@tools/setup.sh build
 	$(NICE) swift test --package-path tools/simulator -c release -debug-info-format none $(if $(ONLY),--filter '$(ONLY)')
+
+differential: setup
+	DIFFERENTIAL_REQUESTS=500000 swift test --filter DifferentialTests
 
 # Some three minutes; each run is bounded by its own patience for each round.
 rot: build

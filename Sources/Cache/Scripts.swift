@@ -25,6 +25,8 @@ final class ScriptRun {
     /// What that one does is in the script's work.
     fileprivate var isCounted = false
     fileprivate var reply = ReplyBuffer()
+    /// It ends where it would go on.
+    fileprivate var isKilled = false
 
     init(_ pointer: OpaquePointer, mayWrite: Bool, start: Int, database: Int) {
         self.pointer = pointer
@@ -135,6 +137,10 @@ extension CacheMachine {
                 (run.command, run.isCounted) = (nil, false)
                 run.answer(run.reply.bytes)
             }
+            guard !run.isKilled else {
+                reply.error("ERR Script killed by user with SCRIPT KILL...")
+                return true
+            }
             guard self.mayGoOn else { return false }
             let event = kintsugi_script_run(run.pointer, Int64(min(self.budget, 1 << 40)))
             self.budget -= Int(kintsugi_script_work(run.pointer))
@@ -238,6 +244,17 @@ extension CacheMachine {
     }
 
     // MARK: SCRIPT
+
+    package var scriptCount: Int { self.databases.keys[Databases.scripts] }
+
+    /// Ends the script that runs as a read, which is this node's alone. One in the log runs at every replica, and has to end at the
+    /// same step there.
+    /// - Returns: whether there is one.
+    package func killReadingScript() -> Bool {
+        guard self.isPaused, self.long.isRead, let run = self.long.script else { return false }
+        run.isKilled = true
+        return true
+    }
 
     func script(_ reply: inout ReplyBuffer) -> Bool {
         let subcommand = self.arguments[0]

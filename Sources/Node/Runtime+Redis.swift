@@ -76,6 +76,8 @@ extension Runtime: RedisBackend {
         self.cache(of: space)?.value(of: setting) ?? []
     }
 
+    func killReadingScript(in space: GroupID) -> Bool { self.cache(of: space)?.killReadingScript() ?? false }
+
     var listener: Listener { Listener(node: self.configuration.node, run: self.identity.run) }
 
     func turn() { self.scheduleTurn() }
@@ -123,7 +125,8 @@ extension Runtime: RedisBackend {
             node: self.configuration.node, isLeader: group.role == .leader, leaderHost: leader?.host ?? "",
             leaderPort: leader?.port ?? 0, term: group.term, commitIndex: group.commit, appliedIndex: group.applied,
             run: self.identity.run, cluster: "\(self.identity.cluster)", incarnation: "\(self.identity.incarnation)",
-            databases: cache.databaseSizes, usedMemory: used, peakMemory: max(used, self.core.peakMemory),
+            databases: cache.databaseSizes, scripts: cache.scriptCount, usedMemory: used,
+            peakMemory: max(used, self.core.peakMemory),
             maxMemory: self.configuration.maxMemory, isDiskWell: self.core.disk.isWell, scrub: self.scrubLines,
             peers: self.core.peerStatus.map { peer in
                 let address = self.redisAddress(of: peer.node)

@@ -31,6 +31,9 @@ package protocol RedisBackend: AnyObject {
     /// Of a space at all its nodes, as far as this one has applied it.
     func value(of setting: CacheSetting, in space: GroupID) -> [UInt8]
 
+    /// `SCRIPT KILL`: whether a script ran as a read at this node, and ends.
+    func killReadingScript(in space: GroupID) -> Bool
+
     /// This node's run, as the others know its subscriptions.
     var listener: Listener { get }
 
@@ -89,6 +92,8 @@ package struct RedisNodeDescription: Sendable {
     package var incarnation: String
     /// Those of the space, with their keys and how many of these have an expiry.
     package var databases: [(database: Int, keys: Int, expiring: Int)]
+    /// Texts of scripts that it keeps.
+    package var scripts: Int
     package var usedMemory: Int
     /// The most that was used since the node began.
     package var peakMemory: Int
@@ -103,7 +108,7 @@ package struct RedisNodeDescription: Sendable {
     package init(
         node: UInt32, isLeader: Bool, leaderHost: String, leaderPort: Int, term: UInt64, commitIndex: UInt64,
         appliedIndex: UInt64, run: UInt64, cluster: String, incarnation: String,
-        databases: [(database: Int, keys: Int, expiring: Int)],
+        databases: [(database: Int, keys: Int, expiring: Int)], scripts: Int = 0,
         usedMemory: Int, peakMemory: Int, maxMemory: Int, isDiskWell: Bool = true, scrub: [String] = [],
         peers: [(node: UInt32, host: String, port: Int, isUp: Bool, matchIndex: UInt64)]
     ) {
@@ -118,6 +123,7 @@ package struct RedisNodeDescription: Sendable {
         self.cluster = cluster
         self.incarnation = incarnation
         self.databases = databases
+        self.scripts = scripts
         self.usedMemory = usedMemory
         self.peakMemory = peakMemory
         self.maxMemory = maxMemory

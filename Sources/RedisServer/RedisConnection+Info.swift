@@ -77,7 +77,8 @@ extension RedisConnection {
         ]
         let ratio = Double(resident) / Double(max(1, node.usedMemory))
         return sizes.flatMap { ["\($0.0):\($0.1)", "\($0.0)_human:\(Self.readable($0.1))"] } + [
-            "maxmemory_policy:noeviction", "mem_fragmentation_ratio:\(Self.decimals(ratio, 2))",
+            "number_of_cached_scripts:\(node.scripts)", "maxmemory_policy:noeviction",
+            "mem_fragmentation_ratio:\(Self.decimals(ratio, 2))",
             "mem_fragmentation_bytes:\(resident - node.usedMemory)", "mem_clients_normal:\(self.server.clientBytes)",
         ]
     }

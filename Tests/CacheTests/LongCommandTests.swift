@@ -227,4 +227,21 @@ import Testing
         #expect(pair.pauses > 100)
         #expect(pair.parted.ask("llen", "list") == ":600\r\n" && pair.parted.ask("hlen", "hash") == ":600\r\n")
     }
+
+    @Test func onlyAScriptThatRunsAsAReadIsKilled() {
+        let machine = CacheMachine.small()
+        let endless = ["while true do pcall(function() end) end", "0"].map(bytes)
+        var call = Call(index: 1, time: WallTime(nanoseconds: 1))
+        func step(_ id: CommandID) -> Completion {
+            call.budget = 10_000
+            return CommandCoding.encode(id, endless).withUnsafeBytes {
+                id == .eval ? machine.apply($0, &call) : machine.read($0, &call)
+            }
+        }
+        #expect(!machine.killReadingScript())
+        #expect(step(.evalRO) == .paused && machine.killReadingScript())
+        #expect(step(.evalRO) == .done && call.reply.starts(with: bytes("-ERR Script killed")))
+        call.clearReply()
+        #expect(step(.eval) == .paused && !machine.killReadingScript() && step(.eval) == .paused)
+    }
 }

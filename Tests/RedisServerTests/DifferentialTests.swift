@@ -1,3 +1,4 @@
+import Glibc
 import Replication
 import Testing
 
@@ -151,6 +152,8 @@ private struct Comparison {
 @Suite struct DifferentialTests {
     private static let chunk = 80
     private static let connections = 4
+    /// For each seed. `make differential` asks for more.
+    private static let requests = getenv("DIFFERENTIAL_REQUESTS").flatMap { Int(String(cString: $0)) } ?? 50_000
 
     @Test(arguments: [(seed: 1, isDeferred: false), (seed: 2, isDeferred: true)])
     func repliesAreTheSameBytes(seed: UInt64, isDeferred: Bool) throws {
@@ -170,7 +173,7 @@ private struct Comparison {
         var random = Random(seed: seed)
         var sent = 0
         var differences: [String: [String]] = [:]
-        while sent < 50_000 {
+        while sent < Self.requests {
             let at = Int(random.below(UInt64(pairs.count)))
             sent += try Self.exchange(&pairs[at], seed: seed, at: sent, &differences)
             if random.below(20) == 0 { try Self.compareScans(&pairs[at], &random, &differences) }
@@ -180,7 +183,7 @@ private struct Comparison {
             Issue.record(
                 "seed \(seed): \(difference.count) × \(name): \(difference.prefix(3).joined(separator: "\n    "))")
         }
-        #expect(sent >= 50_000)
+        #expect(sent >= Self.requests)
     }
 
     /// Sends one chunk of random requests to both; how many.

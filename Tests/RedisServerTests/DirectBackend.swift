@@ -160,6 +160,8 @@ final class DirectBackend: RedisBackend {
         reply.bytes.withUnsafeBytes { self.server.deliver($0, to: connection) }
     }
 
+    func killReadingScript(in space: GroupID) -> Bool { self.machines[space]?.killReadingScript() ?? false }
+
     func awaits(_ keys: Set<DatabaseKey>, in space: GroupID) { self.machines[space]?.awaited = keys }
 
     func value(of setting: CacheSetting, in space: GroupID) -> [UInt8] {
