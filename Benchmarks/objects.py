@@ -244,7 +244,17 @@ def names(server, cluster):
             page = server.s3.list_objects_v2(Bucket=BUCKET, Prefix="names/", **more)
             times[kind].append(time.monotonic() - began)
         shown = page["KeyCount"]
-        print(f"{shown} {kind} of {there} objects: {sorted(times[kind])[15] * 1000:.1f} ms, with boto3", flush=True)
+        url = server.s3.generate_presigned_url("list_objects_v2", Params={"Bucket": BUCKET, "Prefix": "names/", **more})
+        connection, plain = http.client.HTTPConnection(server.address, timeout=60), []
+        for _ in range(30):
+            began = time.monotonic()
+            connection.request("GET", url.split(server.address, 1)[1])
+            document = connection.getresponse().read()
+            plain.append(time.monotonic() - began)
+        if f"<KeyCount>{shown}<".encode() not in document:
+            raise AssertionError(document[:500])
+        print(f"{shown} {kind} of {there} objects: {sorted(plain)[15] * 1000:.1f} ms to the last byte, "
+              f"{sorted(times[kind])[15] * 1000:.1f} with boto3's parsing", flush=True)
     for node in cluster.nodes:
         cluster.run("cluster", "kill", "--node", str(node))
     began = time.monotonic()

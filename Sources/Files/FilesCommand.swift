@@ -25,7 +25,12 @@ package struct EntityTag: Hashable, Sendable, BitwiseCopyable, CustomStringConve
     /// Without quotation marks.
     package var description: String {
         let digits = Array("0123456789abcdef".utf8)
-        var text = self.md5Bytes.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }
+        var text: [UInt8] = []
+        text.reserveCapacity(32)
+        for byte in self.md5Bytes {
+            text.append(digits[Int(byte >> 4)])
+            text.append(digits[Int(byte & 15)])
+        }
         if self.parts > 0 { text += Array("-\(self.parts)".utf8) }
         return String(decoding: text, as: UTF8.self)
     }

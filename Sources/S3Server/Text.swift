@@ -75,10 +75,7 @@ struct Timestamp: Comparable {
         return parts
     }
 
-    private static func padded(_ value: some BinaryInteger, _ width: Int = 2) -> String {
-        let digits = String(value)
-        return String(repeating: "0", count: max(0, width - digits.count)) + digits
-    }
+    private static func padded(_ value: Int32) -> String { value < 10 ? "0\(value)" : "\(value)" }
 
     private static let days = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"]
     private static let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
@@ -86,9 +83,19 @@ struct Timestamp: Comparable {
     /// `2026-12-17T19:20:40.000Z`
     var iso: String {
         let parts = self.parts
-        let date = "\(parts.tm_year + 1900)-\(Self.padded(parts.tm_mon + 1))-\(Self.padded(parts.tm_mday))"
-        let time = "\(Self.padded(parts.tm_hour)):\(Self.padded(parts.tm_min)):\(Self.padded(parts.tm_sec))"
-        return "\(date)T\(time).\(Self.padded(self.milliseconds, 3))Z"
+        var text = Array("0000-00-00T00:00:00.000Z".utf8)
+        func write(_ number: Int32, endingAt last: Int) {
+            var (rest, at) = (number, last)
+            while rest > 0, at >= 0 { (text[at], rest, at) = (UInt8(ascii: "0") + UInt8(rest % 10), rest / 10, at - 1) }
+        }
+        write(parts.tm_year + 1900, endingAt: 3)
+        write(parts.tm_mon + 1, endingAt: 6)
+        write(parts.tm_mday, endingAt: 9)
+        write(parts.tm_hour, endingAt: 12)
+        write(parts.tm_min, endingAt: 15)
+        write(parts.tm_sec, endingAt: 18)
+        write(Int32(self.milliseconds), endingAt: 22)
+        return String(decoding: text, as: UTF8.self)
     }
 
     /// `Thu, 17 Dec 2026 19:20:40 GMT`

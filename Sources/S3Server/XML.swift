@@ -6,40 +6,46 @@ struct XMLText {
 
     /// - isRoot: of an answer, which S3 gives its namespace.
     mutating func element(_ name: String, isRoot: Bool = false, _ content: (inout XMLText) -> Void) {
-        self.bytes.append(UInt8(ascii: "<"))
-        self.bytes += name.utf8
-        if isRoot { self.bytes += Self.namespace.utf8 }
-        self.bytes.append(UInt8(ascii: ">"))
+        self.append(markup: "<")
+        self.append(markup: name)
+        if isRoot { self.append(markup: Self.namespace) }
+        self.append(markup: ">")
         content(&self)
-        self.bytes += "</".utf8
-        self.bytes += name.utf8
-        self.bytes.append(UInt8(ascii: ">"))
+        self.append(markup: "</")
+        self.append(markup: name)
+        self.append(markup: ">")
     }
 
     mutating func element(_ name: String, _ text: String) {
-        let text =
-            text.contains { $0 == "\u{FFFE}" || $0 == "\u{FFFF}" }
-            ? String(
-                String.UnicodeScalarView(text.unicodeScalars.map { $0.value & 0xFFFE == 0xFFFE ? "\u{FFFD}" : $0 }))
-            : text
-        self.element(name) { document in text.utf8.forEach { document.append($0) } }
+        var text = text
+        if !text.withUTF8({ $0.allSatisfy { $0 < 0x80 } }) {
+            text = String(
+                String.UnicodeScalarView(
+                    text.unicodeScalars.map { $0 == "\u{FFFE}" || $0 == "\u{FFFF}" ? "\u{FFFD}" : $0 }))
+        }
+        self.element(name) { document in text.withUTF8 { for byte in $0 { document.append(byte) } } }
     }
 
     mutating func element(_ name: String, _ text: [UInt8]) {
         // Bytes that are no UTF-8 have no place in XML: who wants them asks for `encoding-type=url`.
-        guard text.allSatisfy({ $0 < 0x80 }) else { return self.element(name, String(decoding: text, as: UTF8.self)) }
-        self.element(name) { document in for byte in text { document.append(byte) } }
+        self.element(name, String(decoding: text, as: UTF8.self))
+    }
+
+    /// At one go: a listing has some 50,000 of them.
+    private mutating func append(markup: String) {
+        var markup = markup
+        markup.withUTF8 { self.bytes += $0 }
     }
 
     private mutating func append(_ byte: UInt8) {
         switch byte {
-        case UInt8(ascii: "&"): self.bytes += "&amp;".utf8
-        case UInt8(ascii: "<"): self.bytes += "&lt;".utf8
-        case UInt8(ascii: ">"): self.bytes += "&gt;".utf8
-        case UInt8(ascii: "\""): self.bytes += "&quot;".utf8
-        case 9, 10, 13: self.bytes += "&#\(byte);".utf8
+        case UInt8(ascii: "&"): self.append(markup: "&amp;")
+        case UInt8(ascii: "<"): self.append(markup: "&lt;")
+        case UInt8(ascii: ">"): self.append(markup: "&gt;")
+        case UInt8(ascii: "\""): self.append(markup: "&quot;")
+        case 9, 10, 13: self.append(markup: "&#\(byte);")
         // XML has no way to say these, and clients' parsers refuse what tries: boto3 took a deletion for failed.
-        case ..<0x20: self.bytes += "\u{FFFD}".utf8
+        case ..<0x20: self.append(markup: "\u{FFFD}")
         default: self.bytes.append(byte)
         }
     }
