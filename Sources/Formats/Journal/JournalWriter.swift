@@ -45,7 +45,8 @@ package struct JournalWriter: Sendable {
         var segments: [JournalSegment]
         var free: [UInt32]
         var discarded: [UInt32]
-        var groups: [GroupState]
+        /// Only those that the batch has records of, as there may be a thousand others. Nil: it was not there.
+        var groups: [GroupID: GroupState?] = [:]
     }
 
     private struct GroupState: Sendable {
@@ -194,8 +195,7 @@ package struct JournalWriter: Sendable {
             self.spent.removeAll()
         }
         self.undo = Undo(
-            nextSequence: self.nextSequence, segments: self.segments, free: self.free, discarded: self.discarded,
-            groups: self.groups)
+            nextSequence: self.nextSequence, segments: self.segments, free: self.free, discarded: self.discarded)
         let groupBound = self.groupBound(records)
         let needed = BatchEncoder.blockCount(records: records, groups: groupBound)
         if let block = self.block, block + needed <= self.currentBlocks {
@@ -218,11 +218,11 @@ package struct JournalWriter: Sendable {
 
     private mutating func plan(_ records: [JournalRecord], in file: UInt32, at block: Int, isNew: Bool) -> Plan {
         let segment = self.segments.count - 1
-        // Where each group ended that the batch has records of.
-        var before = [GroupID: LogEnd](minimumCapacity: min(records.count, self.groups.count))
+        var before = [GroupID: GroupState?](minimumCapacity: min(records.count, self.groups.count))
+        defer { self.undo!.groups = before }
         for record in records {
             let (group, at) = (record.group, self.place(of: record.group))
-            if before[group] == nil { before[group] = at.map { self.groups[$0].end } ?? LogEnd(0, 0) }
+            if before.index(forKey: group) == nil { before[group] = .some(at.map { self.groups[$0] }) }
             self.note(record, of: at, segment)
         }
         // Few groups are all named in each batch: then the next one after a lost batch settles where each stands.
@@ -230,7 +230,7 @@ package struct JournalWriter: Sendable {
         var ends: [BatchEncoder.GroupEnds] = []
         for at in self.groups.indices {
             let (group, end) = (self.groups[at].group, self.groups[at].end)
-            guard let old = before[group] ?? (namesAll ? end : nil) else { continue }
+            guard let old = before[group].map({ $0?.end ?? LogEnd(0, 0) }) ?? (namesAll ? end : nil) else { continue }
             ends.append(
                 BatchEncoder.GroupEnds(
                     group: group, before: old, after: end, stamp: HardStateStamp(self.groups[at].hardState ?? .initial))
@@ -286,7 +286,9 @@ package struct JournalWriter: Sendable {
         let file = self.segments.last!.file
         let wasBegunByIt = undo.segments.last?.file != file
         self.nextSequence = undo.nextSequence
-        self.groups = undo.groups
+        self.groups = self.groups.compactMap { undo.groups[$0.group, default: $0] }
+        let dropped = undo.groups.values.compactMap(\.self).filter { self.place(of: $0.group) == nil }
+        self.groups += dropped.sorted { $0.group < $1.group }
         self.segments = undo.segments
         self.free = undo.free.filter { $0 != file }
         self.discarded = undo.discarded
