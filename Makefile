@@ -74,8 +74,10 @@ simulation:
 	@tools/setup.sh build
 	$(NICE) swift test --package-path tools/simulator -c release -debug-info-format none $(if $(ONLY),--filter '$(ONLY)')
 
+# Some five minutes.
 differential: setup
-	DIFFERENTIAL_REQUESTS=500000 swift test --filter DifferentialTests
+	swift build --build-tests
+	for seed in $$(seq 1 2 19); do DIFFERENTIAL_SEED=$$seed swift test --skip-build --filter DifferentialTests || exit; done
 
 # Some three minutes; each run is bounded by its own patience for each round.
 rot: build

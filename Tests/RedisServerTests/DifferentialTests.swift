@@ -152,10 +152,11 @@ private struct Comparison {
 @Suite struct DifferentialTests {
     private static let chunk = 80
     private static let connections = 4
-    /// For each seed. `make differential` asks for more.
-    private static let requests = getenv("DIFFERENTIAL_REQUESTS").flatMap { Int(String(cString: $0)) } ?? 50_000
+    private static let requests = 50_000
+    /// The first of two. `make differential` goes through twenty.
+    static let seed = getenv("DIFFERENTIAL_SEED").flatMap { UInt64(String(cString: $0)) } ?? 1
 
-    @Test(arguments: [(seed: 1, isDeferred: false), (seed: 2, isDeferred: true)])
+    @Test(arguments: [(seed: Self.seed, isDeferred: false), (seed: Self.seed + 1, isDeferred: true)])
     func repliesAreTheSameBytes(seed: UInt64, isDeferred: Bool) throws {
         let reference = try ReferenceServer()
         let server = try TestServer(isDeferred: isDeferred)
