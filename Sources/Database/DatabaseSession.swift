@@ -9,6 +9,8 @@ package final class DatabaseSession {
     package let database: Database
     let configure: (SQLiteConnection) throws -> Void
     private var connection: SQLiteConnection?
+    /// The one before, until the next has its temporary tables.
+    private var former: SQLiteConnection?
     /// Connections opened so far: what was learned on one says nothing of the next.
     package private(set) var connections = 0
     /// Statements of `connection`, by their text.
@@ -90,6 +92,14 @@ package final class DatabaseSession {
         try self.show(view)
     }
 
+    /// Makes statements compile for the tables as they are now, where no transaction has a state of its own. Other nodes are asked
+    /// only where this one has not done so lately, as after a restart or a pause.
+    package func lookAtSchema() throws {
+        guard self.turn == nil, self.pinned == nil else { return }
+        let isRecent = self.readsStale || self.database.staleness ?? .max < 100
+        try self.show(isRecent ? self.database.latest : self.database.current())
+    }
+
     /// Waits for this transaction's turn to write, if it does not have it. The same holds as for `beginReading`.
     /// - Parameter deadline: an earlier one than `lockDeadline`.
     package func beginWriting(until deadline: Deadline = .never) throws {
@@ -137,6 +147,8 @@ package final class DatabaseSession {
         guard self.connection == nil else { return }
         let connection = try SQLiteConnection(PageFile())
         try self.configure(connection)
+        if let former { try connection.takeTemporary(of: former) }
+        self.former = nil
         connection.limit = { [unowned self] in self.isCancelled() }
         self.connection = connection
         self.connections += 1
@@ -144,7 +156,8 @@ package final class DatabaseSession {
 
     private func close() {
         self.statements = [:]
-        self.connection = nil
+        if let connection, !connection.isIdle { try? connection.run("ROLLBACK") }
+        self.former = self.connection.take()
         self.wroteIn = nil
     }
 

@@ -116,6 +116,17 @@ package final class SQLiteConnection {
         try self.run("VACUUM")
     }
 
+    /// Copies another connection's temporary tables; neither has a transaction open. O(their bytes).
+    func takeTemporary(of other: SQLiteConnection) throws(SQLiteError) {
+        // One that never had any has no such database.
+        guard sqlite3_db_readonly(other.handle, "temp") >= 0 else { return }
+        guard let backup = sqlite3_backup_init(self.handle, "temp", other.handle, "temp") else {
+            throw self.error(SQLITE_ERROR)
+        }
+        let result = sqlite3_backup_step(backup, -1)
+        guard sqlite3_backup_finish(backup) == SQLITE_OK, result == SQLITE_DONE else { throw self.error(result) }
+    }
+
     /// Whether all pages are as they have to be. Rows may be older than a constraint, which was added `NOT VALID`. O(bytes).
     package func isWell() throws(SQLiteError) -> Bool {
         self.isTrusted = true

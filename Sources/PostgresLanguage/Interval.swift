@@ -144,12 +144,11 @@ package struct Interval: Equatable, Sendable {
 
     private func mapped(_ scaled: (Double) -> Double) -> Interval {
         func whole(_ value: Double) -> Int64 { Int64(max(-9e18, min(9e18, value))) }
-        /// What is left of a unit, without what binary numbers add to it.
-        func part(_ value: Double) -> Double {
-            ((value - value.rounded(.towardZero)) * 1e9).rounded() / 1e9
-        }
+        func part(_ value: Double) -> Double { value - value.rounded(.towardZero) }
         let months = scaled(Double(self.months))
-        let days = scaled(Double(self.days)) + part(months) * 30
+        // To a millionth of a day, as in PostgreSQL: a third of a month is ten days, whatever binary numbers make of it.
+        var days = scaled(Double(self.days)) + (part(months) * 30e6).rounded() / 1e6
+        if abs(days - days.rounded()) < 1e-12 { days.round() }
         return Interval(
             months: whole(months), days: whole(days),
             microseconds: whole((scaled(Double(self.microseconds)) + part(days) * Double(Moment.day)).rounded()))

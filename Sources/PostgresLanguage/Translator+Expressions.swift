@@ -34,7 +34,9 @@ extension Translator {
                 let constant = try self.value(text, as: base)
                 return type.length == nil ? constant : self.cast(Expression(constant.sql, nil), to: type)
             }
-            return self.cast(try self.expression(cast.arg, expecting: type), to: type)
+            // A parameter with the length would not be cut to it.
+            let expected = type.kind == .varchar && !type.isArray ? PostgresType(.varchar) : type
+            return self.cast(try self.expression(cast.arg, expecting: expected), to: type)
         case PG_QUERY__NODE__NODE_A_EXPR: return try self.operation(value.a_expr.pointee)
         case PG_QUERY__NODE__NODE_BOOL_EXPR:
             let expression = value.bool_expr.pointee
@@ -198,7 +200,11 @@ extension Translator {
     func alike(_ nodes: [Node], _ expected: PostgresType? = nil) throws -> (sql: [String], type: PostgresType?) {
         var type: PostgresType?
         var results: [Expression?] = nodes.map { _ in nil }
-        for (index, node) in nodes.enumerated() where node.constantText == nil && !node.isParameter {
+        // Of parameters those whose type is known count, after all others.
+        let typed = nodes.enumerated().filter {
+            $1.isParameter && self.parameters[Int($1.pointee.param_ref.pointee.number)] != nil
+        }
+        for (index, node) in nodes.enumerated().filter({ $1.constantText == nil && !$1.isParameter }) + typed {
             let result = try self.expression(node, expecting: expected)
             results[index] = result
             if let found = result.type, result.sql != "NULL" {

@@ -340,7 +340,8 @@ extension Translator {
         }
         if let offset = statement.limit_offset {
             if sql.isEmpty { sql = " LIMIT -1" }
-            sql += " OFFSET \(try self.expression(offset, expecting: .int8).sql)"
+            let value = try self.expression(offset, expecting: .int8).sql
+            sql += " OFFSET \(offset.constantInteger == nil ? "coalesce(\(value), 0)" : value)"
         }
         return sql
     }

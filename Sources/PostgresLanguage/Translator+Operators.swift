@@ -14,9 +14,9 @@ extension Translator {
                 name, expression.lexpr, expression.rexpr,
                 isAny: expression.kind == PG_QUERY__A__EXPR__KIND__AEXPR_OP_ANY)
         case PG_QUERY__A__EXPR__KIND__AEXPR_DISTINCT, PG_QUERY__A__EXPR__KIND__AEXPR_NOT_DISTINCT:
-            let (left, right) = try self.pair(expression.lexpr, expression.rexpr)
+            let sides = try self.sides(expression.lexpr, expression.rexpr)
             let word = expression.kind == PG_QUERY__A__EXPR__KIND__AEXPR_DISTINCT ? "IS NOT" : "IS"
-            return Expression("(\(self.comparable([left, right]).joined(separator: " \(word) ")))", .bool)
+            return Expression("(\(sides.joined(separator: " \(word) ")))", .bool)
         case PG_QUERY__A__EXPR__KIND__AEXPR_NULLIF:
             let (left, right) = try self.pair(expression.lexpr, expression.rexpr)
             if left.type?.isLong ?? false || right.type?.isLong ?? false {
@@ -27,10 +27,7 @@ extension Translator {
         case PG_QUERY__A__EXPR__KIND__AEXPR_IN:
             let items = expression.rexpr.list
             let nodes = list(items.items, items.n_items)
-            let hint = try expression.lexpr.isParameter ? self.alike(nodes).type : nil
-            let subject = try self.expression(expression.lexpr, expecting: hint)
-            let values = self.comparable(
-                try [subject] + nodes.map { try self.expression($0, expecting: subject.type) })
+            let values = try self.candidates([expression.lexpr] + nodes)
             return Expression(
                 "(\(values[0]) \(name == "=" ? "IN" : "NOT IN") (\(values.dropFirst().joined(separator: ", "))))", .bool
             )
@@ -57,6 +54,34 @@ extension Translator {
             return Expression("(\(values[0]) \(isPlain ? "" : "NOT ")BETWEEN \(low) AND \(high))", .bool)
         default: throw LanguageError.unsupported("operator \(name)")
         }
+    }
+
+    /// Of a comparison, in forms that SQLite compares. Rows are compared field by field: `(at, id) > ($1, $2)`.
+    private func sides(_ left: Node, _ right: Node, isSorting: Bool = false) throws -> [String] {
+        if let rows = try self.rows([left, right], { try self.sides($0[0], $0[1], isSorting: isSorting) }) {
+            return rows
+        }
+        let (one, other) = try self.pair(left, right)
+        return self.comparable([one, other], isSorting: isSorting)
+    }
+
+    /// The same of what is looked for by IN, and then of all that it may be.
+    private func candidates(_ nodes: [Node]) throws -> [String] {
+        if let rows = try self.rows(nodes, self.candidates) { return rows }
+        let hint = try nodes[0].isParameter ? self.alike(Array(nodes.dropFirst())).type : nil
+        let subject = try self.expression(nodes[0], expecting: hint)
+        return self.comparable(
+            try [subject] + nodes.dropFirst().map { try self.expression($0, expecting: subject.type) })
+    }
+
+    /// Nil unless all are rows of one length.
+    /// - Parameter translate: gets the fields that have the same place in each.
+    private func rows(_ nodes: [Node], _ translate: ([Node]) throws -> [String]) throws -> [String]? {
+        guard nodes.allSatisfy({ $0.kind == PG_QUERY__NODE__NODE_ROW_EXPR }) else { return nil }
+        let fields = nodes.map { list($0.pointee.row_expr.pointee.args, $0.pointee.row_expr.pointee.n_args) }
+        guard fields.allSatisfy({ $0.count == fields[0].count }) else { return nil }
+        let columns = try fields[0].indices.map { at in try self.nested { try translate(fields.map { $0[at] }) } }
+        return nodes.indices.map { row in "(\(columns.map { $0[row] }.joined(separator: ", ")))" }
     }
 
     /// Both sides of an operator: the one that tells its type first, so that the other one's constant is read as that.
@@ -96,9 +121,8 @@ extension Translator {
     private func binary(_ name: String, _ leftNode: Node, _ rightNode: Node) throws -> Expression {
         switch name {
         case "=", "<>", "!=", "<", ">", "<=", ">=":
-            let (left, right) = try self.pair(leftNode, rightNode)
             let isSorting = name.contains("<") && name != "<>" || name.contains(">") && name != "<>"
-            let sides = self.comparable([left, right], isSorting: isSorting)
+            let sides = try self.sides(leftNode, rightNode, isSorting: isSorting)
             return Expression("(\(sides.joined(separator: " \(name) ")))", .bool)
         case "#-", "?|", "?&":
             let left = try self.expression(leftNode, expecting: PostgresType(.jsonb))
@@ -265,9 +289,12 @@ extension Translator {
             let list = values.dropFirst().joined(separator: ", ")
             return Expression("(\(values[0]) \(isAny ? "IN" : "NOT IN") (\(list)))", .bool)
         }
-        let array = try self.expression(rightNode, expecting: type)
+        var array = try self.expression(rightNode, expecting: type)
+        if type.kind == .timestamptz { array = self.cast(array, to: type) }
         let items = "pg_elements(\(array.sql), '\(type.kind.rawValue)')"
-        let sides = self.comparable([subject, Expression("value", PostgresType(type.kind))], isSorting: name != "=")
+        // JSON has no bytes.
+        let item = Expression(type.kind == .bytea ? "pg_cast(value, 'bytea')" : "value", PostgresType(type.kind))
+        let sides = self.comparable([subject, item], isSorting: name != "=")
         if name == "=", isAny {
             // NULL is no empty array.
             let values = "SELECT \(sides[1]) FROM json_each(coalesce(\(items), '[null]'))"

@@ -236,6 +236,10 @@ extension Translator {
         if type.withoutPrecision != type, !value.sql.hasPrefix("'") { return self.cast(value, to: type) }
         if type.isInteger, !from.isInteger, from.isNumber { return self.cast(value, to: type) }
         if type.kind == .float8, from.kind == .numeric { return self.cast(value, to: type) }
+        if type.isArray, type.isNumeric, from.kind != type.kind || type.length != nil {
+            return self.array(value, type)
+        }
+        if type == PostgresType(.time), from.kind == .timetz { return self.cast(value, to: type) }
         if type.isText, from.kind == .bool { return self.cast(value, to: .text) }
         if !type.isArray, [.json, .jsonb, .float4, .bpchar].contains(type.kind), from.kind != type.kind {
             return self.cast(value, to: PostgresType(type.kind))

@@ -7,6 +7,8 @@ struct Cursor {
     var rows: ArraySlice<[SQLValue]>
     /// It outlives its transaction.
     var isHeld: Bool
+    /// That is committed.
+    var isKept = false
 }
 
 /// DECLARE, FETCH, MOVE, CLOSE. The whole result is made by DECLARE, so that no statement is left half-way while others run.
@@ -51,6 +53,12 @@ extension PostgresSession {
             }
         }
         self.complete("\(isMove ? "MOVE" : "FETCH") \(rows.count)")
+    }
+
+    func endCursors(isCommit: Bool) {
+        for (name, cursor) in self.cursors where !cursor.isKept {
+            if isCommit, cursor.isHeld { self.cursors[name]?.isKept = true } else { self.cursors[name] = nil }
+        }
     }
 
     /// - Parameter name: nil: all.

@@ -6,7 +6,7 @@ struct Portal {
     var prepared: Prepared
     var values: [SQLValue]
     var formats: [Int16]
-    /// Of a result that the client takes in pieces: messages that it has not had.
+    /// Of a result that the client takes in pieces: messages that it has not had. Empty: it has run to its end.
     var rest: [ArraySlice<UInt8>]?
     var tag = ""
 }
@@ -25,7 +25,7 @@ extension PostgresSession {
             self.cancellation.clear()
             // Answers to what is not in the unit would be lost.
             self.isPastReturn = self.out.count > 0
-            self.unnamedBeforeUnit = self.statements[""]
+            self.beforeUnit = (self.statements[""], self.portals)
         }
         let canBeginAnew = self.block == .idle || self.block == .implicit
         if canBeginAnew { self.unit.append(message) }
@@ -42,7 +42,7 @@ extension PostgresSession {
                 var error = self.fail(error)
                 while canBeginAnew, !self.isPastReturn, error as? DatabaseError == .undone, .now < giveUp {
                     self.out.truncate(to: 0)
-                    self.statements[""] = self.unnamedBeforeUnit
+                    (self.statements[""], self.portals) = self.beforeUnit
                     do {
                         // All but the last are as they were; the last may be Sync, which answers.
                         for earlier in self.unit { try self.process(earlier, again: true) }
@@ -106,8 +106,14 @@ extension PostgresSession {
             throw PostgresError("42P05", "prepared statement \"\(name)\" already exists")
         }
         guard self.statements.count < 10_000 else { throw PostgresError("53400", "too many prepared statements") }
+        var prepared = try self.prepare(text, types: types)
+        if case .run? = prepared?.statement.action {
+            // The client is told types before anything runs, and keeps to them.
+            try self.sql.lookAtSchema()
+            if try self.schemaVersion() != prepared?.version { prepared = try self.prepare(text, types: types) }
+        }
         self.statements[name] =
-            try self.prepare(text, types: types)
+            try prepared
             ?? Prepared(
                 text: "", types: [:], statement: Statement(action: .nothing, tag: ""),
                 version: try self.schemaVersion(), columns: [], parameterCount: 0)
@@ -200,7 +206,14 @@ extension PostgresSession {
         let limit = Int(try reader.int32())
         guard var portal = self.portals[name] else { throw PostgresError("34000", "portal \"\(name)\" does not exist") }
         if portal.prepared.text.isEmpty { return self.out.message("I") }
+        if portal.rest?.isEmpty ?? false {
+            guard portal.prepared.statement.tag == "SELECT" else {
+                throw PostgresError("55000", "portal \"\(name)\" cannot be run")
+            }
+            return self.complete("SELECT 0")
+        }
         guard limit > 0 || portal.rest != nil else {
+            self.portals[name]?.rest = []
             return try self.execute(portal.prepared, portal.values, formats: portal.formats, describes: false)
         }
         if portal.rest == nil {

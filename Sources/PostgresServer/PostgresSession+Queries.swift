@@ -223,6 +223,7 @@ extension PostgresSession {
             if isLocal, self.block != .open {
                 self.notice("25P01", "SET LOCAL can only be used in transaction blocks")
             } else {
+                self.beginUnit()
                 try self.change(name, to: value, isLocal: isLocal || name.hasPrefix("transaction_"))
             }
             self.sql.isPinned = self.settings.isPinned

@@ -24,19 +24,27 @@ extension PostgresSession {
     }
 
     func resetSettings() {
-        let before = self.settings
-        self.settings.reset()
-        self.settingsChanged(Settings.reported.filter { before.value($0) != self.settings.value($0) })
+        if self.block != .idle, self.settingsAfter == nil {
+            self.settingsAfter = SettingsAfter(commit: self.settings, rollback: self.settings)
+        }
+        self.settingsAfter?.commit.reset()
+        var settings = self.settings
+        settings.reset()
+        self.take(settings)
     }
 
     /// What holds until a transaction's end is over.
     func endTransaction(isCommit: Bool) {
         self.endLocks()
         self.endNotices(isCommit: isCommit)
-        guard let after = self.settingsAfter else { return }
-        self.settingsAfter = nil
+        self.endCursors(isCommit: isCommit)
+        self.savepoints = []
+        if let after = self.settingsAfter.take() { self.take(isCommit ? after.commit : after.rollback) }
+    }
+
+    func take(_ settings: Settings) {
         let before = self.settings
-        self.settings = isCommit ? after.commit : after.rollback
+        self.settings = settings
         self.settingsChanged(Settings.reported.filter { before.value($0) != self.settings.value($0) })
     }
 

@@ -1,8 +1,23 @@
 import Database
+import Pages
 import PostgresLanguage
+
+/// A commit failed after SQLite had made it in the session's own tables.
+struct TemporaryTablesLost: Error {
+    var reason: DatabaseError
+}
 
 /// Where transactions begin and end, and what holds for one.
 extension PostgresSession {
+    /// What the session had at a savepoint, beside what SQLite keeps.
+    struct Savepoint {
+        let name: String
+        let settings: Settings
+        let settingsAfter: SettingsAfter?
+        let unsaid: [Notices.Notice]
+        let cursors: Set<String>
+    }
+
     func beginUnit() {
         guard self.block == .idle else { return }
         self.block = .implicit
@@ -13,9 +28,15 @@ extension PostgresSession {
     func endImplicit() throws {
         try self.endTemporaryTables()
         try self.checkUniqueness(isEnd: true)
-        try self.sql.commit()
+        try self.commit()
         self.block = .idle
         self.endTransaction(isCommit: true)
+    }
+
+    private func commit() throws {
+        do { try self.sql.commit() } catch let reason as DatabaseError where !self.temporary.isEmpty {
+            throw TemporaryTablesLost(reason: reason)
+        }
     }
 
     /// `ON COMMIT` of those that the transaction may have changed.
@@ -36,12 +57,13 @@ extension PostgresSession {
     /// After an error.
     /// - Returns: what the client is to hear: where what the transaction has read never was, its error means nothing.
     func fail(_ error: any Error) -> any Error {
+        guard self.block != .failed else { return error }
         var error = error
         let keepsSavepoints = self.block == .open && self.sql.hasSavepoints && !(error is DatabaseError)
-        if !keepsSavepoints, self.block != .failed {
+        if !keepsSavepoints {
             do { try self.sql.rollback() } catch let other { error = other }
         }
-        self.block = self.block == .open || self.block == .failed ? .failed : .idle
+        self.block = self.block == .open ? .failed : .idle
         if !keepsSavepoints { self.endTransaction(isCommit: false) }
         return error
     }
@@ -63,11 +85,12 @@ extension PostgresSession {
                 try self.endTemporaryTables()
                 self.block = .idle
                 try self.checkUniqueness(isEnd: true)
-                try self.sql.commit()
+                try self.commit()
                 self.endTransaction(isCommit: true)
             case .failed:
                 tag = "ROLLBACK"
                 self.block = .idle
+                self.endTransaction(isCommit: false)
                 try self.sql.rollback()
             }
             self.isPastReturn = true
@@ -82,12 +105,26 @@ extension PostgresSession {
         case .savepoint(let name):
             try self.requireBlock("SAVEPOINT")
             try self.sql.savepoint(name)
+            self.savepoints.append(
+                Savepoint(
+                    name: name, settings: self.settings, settingsAfter: self.settingsAfter, unsaid: self.unsaid,
+                    cursors: Set(self.cursors.keys)))
         case .release(let name):
             try self.requireBlock("RELEASE SAVEPOINT")
-            guard try self.sql.release(name) else { throw Self.noSavepoint(name) }
+            guard let at = self.savepoints.lastIndex(where: { $0.name == name }), try self.sql.release(name) else {
+                throw Self.noSavepoint(name)
+            }
+            self.savepoints.removeSubrange(at...)
         case .rollbackTo(let name):
             try self.requireBlock("ROLLBACK TO SAVEPOINT")
-            guard try self.sql.rollback(to: name) else { throw Self.noSavepoint(name) }
+            guard let at = self.savepoints.lastIndex(where: { $0.name == name }), try self.sql.rollback(to: name) else {
+                throw Self.noSavepoint(name)
+            }
+            self.savepoints.removeSubrange((at + 1)...)
+            let saved = self.savepoints[at]
+            (self.settingsAfter, self.unsaid) = (saved.settingsAfter, saved.unsaid)
+            self.cursors = self.cursors.filter { saved.cursors.contains($0.key) }
+            self.take(saved.settings)
             self.block = .open
         default: break
         }

@@ -27,6 +27,7 @@ final class PostgresSession {
     /// What the transaction under way says when it is committed.
     var unsaid: [Notices.Notice] = []
     var block = Block.idle
+    var savepoints: [Savepoint] = []
     var statements: [String: Prepared] = [:]
     var portals: [String: Portal] = [:]
     var cursors: [String: Cursor] = [:]
@@ -48,8 +49,8 @@ final class PostgresSession {
     var holdsResults = false
     /// Messages of the extended protocol since the last time that nothing was open: to run them again.
     var unit: [ClientMessage] = []
-    /// The statement without a name as it was before them: they may bind it, and then put another in its place.
-    var unnamedBeforeUnit: Prepared?
+    /// The statement without a name and the portals as they were before them: they may use these, and then put others in their place.
+    var beforeUnit: (unnamed: Prepared?, portals: [String: Portal]) = (nil, [:])
 
     final class Facts {
         var user = ""
@@ -147,6 +148,11 @@ final class PostgresSession {
     /// - Throws: what ends the connection: a pool opens another one then, which may find a new database of that name.
     func tell(_ error: any Error) throws {
         if error as? DatabaseError == .dropped || error is LocksLost { throw PostgresError(error) }
+        if let lost = error as? TemporaryTablesLost {
+            var error = PostgresError(lost.reason)
+            error.hint = "The session ends, as its temporary tables cannot be put back. Connect anew."
+            throw error
+        }
         var error = PostgresError(error)
         if error.code == "57014", self.isTimedOut { error.message = "canceling statement due to statement timeout" }
         error.write(to: &self.out)
@@ -227,7 +233,6 @@ final class PostgresSession {
     }
 
     func ready() throws {
-        if self.block == .idle, !self.cursors.isEmpty { self.cursors = self.cursors.filter(\.value.isHeld) }
         if self.block == .idle, let mailbox { for notice in mailbox.take() { notice.write(to: &self.out) } }
         self.out.message("Z") { buffer in
             switch self.block {

@@ -39,7 +39,8 @@ enum WireValue {
         case .timestamp, .timestamptz:
             let microseconds = try integer()
             if let endless = self.endless(microseconds, Int64.self) { return endless }
-            guard microseconds.magnitude < 250_000_000_000_000_000 else { throw self.wrong(type) }
+            // 8,000 years, from 2000.
+            guard abs(microseconds / Moment.day) < 2_921_940 else { throw self.wrong(type) }
             return .text(Moment(microseconds: microseconds).timestamp)
         case .time:
             let time = try integer()

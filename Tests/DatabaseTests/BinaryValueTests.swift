@@ -11,6 +11,12 @@ import Testing
         #expect(try WireValue.decode([0x7f, 0xc0, 0, 0], as: PostgresType(.float4), isBinary: true) == .text("NaN"))
     }
 
+    @Test func theLastMomentOf9999IsTaken() throws {
+        let last = withUnsafeBytes(of: (2_921_940 * Moment.day - 1).bigEndian) { Array($0) }
+        #expect(
+            try WireValue.decode(last[...], as: .timestamptz, isBinary: true) == .text("9999-12-31 23:59:59.999999"))
+    }
+
     @Test func nothingTraps() {
         var state: UInt64 = 0x9e37_79b9_7f4a_7c15
         func random(_ count: Int) -> Int {

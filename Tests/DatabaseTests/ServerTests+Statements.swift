@@ -68,6 +68,44 @@ extension ServerTests {
         }
     }
 
+    /// Else a name would mean the table that it hid, all of a sudden.
+    @Test func temporaryTablesLastAsLongAsTheirSession() async throws {
+        try await Self.withServer(nodes: 2) { cluster, ports in
+            let (client, other) = (try Self.connect(ports[0]), try Self.connect(ports[1]))
+            _ = try client.query("create table t(n int); insert into t values (1)")
+            _ = try client.query("create temp table t(n int); insert into t values (7), (8)")
+            _ = try other.query("insert into t values (2)")
+            #expect(try client.query("delete from t where n > 7; select n from t").rows == [["7"]])
+            cluster.answerNext(.unknown)
+            #expect(throws: WireClient.Ended.self) { try client.query("drop table t; create table u(n int)") }
+            #expect(try other.query("select n from t order by n").rows == [["1"], ["2"]])
+        }
+    }
+
+    @Test func aStatementIsDescribedByTheTablesOfNow() async throws {
+        try await Self.withServer(nodes: 2) { _, ports in
+            let (client, other) = (try Self.connect(ports[0]), try Self.connect(ports[1]))
+            _ = try client.query("create table t(v date)")
+            _ = try other.query("drop table t; create table t(v int)")
+            let answer = try client.run("insert into t values ($1) returning v", ["5"])
+            #expect(answer.rows == [["5"]] && answer.types == [23])
+        }
+    }
+
+    @Test func aPortalRunsOnceAndWhatIsRolledBackIsNotSaid() async throws {
+        try await Self.withServer { _, ports in
+            let client = try Self.connect(ports[0])
+            _ = try client.query("create table t(n int); listen news")
+            client.message("P", [0], Array("insert into t values (1)".utf8) + [0], [0, 0])
+            client.message("B", [0, 0, 0, 0, 0, 0, 0, 0])
+            for _ in 0..<2 { client.message("E", [0, 0, 0, 0, 0]) }
+            client.message("S")
+            #expect(try client.answer().errors == ["55000"])
+            let said = "begin; savepoint s; notify news, 'no'; rollback to s; notify news, 'yes'; commit"
+            #expect(try client.query(said).notices == [["news", "yes"]])
+        }
+    }
+
     @Test func whoAsksForOldStatesWhenItConnectsNeedsNoOtherNode() async throws {
         try await Self.withServer { cluster, ports in
             let client = try WireClient(port: ports[0], options: "-c kintsugi.read=stale")

@@ -22,3 +22,57 @@ select count(*) from (select generate_series(1, '3') limit 10) s;
 --> 3
 select count(*) from generate_series('2020-01-01'::timestamp, '2020-01-03', '1 day');
 --> 3
+create table page(id int, at timestamp, u uuid, b bytea, a int[], m numeric(5,1)[], t time);
+-->
+insert into page values (2, '2024-01-01', 'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11', '\x00ff', array[1::int8], array[1.16], '01:02+00'::timetz);
+-->
+select (at, id) > ('2024-01-01T00:00:00', 1), ('2024-01-01T00:00:00', 3) > (at, id), (at, id) is distinct from ('2024-01-01', 2) from page;
+--> t,t,f
+select (u, id) in (('A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11', 2), (null, 3)) from page;
+--> t
+select b = any('{"\\x00ff"}'), b <> all('{"\\x00ff"}'), a, m, t from page;
+--> t,f,{1},{1.2},01:02:00
+select id from page offset null;
+--> 2
+select interval '1 day' / 7, interval '1 month' / 3;
+--> 03:25:42.857143,10 days
+prepare typed(bool, bool, int) as select case when id = 2 then $1 else $2 end, coalesce($3, $3) + 1 from page;
+-->
+execute typed(true, false, 1);
+--> t,2
+prepare cut as select $1::varchar(2);
+-->
+execute cut('abc');
+--> ab
+begin;
+-->
+set local application_name = 'first';
+-->
+savepoint s;
+-->
+set application_name = 'second';
+-->
+declare late cursor with hold for select 1;
+-->
+rollback to s;
+-->
+show application_name;
+--> first
+declare kept cursor with hold for select 2;
+-->
+commit;
+-->
+select current_setting('application_name') = 'second';
+--> f
+fetch late;
+--> error 34000
+begin;
+-->
+declare undone cursor with hold for select 3;
+-->
+rollback;
+-->
+fetch undone;
+--> error 34000
+fetch kept;
+--> 2
