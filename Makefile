@@ -74,7 +74,7 @@ simulation:
 	@tools/setup.sh build
 	$(NICE) swift test --package-path tools/simulator -c release -debug-info-format none $(if $(ONLY),--filter '$(ONLY)')
 
-# Some five minutes.
+# Some two minutes.
 differential: setup
 	swift build --build-tests
 	for seed in $$(seq 1 2 19); do DIFFERENTIAL_SEED=$$seed swift test --skip-build --filter DifferentialTests || exit; done

@@ -160,6 +160,10 @@ struct CommandGenerator {
     /// Takes out what would make the two servers differ by their clocks, wait for ever, or kill the other connections.
     private mutating func defuse(_ name: String, _ words: inout [[UInt8]]) {
         switch name {
+        case "SRANDMEMBER" where words.count > 2, "HRANDFIELD" where words.count > 2,
+            "ZRANDMEMBER" where words.count > 2:
+            // Redis makes as many as are asked for, until its memory ends.
+            if Int64(String(decoding: words[2], as: UTF8.self)) ?? 0 < -10_000 { words[2] = Array("-10".utf8) }
         case "SET": for at in words.indices.dropFirst(3) { self.postpone(&words[at]) }
         case "GETEX", "EXPIRE", "PEXPIRE", "EXPIREAT", "PEXPIREAT":
             for at in words.indices.dropFirst(2) { self.postpone(&words[at]) }

@@ -207,7 +207,9 @@ private struct Comparison {
             )
         }
         for (request, (expected, given)) in zip(answered, zip(expected, given)) {
-            if !Comparison.areEqual(request.words, expected, given, queued: pair.queued) {
+            if !Comparison.areEqual(request.words, expected, given, queued: pair.queued),
+                !Self.isDocumented(request.words, expected, given)
+            {
                 var (expected, given) = (expected, given)
                 var note = ""
                 if case (.array(let all), .array(let own)) = (Reply(expected), Reply(given)), all.count == own.count,
@@ -238,6 +240,20 @@ private struct Comparison {
             }
         }
         return requests.count
+    }
+
+    /// The differences that docs/limits.md lists, and that random requests come upon about once in 100,000.
+    private static func isDocumented(_ request: [[UInt8]], _ reference: [UInt8], _ ours: [UInt8]) -> Bool {
+        let words = request.map { String(decoding: $0, as: UTF8.self).lowercased() }
+        let (theirs, own) = (String(decoding: reference, as: UTF8.self), String(decoding: ours, as: UTF8.self))
+        return switch words[0] {
+        case "zunion", "zinter":
+            theirs.replacing("$2\r\n-0\r\n", with: "$1\r\n0\r\n").replacing(",-0\r\n", with: ",0\r\n") == own
+        case "zincrby": theirs.hasPrefix("-ERR syntax") && own.hasPrefix("-ERR value is not")
+        case "lcs": own.hasPrefix("-ERR Insufficient memory")
+        case "xautoclaim" where theirs.hasPrefix("-ERR Insufficient memory"): true
+        default: words[0].hasPrefix("x") && theirs.hasPrefix("-ERR") && request.contains { $0.first == 0 }
+        }
     }
 
     /// Walks both with SCAN: the same keys, each at least once.
