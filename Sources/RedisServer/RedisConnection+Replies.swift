@@ -136,7 +136,8 @@ extension RedisConnection {
         self.local.removeAll()
         body(&self.local)
         self.local.bytes.withUnsafeBytes { self.server.statistics.replied($0) }
-        if self.replyMode == .off || self.replyMode == .skip { return }
+        // What confirms a subscription is pushed, and no reply.
+        if self.replyMode == .off || self.replyMode == .skip, self.local.bytes.first != UInt8(ascii: ">") { return }
         if self.owed.isEmpty {
             self.local.bytes.withUnsafeBytes { ReplyConversion.append($0, version: self.version, to: &self.output) }
             self.markDirty()

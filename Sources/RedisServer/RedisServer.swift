@@ -274,7 +274,7 @@ package final class RedisServer {
     func closed(_ connection: RedisConnection) {
         guard self.connections.removeValue(forKey: connection.id) != nil else { return }
         self.unsubscribe(connection)
-        self.endWaiting(connection, isGone: true)
+        self.endWaiting(connection, takesNothing: true)
         self.monitors.remove(connection.id)
         self.backend?.closed(connection.id)
         if self.connections.isEmpty { self.whenEmpty?.succeed() }

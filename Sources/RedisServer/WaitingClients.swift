@@ -26,8 +26,11 @@ struct WaitingClients {
         /// Why it waits no longer, once what is on its way has brought nothing.
         var end: End?
 
+        private var id: CommandID? { self.command.withUnsafeBytes { CommandReader($0)?.id } }
+        /// The key that it moves an element to may be of another kind: of that its client has to hear.
+        var moves: Bool { self.id == .blmove || self.id == .brpoplpush }
         /// XREADGROUP alone is told that its key went: the others wait for the next of that name.
-        var isOfGroup: Bool { self.command.withUnsafeBytes { CommandReader($0)?.id } == .xreadgroup }
+        var isOfGroup: Bool { self.id == .xreadgroup }
     }
 
     /// Why a client waits no longer, without what it waited for.
@@ -90,7 +93,8 @@ struct WaitingClients {
         let isNothing = reply.elementsEqual("*-1\r\n".utf8) || reply.elementsEqual("_\r\n".utf8)
         if self.clients[at].hasWaited, reply.starts(with: Array("-NOGROUP".utf8)) { return .isOver(.groupGone) }
         // While it waited the key became one of another kind: there may be a right one later.
-        let isOther = self.clients[at].hasWaited && reply.starts(with: Array("-WRONGTYPE".utf8))
+        let isOther =
+            self.clients[at].hasWaited && !self.clients[at].moves && reply.starts(with: Array("-WRONGTYPE".utf8))
         guard isNothing || isOther else { return .answered }
         self.clients[at].hasWaited = true
         if let end = self.clients[at].end { return .isOver(end) }
@@ -149,7 +153,7 @@ extension RedisServer {
     func goesOnWaiting(_ connection: RedisConnection, _ reply: UnsafeRawBufferPointer) -> Bool {
         switch self.spaces[connection.space]?.waiting.replied(connection.id, reply, now: .now()) {
         case .answered, nil:
-            self.endWaiting(connection)
+            self.endWaiting(connection, takesNothing: reply.first == UInt8(ascii: "-"))
             return false
         case .isOver(let end):
             self.endWaiting(connection)
@@ -176,12 +180,12 @@ extension RedisServer {
     }
 
     /// The client has its reply, or is gone. Who waits behind it may have to take its place: for elements that came while it
-    /// asked; and where it is gone, for those that it was to ask for.
-    func endWaiting(_ connection: RedisConnection, isGone: Bool = false) {
+    /// asked; and where it is gone or was refused, for those that it was to ask for.
+    func endWaiting(_ connection: RedisConnection, takesNothing: Bool = false) {
         guard let clients = self.spaces[connection.space], let ended = clients.waiting.remove(connection.id) else {
             return
         }
-        if ended.isAskedAgain || isGone && ended.isAsked { for key in ended.keys { self.wake(key, clients) } }
+        if ended.isAskedAgain || takesNothing && ended.isAsked { for key in ended.keys { self.wake(key, clients) } }
         self.tellAwaited(clients)
     }
 

@@ -48,6 +48,15 @@ import Testing
     }
 
     /// Who goes is not counted any more.
+    @Test func whoWantsNoRepliesHearsOfItsSubscriptions() throws {
+        let pair = try ServerPair(version: "3")
+        defer { pair.stop() }
+        for socket in [pair.theirs, pair.ours] {
+            _ = socket.push(encode(["CLIENT", "REPLY", "OFF"].map { Array($0.utf8) }))
+        }
+        for verb in ["SUBSCRIBE", "UNSUBSCRIBE"] { try pair.compare([verb, "a"].map { Array($0.utf8) }) }
+    }
+
     @Test func aClosedConnectionListensNoMore() throws {
         let server = try TestServer()
         defer { try? server.stop() }

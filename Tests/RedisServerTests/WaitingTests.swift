@@ -82,6 +82,21 @@ import Testing
         #expect(try waiter.ask("PING") == "+PONG\r\n")
     }
 
+    @Test func whoWaitsToMoveHearsOfATargetOfAnotherKind() throws {
+        let server = try TestServer(isDeferred: true)
+        defer { try? server.stop() }
+        let (waiter, other) = (try server.connect(), try server.connect())
+        _ = try other.ask("SET", "b", "text")
+        _ = waiter.push(encode(["BRPOPLPUSH", "a", "b", "0"].map { Array($0.utf8) }))
+        while try !other.ask("INFO", "clients").contains("blocked_clients:1") {}
+        let next = try server.connect()
+        _ = next.push(encode(["BRPOPLPUSH", "a", "c", "0"].map { Array($0.utf8) }))
+        while try !other.ask("INFO", "clients").contains("blocked_clients:2") {}
+        _ = try other.ask("RPUSH", "a", "x")
+        #expect(try waiter.replies(to: [], count: 1)[0].starts(with: Array("-WRONGTYPE".utf8)))
+        #expect(try Reply(next.replies(to: [], count: 1)[0]).bytes == Array("x".utf8))
+    }
+
     /// Who waits for a list goes on waiting while another kind of value has its name.
     @Test func anotherKindOfValueIsNoAnswer() throws {
         let server = try TestServer(isDeferred: true)
