@@ -1,14 +1,16 @@
 #!/usr/bin/env python3
 """Money moves between accounts of a database while nodes are killed: none is made or lost, and nothing happens twice.
 
-    bank.py --kintsugi .build/release/kintsugi --kills 20
+    bank.py --kintsugi .build/release/kintsugi --kills 20 [--strategy in-sync]
 
-Three nodes on this machine, clients at each. Half of them move money in transactions, which a kill may cut (40001: they run it
-again). The others add a row with each statement, and count what they were told; a statement by itself is to see no error at a
-node that lives. Kills alternate between SIGKILL of the leader and of another node. Needs psycopg 3.
+Three nodes on this machine, clients at each. A third of them move money in transactions, which a kill may cut (40001: they run it
+again). A third add a row with each statement, and count what they were told; a statement by itself is to see no error at a node
+that lives. The others read lists and append to them in serializable transactions, which `appends.py` judges.
+Kills alternate between SIGKILL of the leader and of another node. Needs psycopg 3.
 """
 
 import argparse
+import itertools
 import json
 import os
 import random
@@ -20,6 +22,8 @@ import threading
 import time
 
 import psycopg
+
+import appends
 
 ACCOUNTS, BALANCE = 50, 1000
 
@@ -89,6 +93,57 @@ class Adder(Client):
             self.is_open = False
 
 
+class Appender(Client):
+    """Lists are few at a time, and new ones come in place of old ones, so that they stay short."""
+
+    values = itertools.count(1)
+
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.history = []
+
+    def step(self):
+        transaction = appends.Transaction([], time.monotonic())
+        self.history.append(transaction)
+        try:
+            with self.connection.transaction():
+                self.connection.execute("set transaction isolation level serializable")
+                for _ in range(self.random.randint(1, 4)):
+                    value = next(self.values)
+                    key = value // 200 + self.random.randrange(4)
+                    if self.random.random() < 0.5:
+                        transaction.steps.append(("append", key, value))
+                        self.connection.execute(
+                            "insert into list values (%s, %s) on conflict (key) do update set items = list.items || excluded.items",
+                            (key, f"{value} "))
+                    else:
+                        row = self.connection.execute("select items from list where key = %s", (key,)).fetchone()
+                        transaction.steps.append(("read", key, numbers(row[0]) if row else []))
+        except psycopg.errors.SerializationFailure:
+            transaction.outcome = "undone"
+            raise
+        transaction.ended, transaction.outcome = time.monotonic(), "committed"
+
+
+class Wanderer(Adder):
+    """Writes at the node that is to be killed, and goes on at another one then."""
+
+    ports = []
+
+    def lost(self):
+        super().lost()
+        self.port = self.ports[(self.ports.index(self.port) + 1) % len(self.ports)]
+
+    def step(self):
+        if self.connection.info.port != self.port:
+            return self.connection.close()
+        super().step()
+
+
+def numbers(text):
+    return [int(word) for word in text.split()]
+
+
 def longest_gap(answers, begin, end):
     times = [begin] + [t for t in answers if begin < t < end] + [end]
     return max(later - earlier for earlier, later in zip(times, times[1:]))
@@ -98,8 +153,10 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--kintsugi", default=".build/release/kintsugi")
     parser.add_argument("--kills", type=int, default=20)
-    parser.add_argument("--clients", type=int, default=2, help="of each kind at each node")
+    parser.add_argument("--clients", type=int, default=1, help="of each kind at each node")
+    parser.add_argument("--strategy", default="consensus")
     options = parser.parse_args()
+    appends.try_the_judge()
     program = os.path.abspath(options.kintsugi)
 
     with tempfile.TemporaryDirectory(prefix="kintsugi-bank-") as directory:
@@ -116,33 +173,43 @@ def main():
 
 
 def drill(options, kintsugi, ports):
-    kintsugi("space", "create", "bank", "--kind", "database")
+    kintsugi("space", "create", "bank", "--kind", "database", "--strategy", options.strategy)
     first = psycopg.connect(f"host=127.0.0.1 port={ports[1]} dbname=bank user=bank", autocommit=True)
     first.execute("create table account(id int primary key, balance int not null check (balance >= 0))")
     first.execute("create table entry(client int, number int, primary key (client, number))")
+    first.execute("create table list(key int primary key, items text)")
     first.execute("insert into account select i, %s from generate_series(0, %s) i", (BALANCE, ACCOUNTS - 1))
     stop = threading.Event()
     clients = [
-        kind(node * 100 + place * 2 + index, port, stop)
-        for node, port in ports.items() for place in range(options.clients) for index, kind in enumerate((Mover, Adder))
+        kind(node * 100 + place * 3 + index, port, stop)
+        for node, port in ports.items() for place in range(options.clients) for index, kind in enumerate((Mover, Adder, Appender))
     ]
+    wanderer = Wanderer(0, ports[1], stop)
+    wanderer.ports = list(ports.values())
+    # Serializable transactions are cut by any other's write: their gaps say nothing.
+    steady = [client for client in clients if not isinstance(client, Appender)]
+    clients.append(wanderer)
     for client in clients:
         client.start()
     time.sleep(2)
     gaps = {"nobody": [], "leader": [], "other": []}
+    returns = []
     for kill in range(options.kills):
         leads = next(space["leader"] for space in kintsugi("space", "list")["spaces"] if space["name"] == "bank")
         kind = "leader" if kill % 2 == 0 else "other"
         victim = leads if kind == "leader" else next(node for node in ports if node != leads)
+        wanderer.port = ports[victim]
+        time.sleep(0.2)
         begin = time.monotonic()
-        gaps["nobody"].append(max(longest_gap(client.answers, begin - 1, begin) for client in clients))
+        gaps["nobody"].append(max(longest_gap(client.answers, begin - 0.5, begin) for client in steady))
         kintsugi("cluster", "kill", "--node", str(victim))
-        time.sleep(1)
+        time.sleep(0.5)
         end = time.monotonic()
-        alive = [client for client in clients if client.port != ports[victim]]
+        alive = [client for client in steady if client.port != ports[victim]]
         gaps[kind].append(max(longest_gap(client.answers, begin, end) for client in alive))
+        returns.append(longest_gap(wanderer.answers, begin, end))
         kintsugi("cluster", "restart", "--node", str(victim))
-        time.sleep(1)
+        time.sleep(0.5)
     stop.set()
     for client in clients:
         client.join(20)
@@ -152,9 +219,17 @@ def drill(options, kintsugi, ports):
     adders = [client for client in clients if isinstance(client, Adder)]
     lost = sum(max(0, client.acknowledged - rows.get(client.number, 0)) for client in adders)
     extra = sum(max(0, rows.get(client.number, 0) - client.acknowledged - client.doubtful) for client in adders)
+    history = [transaction for client in clients if isinstance(client, Appender) for transaction in client.history]
+    final = {key: numbers(items) for key, items in check.execute("select key, items from list")}
+    problems = appends.judge(history, final)
     errors = [error for client in clients for error in client.errors]
     print(f"{sum(len(client.answers) for client in clients)} acknowledged, {sum(c.cut for c in clients)} transactions cut")
     print(f"money: {total}, {ACCOUNTS * BALANCE} wanted; rows lost {lost}, rows too many {extra}")
+    committed = sum(transaction.outcome == "committed" for transaction in history)
+    print(f"lists: {committed} of {len(history)} transactions committed, {len(problems)} anomalies")
+    for problem in problems[:5]:
+        print("  " + problem[:1000])
+    print(f"a client of the killed node, until another one answers: median {statistics.median(returns) * 1000:.0f} ms")
     for kind, found in gaps.items():
         if found:
             print(
@@ -163,7 +238,7 @@ def drill(options, kintsugi, ports):
     print(f"{len(errors)} errors at nodes that lived")
     for error in sorted(set(errors))[:5]:
         print("  " + error.strip())
-    return total != ACCOUNTS * BALANCE or lost or extra or errors
+    return total != ACCOUNTS * BALANCE or lost or extra or errors or problems
 
 
 if __name__ == "__main__":

@@ -2,16 +2,18 @@
 """How fast objects come and go: `Benchmarks/objects.py [PROGRAM | http://HOST:PORT] [MEASUREMENT …]`.
 
 Of three nodes on loopback, or of any other S3 server that takes AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and has a bucket `photos`.
-Needs boto3 and wrk. Measurements: large, small, slow, beside, KILL, STOP, film, names; all but the first three need a cluster of our
+Needs boto3 and wrk. Measurements: large, small, slow, beside, KILL, STOP, film, names, rot; all but the first three need a cluster of our
 own. `slow` has clients that read nothing, and uploads that stand still, beside another client's transfers.
 `film` is one object of GIGABYTES (20) that goes up in parts and comes back; KINTSUGI_MAX_MEMORY is the nodes'. `names` lists OBJECTS
 (50000), and starts all nodes again."""
 
+import glob
 import hashlib
 import hmac
 import http.client
 import json
 import os
+import random
 import re
 import shutil
 import socket
@@ -170,6 +172,39 @@ def small(server):
         rate, p99 = (re.search(pattern, told).group(1) for pattern in [r"Requests/sec:\s+(\S+)", r"99%\s+(\S+)"])
         errors = re.search(r"Non-2xx.*", told)
         print(f"{method} of 4 KiB, 32 connections: {rate}/s, p99 {p99} {errors.group(0) if errors else ''}", flush=True)
+    times = []
+    for number in range(200):
+        began = time.monotonic()
+        server.s3.put_object(Bucket=BUCKET, Key=f"small/{number}", Body=b"x" * 4096)
+        times.append(time.monotonic() - began)
+    print(f"boto3's put_object of 4 KiB, one caller: p50 {sorted(times)[100] * 1000:.1f} ms", flush=True)
+
+
+def rot(server, cluster):
+    """50 bits flip in one node's contents, each in another object, while it is stopped."""
+    objects = {f"rot/{number}": os.urandom(MIB) for number in range(60)}
+    for key, contents in objects.items():
+        server.s3.put_object(Bucket=BUCKET, Key=key, Body=contents)
+    time.sleep(2)
+    cluster.run("cluster", "kill", "--node", "2")
+    rotten = set()
+    for path in glob.glob(f"{cluster.directory}/2/chunks/*.chunks"):
+        with open(path, "r+b") as file:
+            segment = file.read()
+            for key in list(objects)[:50]:
+                if (at := segment.find(random.choice([objects[key][at:at + 16] for at in range(100, MIB, 4096)]))) >= 0:
+                    os.pwrite(file.fileno(), bytes([segment[at] ^ 1 << random.randrange(8)]), at)
+                    rotten.add(key)
+    cluster.run("cluster", "restart", "--node", "2")
+
+    def wrong(node):
+        s3 = cluster.client(node)
+        return sum(s3.get_object(Bucket=BUCKET, Key=key)["Body"].read() != contents for key, contents in objects.items())
+
+    print(f"{len(rotten)} objects rotten at one node; read wrongly, by node: {[wrong(node) for node in cluster.nodes]}")
+    time.sleep(10)
+    ledger = json.dumps(cluster.run("incidents"))
+    print(f"named in incidents: {len(rotten & set(re.findall(r'rot/[0-9]+', ledger)))}; {cluster.run('files', 'check', BUCKET)}")
 
 
 class Film:
@@ -352,8 +387,8 @@ def main():
             for name in wanted:
                 if name in ["large", "small", "slow"]:
                     {"large": large, "small": small, "slow": slow}[name](server)
-                elif name in ["beside", "film", "names"]:
-                    {"beside": beside, "film": film, "names": names}[name](server, cluster)
+                elif name in ["beside", "film", "names", "rot"]:
+                    {"beside": beside, "film": film, "names": names, "rot": rot}[name](server, cluster)
                 else:
                     gap(server, cluster, name)
         finally:

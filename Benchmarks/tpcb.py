@@ -79,10 +79,22 @@ class Kintsugi:
         subprocess.run([self.program, "cluster", "stop", "--dir", self.directory], capture_output=True)
 
 
-def measure(server, clients, seconds, script):
+def busy_seconds():
+    """Of all processors, since the machine began: nothing else is to run."""
+    with open("/proc/stat") as file:
+        user, nice, system, _, _, interrupts, soft = map(int, file.readline().split()[1:8])
+    return (user + nice + system + interrupts + soft) / os.sysconf("SC_CLK_TCK")
+
+
+def measure(server, clients, seconds, script, is_stale):
+    """Transactions a second, and microseconds of processor time for each, beside pgbench's own."""
     options = ["-f", script] if script else []
-    text = run(*server.client("pgbench"), "-n", "-M", "prepared", "-c", str(clients), "-T", str(seconds), "-s", "10", *options, server.database)
-    return float(re.search(r"tps = ([0-9.]+)", text)[1])
+    environment = dict(os.environ, PGOPTIONS="-c kintsugi.read=stale" if is_stale else "")
+    before = busy_seconds() - sum(os.times()[2:4])
+    text = run(*server.client("pgbench"), "-n", "-M", "prepared", "-c", str(clients), "-T", str(seconds), "-s", "10", *options,
+               server.database, env=environment)
+    count = int(re.search(r"actually processed: (\d+)", text)[1])
+    return float(re.search(r"tps = ([0-9.]+)", text)[1]), (busy_seconds() - sum(os.times()[2:4]) - before) / count * 1e6
 
 
 def main():
@@ -95,7 +107,7 @@ def main():
     servers = []
     with tempfile.TemporaryDirectory(prefix="kintsugi-tpcb-") as directory:
         scripts = {"TPC-B": None}
-        for name, text in (("one-row update", UPDATE), ("point read", READ)):
+        for name, text in (("one-row update", UPDATE), ("point read", READ), ("point read, stale", READ)):
             scripts[name] = f"{directory}/{name.split()[-1]}.sql"
             with open(scripts[name], "w") as file:
                 file.write(text)
@@ -104,15 +116,15 @@ def main():
             servers.append(Kintsugi(os.path.abspath(options.program), directory, 17500))
             for server in servers:
                 run(*server.client("pgbench"), "-i", "-q", "-s", "10", server.database)
-            print(f"{'transactions a second, median':32}{'clients':>8}{'PostgreSQL':>12}{'Kintsugi':>12}{'ratio':>8}")
+            print(f"{'transactions a second, median':32}{'clients':>8}{'PostgreSQL':>12}{'Kintsugi':>12}{'ratio':>8}{'processor time':>18}")
             for name, script in scripts.items():
                 for clients in (1, 16):
                     found = {server.name: [] for server in servers}
                     for _ in range(options.rounds):
                         for server in servers:
-                            found[server.name].append(measure(server, clients, options.seconds, script))
-                    theirs, ours = (statistics.median(found[server.name]) for server in servers)
-                    print(f"{name:32}{clients:8}{theirs:12.0f}{ours:12.0f}{ours / theirs:8.2f}", flush=True)
+                            found[server.name].append(measure(server, clients, options.seconds, script, "stale" in name))
+                    (theirs, their_time), (ours, our_time) = (map(statistics.median, zip(*found[server.name])) for server in servers)
+                    print(f"{name:32}{clients:8}{theirs:12.0f}{ours:12.0f}{ours / theirs:8.2f}{our_time / their_time:18.2f}", flush=True)
         finally:
             for server in servers:
                 server.stop()
