@@ -126,8 +126,9 @@ def large(cluster, count):
     gap("a checkpoint", 10, export)
     gap("the leader's death", 2, lambda: cluster.run("kill", "--node", str(leader)))
     cluster.run("restart", "--node", str(leader))
-    time.sleep(15)
-    gap("DEL", 3, lambda: redis.Redis(port=other).delete("z"))
+    time.sleep(30)
+    # No longer: a virtual machine may stand still 2 s after much memory was freed (docs/performance.md).
+    gap("DEL", 2, lambda: redis.Redis(port=other).delete("z"))
 
 
 def event(number):

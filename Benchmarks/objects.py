@@ -181,8 +181,9 @@ def small(server):
 
 
 def rot(server, cluster):
-    """50 bits flip in one node's contents, each in another object, while it is stopped."""
-    objects = {f"rot/{number}": os.urandom(MIB) for number in range(60)}
+    """50 bits flip in one node's contents, each in another object, while it is stopped. Not in the last 20 MB that it wrote: what is
+    bad there a start takes for torn, and it is fetched without an incident."""
+    objects = {f"rot/{number}": os.urandom(MIB) for number in range(80)}
     for key, contents in objects.items():
         server.s3.put_object(Bucket=BUCKET, Key=key, Body=contents)
     time.sleep(2)
@@ -204,7 +205,8 @@ def rot(server, cluster):
     print(f"{len(rotten)} objects rotten at one node; read wrongly, by node: {[wrong(node) for node in cluster.nodes]}")
     time.sleep(10)
     ledger = json.dumps(cluster.run("incidents"))
-    print(f"named in incidents: {len(rotten & set(re.findall(r'rot/[0-9]+', ledger)))}; {cluster.run('files', 'check', BUCKET)}")
+    booked = len(re.findall(r"/rot/\d+", ledger)) + sum(map(int, re.findall(r"and (\d+) more", ledger)))
+    print(f"booked as repaired: {booked}; chunks short of copies: {cluster.run('files', 'check', BUCKET)['short']}")
 
 
 class Film:
