@@ -107,7 +107,8 @@ extension Database {
                         step = .seize(tenure: holder.tenure)
                     }
                 }
-                if self.isGathering { deadline = min(deadline, self.gathersUntil) }
+                // Not `isGathering`: its time may have ended since `nextCommit` looked, and nobody would wake this thread.
+                if !self.unsent.isEmpty { deadline = min(deadline, self.gathersUntil) }
                 if let step, !self.isBusy {
                     self.isBusy = true
                     return step
