@@ -76,9 +76,14 @@ package final class Server: Sendable {
         let loop = group.next()
         // Made here and not on the core loop, whose threads would share its descriptors; and before the core loop has
         // descriptors of its own: each loop wakes the other through a descriptor that both have to know by one number.
+        //
+        // No task is resumed by the core loop: all its answers go by this one. Else:
+        // 1. The core loop resumes this task. No thread of the pool is idle, so it begins one, which has its descriptors.
+        // 2. The task closes the heartbeats' socket, by a number that there means a client's connection, or nothing.
+        // 3. The node begins anew, and finds its own port taken.
         let servers = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         // Before anything else is opened, so that the loop has no copy of it.
-        _ = try? await loop.submit { kintsugi_close_sockets_first() }.get()
+        _ = try? await loop.submit { kintsugi_close_sockets_first() }.hop(to: servers.next()).get()
         let outcome: Result<Void, ServerError>
         do {
             try await self.serveOn(loop: loop, servers: servers.next(), logger: logger, ready: ready)
@@ -246,7 +251,8 @@ package final class Server: Sendable {
                 inbox.attach(runtime)
                 let bound = NIOLoopBound(runtime, eventLoop: loop)
                 return runtime.listen().map { bound }
-            }.flatMap { $0 }.flatMapError { error in loop.makeFailedFuture(Self.explain(error, configuration)) }.get()
+            }.flatMap { $0 }.flatMapError { error in loop.makeFailedFuture(Self.explain(error, configuration)) }
+                .hop(to: servers).get()
         } catch {
             // It never began: nobody else ends it.
             end.fail(error)
@@ -254,7 +260,7 @@ package final class Server: Sendable {
         }
         loop.execute {
             runtime.value.onReady = {
-                ready(runtime.value.addresses)
+                servers.execute { [addresses = runtime.value.addresses] in ready(addresses) }
                 snapshots.perform {
                     SpareRoom.make(in: configuration.directory, segmentBytes: configuration.segmentBytes)
                 }
@@ -263,6 +269,7 @@ package final class Server: Sendable {
         }
         let stop: @Sendable () -> Void = { loop.execute { runtime.value.stop() } }
         let ask: @Sendable (Question, @escaping @Sendable (SpaceAnswer) -> Void) -> Void = { question, answer in
+            let answer: @Sendable (SpaceAnswer) -> Void = { reply in servers.execute { answer(reply) } }
             loop.execute {
                 switch question {
                 case .read(let query): runtime.value.read(query, in: .default) { answer($0) }
@@ -276,15 +283,15 @@ package final class Server: Sendable {
             return state.isRequested
         }
         if isRequested { stop() }
-        let outcome = try await end.futureResult.get()
+        let outcome = try await end.futureResult.hop(to: servers).get()
         self.stopping.withLock { $0.ask = nil }
         // Clients read their last replies; who waited for a node that begins anew hears `LOADING`.
         let lingering: TimeAmount = if case .stopped = outcome { .milliseconds(500) } else { .milliseconds(20) }
         try? await loop.flatSubmit {
             if !runtime.value.hasServed { runtime.value.redis.endAfterReplies() }
             return runtime.value.redis.ended(within: lingering)
-        }.get()
-        try? await loop.submit { runtime.value.close() }.get()
+        }.hop(to: servers).get()
+        try? await loop.submit { runtime.value.close() }.hop(to: servers).get()
         return outcome
     }
 

@@ -15,7 +15,7 @@ struct PlacementCommandTests {
             return done.stdout + done.stderr
         def serve(*words):
             command = ["setpriv", "--pdeathsig", "KILL", program, "serve", *words]
-            return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
+            return subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
         def client(node): return redis.Redis(port=int(ports[node - 1]), db=16, socket_timeout=30)
         def space(): return json.loads(kintsugi("space list"))["spaces"][1]
         def holders():
@@ -130,6 +130,7 @@ struct PlacementCommandTests {
             kintsugi("space create carts --strategy in-sync --copies 2")
             carts = redis.Redis(port=int(ports[0]), db=17)
             assert carts.set("x", 1) and client(1).pipeline(False).set("y", 1).wait(2, 10000).execute() == [True, 2]
+            until(lambda: json.loads(kintsugi("space list"))["spaces"][2]["survives"] == 1)
             kintsugi("cluster kill --node 4")
             assert carts.set("x", 2)
             kintsugi("cluster kill --node 5"), kintsugi("cluster restart --node 4")
