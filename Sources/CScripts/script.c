@@ -15,8 +15,6 @@ enum {
     STEP_WORK = 8,
     ALLOCATION_WORK = 200,
 };
-/// About two seconds.
-static const int64_t MOST_WORK = 2000000000;
 
 _Thread_local kintsugi_script *running;
 
@@ -25,8 +23,8 @@ static pthread_mutex_t turn = PTHREAD_MUTEX_INITIALIZER;
 static bool is_open;
 /// Whose bytes are in the arena; null where nobody needs them.
 static kintsugi_script *present;
-/// What every script begins with.
-static buffer image;
+/// What every script begins with, by whether its tables are sealed.
+static buffer images[2];
 static lua_State *state;
 /// One stack is kept for the next.
 static char *spare_stack;
@@ -41,7 +39,7 @@ void did_work(int64_t work) {
     kintsugi_script *script = running;
     if (!script) return;
     script->work += work;
-    if (script->work > MOST_WORK) leave(KINTSUGI_SCRIPT_ENDED);
+    if (script->work > KINTSUGI_SCRIPT_MOST_WORK) leave(KINTSUGI_SCRIPT_ENDED);
     if (script->work - script->turn_began > script->turn_limit) leave(KINTSUGI_SCRIPT_PAUSED);
 }
 
@@ -57,7 +55,7 @@ static void count_steps(lua_State *L, lua_Debug *where) {
     did_work(HOOK_STEPS * STEP_WORK);
 }
 
-static bool make_image(void) {
+static bool make_images(void) {
     if (!arena_open()) return false;
     arena_clear();
     state = lua_newstate(allocate, NULL);
@@ -65,7 +63,10 @@ static bool make_image(void) {
     open_libraries(state);
     lua_sethook(state, count_steps, LUA_MASKCOUNT, HOOK_STEPS);
     lua_gc(state, LUA_GCCOLLECT, 0);
-    buffer_put(&image, ARENA_BASE, arena_used());
+    buffer_put(&images[0], ARENA_BASE, arena_used());
+    seal_libraries(state);
+    lua_gc(state, LUA_GCCOLLECT, 0);
+    buffer_put(&images[1], ARENA_BASE, arena_used());
     return true;
 }
 
@@ -231,7 +232,8 @@ static void enter(kintsugi_script *script) {
         memcpy(ARENA_BASE, script->aside.bytes, script->aside.count);
         return;
     }
-    if (!begin_compiled(script)) memcpy(ARENA_BASE, image.bytes, image.count);
+    const buffer *image = &images[script->is_sealed];
+    if (!begin_compiled(script)) memcpy(ARENA_BASE, image->bytes, image->count);
     script->stack = spare_stack;
     spare_stack = NULL;
     if (!script->stack) {
@@ -249,7 +251,7 @@ static void enter(kintsugi_script *script) {
 
 kintsugi_script_event kintsugi_script_run(kintsugi_script *script, int64_t work) {
     pthread_mutex_lock(&turn);
-    if (!is_open) is_open = make_image();
+    if (!is_open) is_open = make_images();
     if (!is_open) {
         pthread_mutex_unlock(&turn);
         return KINTSUGI_SCRIPT_NO_ARENA;
@@ -269,9 +271,13 @@ void kintsugi_script_is_library(kintsugi_script *script, const char *function) {
     script->function = function ? strdup(function) : NULL;
 }
 
+void kintsugi_script_seal(kintsugi_script *script) { script->is_sealed = 1; }
+
 void kintsugi_script_only_compile(kintsugi_script *script) { script->only_compiles = 1; }
 
 int64_t kintsugi_script_work(const kintsugi_script *script) { return script->work - script->turn_began; }
+
+int64_t kintsugi_script_all_work(const kintsugi_script *script) { return script->work; }
 
 void kintsugi_script_did_work(kintsugi_script *script, int64_t work) { script->work += work; }
 

@@ -17,6 +17,7 @@ struct kintsugi_script {
     /// Its text is a function in the arena's registry.
     int is_compiled;
     int is_library;
+    int is_sealed;
     /// It registers its functions just now.
     int is_loading;
     /// To be called; null: none.
@@ -54,6 +55,8 @@ void put_error(buffer *out, const char *text, size_t count);
 
 /// Fills the global tables. Only while the image is made.
 void open_libraries(lua_State *L);
+/// After that: nobody changes them.
+void seal_libraries(lua_State *L);
 int error_handler(lua_State *L);
 /// An error as a value, or raised.
 int fail(lua_State *L, const char *text, int raises);

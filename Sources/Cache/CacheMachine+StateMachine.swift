@@ -13,6 +13,7 @@ extension CacheMachine: StateMachine, DigestedState {
             return .done
         }
         self.contentLimit = call.stateLimit
+        self.isBeforeVersion5 = call.version < 5
         self.budget = call.budget
         defer {
             call.budget = self.budget
@@ -42,10 +43,13 @@ extension CacheMachine: StateMachine, DigestedState {
         }
     }
 
-    /// Not one that would walk over all keys.
+    /// Not one that would walk over all keys, nor a script.
     package func isQuick(_ query: UnsafeRawBufferPointer) -> Bool {
         guard query.count <= 4096, let id = CommandReader(query)?.id else { return false }
-        return id != .lcs && id != .keys
+        switch id {
+        case .lcs, .keys, .evalRO, .evalshaRO, .fcallRO, .trial: return false
+        default: return true
+        }
     }
 
     /// Below some number it is not worth it.

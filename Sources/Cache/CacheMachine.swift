@@ -40,6 +40,11 @@ package final class CacheMachine {
     var readClock = WallTime(nanoseconds: 0)
     var needsTime = false
     var isReading = false
+    /// The read under way is a script's trial.
+    var isTrying = false
+    /// The command under way is of an entry before version 5, and does what it did then: scripts may change their tables, and a
+    /// few corners of sorted sets and streams differ from Redis's.
+    var isBeforeVersion5 = false
     /// For this node's clients: see `Notice`. Only where somebody takes them.
     package var notices: [Notice] = []
     package var notifies = false
@@ -127,6 +132,7 @@ package final class CacheMachine {
         _ command: UnsafeRawBufferPointer, random: UInt64, clock: WallTime, reply: inout ReplyBuffer
     ) -> ReadOutcome {
         self.isReading = true
+        self.isBeforeVersion5 = false
         self.readClock = clock
         self.needsTime = false
         self.randomBits = random
@@ -192,6 +198,7 @@ package final class CacheMachine {
             return true
         }
         self.select(reader.database)
+        if id == .trial, self.isReading, let script = reader.next() { return self.trial(of: script, &reply) }
         let spec = CommandTable.spec(id)
         guard !(self.isReading && spec.kind != .read) else {
             reply.error("ERR not a read")

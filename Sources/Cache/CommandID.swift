@@ -87,6 +87,8 @@ package enum CommandID: UInt16, CaseIterable, Sendable {
     case sync = 102
     case psync = 103
     case replconf = 104
+    case cluster = 105
+    case shutdown = 106
     // Strings as arrays of bits, and as sets that only count: 112 to 127.
     case setbit = 112
     case getbit = 113
@@ -227,6 +229,7 @@ package enum CommandID: UInt16, CaseIterable, Sendable {
     case fcall = 325
     case fcallRO = 326
     case function = 327
+    case trial = 328
     // Publish and subscribe: 352 to 383.
     case publish = 352
     case spublish = 353

@@ -6,7 +6,7 @@ package enum CommandKind: UInt8, Sendable {
     case write
     /// Concerns the connection alone.
     case local
-    /// Enters the log, and is a node's own: no client sends it.
+    /// A node's own: no client sends it.
     case `internal`
 }
 
@@ -77,6 +77,8 @@ package enum CommandTable {
         CommandSpec(.sync, "sync", 1, .local),
         CommandSpec(.psync, "psync", -3, .local),
         CommandSpec(.replconf, "replconf", -1, .local),
+        CommandSpec(.cluster, "cluster", -2, .local),
+        CommandSpec(.shutdown, "shutdown", -1, .local),
     ]
 
     private static let byID: [CommandSpec?] = {

@@ -228,7 +228,8 @@ extension CacheMachine {
         case .subscribe, .unsubscribe, .psubscribe, .punsubscribe, .ssubscribe, .sunsubscribe, .exec, .multi, .discard,
             .unwatch, .ping, .echo, .hello, .auth, .select, .reset, .quit, .info, .role,
             .wait, .client, .command, .config, .kintsugi,
-            .time, .slowlog, .latency, .monitor, .lastsave, .acl, .save, .bgsave, .sync, .psync, .replconf:
+            .time, .slowlog, .latency, .monitor, .lastsave, .acl, .save, .bgsave, .sync, .psync, .replconf, .cluster,
+            .shutdown, .trial:
             reply.error("ERR not a command of the cache")
         }
         return true

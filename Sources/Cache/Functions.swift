@@ -154,7 +154,8 @@ extension CacheMachine {
             self.randomBits)!
         kintsugi_script_is_library(pointer, name)
         return ScriptRun(
-            pointer, mayWrite: !function.isReadOnly, start: self.long.start, database: self.database)
+            pointer, .function(name: function.name, keys: keys, arguments: arguments), mayWrite: !function.isReadOnly,
+            in: self)
     }
 
     // MARK: FUNCTION
@@ -177,18 +178,8 @@ extension CacheMachine {
         } else if self.isWord(at: 0, "list") {
             try self.listFunctions(&reply)
         } else if self.isWord(at: 0, "stats") {
-            reply.map(2)
-            reply.bulk("running_script")
             // Commands take their turns: when this one has its own, no script runs.
-            reply.null()
-            reply.bulk("engines")
-            reply.map(1)
-            reply.bulk("LUA")
-            reply.map(2)
-            reply.bulk("libraries_count")
-            reply.integer(Int64(self.libraries.count))
-            reply.bulk("functions_count")
-            reply.integer(Int64(self.libraries.reduce(0) { $0 + $1.functions.count }))
+            self.functionStatistics(&reply) { $0.null() }
         } else if self.isWord(at: 0, "kill") {
             throw CommandError("NOTBUSY No scripts in execution right now.")
         } else if self.isWord(at: 0, "dump") {
@@ -207,6 +198,20 @@ extension CacheMachine {
             throw self.wrongSubcommand()
         }
         return true
+    }
+
+    func functionStatistics(_ reply: inout ReplyBuffer, running: (inout ReplyBuffer) -> Void) {
+        reply.map(2)
+        reply.bulk("running_script")
+        running(&reply)
+        reply.bulk("engines")
+        reply.map(1)
+        reply.bulk("LUA")
+        reply.map(2)
+        reply.bulk("libraries_count")
+        reply.integer(Int64(self.libraries.count))
+        reply.bulk("functions_count")
+        reply.integer(Int64(self.libraries.reduce(0) { $0 + $1.functions.count }))
     }
 
     private func wrongSubcommand() -> CommandError {
@@ -308,7 +313,7 @@ extension CacheMachine {
         let code = LibraryHeader.code(of: text)
         let pointer = kintsugi_script_new("", code, code.count, nil, 0, 0, 0, 0)!
         kintsugi_script_is_library(pointer, nil)
-        return ScriptRun(pointer, mayWrite: false, start: self.long.start, database: self.database)
+        return ScriptRun(pointer, .library, mayWrite: false, in: self)
     }
 
     /// Of what the library's run has said: see `kintsugi_script_is_library`.

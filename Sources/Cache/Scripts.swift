@@ -9,7 +9,13 @@ extension CommandTable {
         CommandSpec(.evalRO, "eval_ro", -3, .read, keyCount: 2),
         CommandSpec(.evalshaRO, "evalsha_ro", -3, .read, keyCount: 2),
         CommandSpec(.script, "script", -2, .write),
+        CommandSpec(.trial, "trial", 2, .internal),
     ]
+}
+
+extension CommandID {
+    /// A script that may write.
+    package var runsScript: Bool { self == .eval || self == .evalsha || self == .fcall }
 }
 
 /// A script under way: see `kintsugi_scripts.h`.
@@ -26,13 +32,23 @@ final class ScriptRun {
     fileprivate var isCounted = false
     fileprivate var reply = ReplyBuffer()
     /// It ends where it would go on.
-    fileprivate var isKilled = false
+    var isKilled = false
+    let kind: Kind
 
-    init(_ pointer: OpaquePointer, mayWrite: Bool, start: Int, database: Int) {
+    enum Kind {
+        case script
+        /// `arguments`: keys and others, each as u32 length and bytes.
+        case function(name: [UInt8], keys: Int64, arguments: [UInt8])
+        case library
+    }
+
+    init(_ pointer: OpaquePointer, _ kind: Kind, mayWrite: Bool, in machine: CacheMachine) {
         self.pointer = pointer
+        self.kind = kind
         self.mayWrite = mayWrite
-        self.start = start
-        self.database = database
+        self.start = machine.long.start
+        self.database = machine.database
+        if !machine.isBeforeVersion5 { kintsugi_script_seal(pointer) }
     }
 
     deinit { kintsugi_script_free(self.pointer) }
@@ -113,8 +129,7 @@ extension CacheMachine {
             String(decoding: name, as: UTF8.self), code.baseAddress, code.count, arguments, arguments.count,
             UInt32(self.arguments.count - 2), UInt32(keys), self.randomBits)
         if known == nil, !self.isReading { self.remember(script: given, name: name) }
-        return ScriptRun(
-            pointer!, mayWrite: !isReadOnly && !header.isReadOnly, start: self.long.start, database: self.database)
+        return ScriptRun(pointer!, .script, mayWrite: !isReadOnly && !header.isReadOnly, in: self)
     }
 
     private func remember(script: UnsafeRawBufferPointer, name: [UInt8]) {
@@ -149,8 +164,12 @@ extension CacheMachine {
                 run.reply.removeAll()
                 run.command = self.called(by: run)
                 if run.command == nil { run.answer(run.reply.bytes) }
+                if self.isTrying, let command = run.command, command.withUnsafeBytes(Self.writes) {
+                    return Self.pass(&reply)
+                }
             case KINTSUGI_SCRIPT_SHA1: run.answer(SHA1.digits(of: run.output))
             case KINTSUGI_SCRIPT_PAUSED: self.budget = min(self.budget, 0)
+            case KINTSUGI_SCRIPT_DONE where self.isTrying: return Self.pass(&reply)
             case KINTSUGI_SCRIPT_DONE:
                 let output = run.output
                 if output.count > Self.maxTransactionReplyBytes {
@@ -160,13 +179,45 @@ extension CacheMachine {
                 }
                 return true
             case KINTSUGI_SCRIPT_ENDED:
-                reply.error("ERR the script was ended: it did more than one may; what it wrote stays")
+                if case .library = run.kind, !self.isBeforeVersion5 {
+                    reply.error("ERR FUNCTION LOAD timeout")
+                } else if self.isReading {
+                    reply.error("ERR the script was ended: it did more than one may; it wrote nothing")
+                } else {
+                    reply.error("ERR the script was ended: it did more than one may; what it wrote stays")
+                }
                 return true
             default:
                 reply.error("ERR scripts cannot be run: their place in this process's memory is taken")
                 return true
             }
         }
+    }
+
+    // MARK: Trials
+
+    /// Runs EVAL, EVALSHA or FCALL as a read, up to its first write: the reply is 1 where it comes that far or to its end, and else the
+    /// error that is the script's own reply. So what never ends holds up one node, can be killed there, and stays out of the log.
+    func trial(of command: UnsafeRawBufferPointer, _ reply: inout ReplyBuffer) -> Bool {
+        guard var reader = CommandReader(command), let id = reader.id, id.runsScript else {
+            reply.error("ERR malformed command")
+            return true
+        }
+        // What it does counts when it is done for good.
+        let statistics = self.statistics
+        (self.statistics, self.isTrying) = (nil, true)
+        defer { (self.statistics, self.isTrying) = (statistics, false) }
+        self.select(reader.database)
+        return !self.load(&reader, CommandTable.spec(id), reply: &reply) || self.dispatch(id, reply: &reply)
+    }
+
+    private static func writes(_ command: UnsafeRawBufferPointer) -> Bool {
+        CommandTable.spec(CommandReader(command)!.id!).kind == .write
+    }
+
+    private static func pass(_ reply: inout ReplyBuffer) -> Bool {
+        reply.integer(1)
+        return true
     }
 
     // MARK: What a script calls
@@ -178,7 +229,9 @@ extension CacheMachine {
         let nameLength = Int(words.loadUnaligned(as: UInt32.self))
         let name = UnsafeRawBufferPointer(rebasing: words[4..<4 + nameLength])
         let rest = UnsafeRawBufferPointer(rebasing: words[(4 + nameLength)...])
-        guard let spec = CommandTable.spec(named: name) else {
+        guard let spec = CommandTable.spec(named: name),
+            !(self.isBeforeVersion5 && [.cluster, .shutdown].contains(spec.id))
+        else {
             run.reply.error("ERR Unknown Redis command called from script")
             return nil
         }
@@ -247,15 +300,6 @@ extension CacheMachine {
 
     package var scriptCount: Int { self.databases.keys[Databases.scripts] }
 
-    /// Ends the script that runs as a read, which is this node's alone. One in the log runs at every replica, and has to end at the
-    /// same step there.
-    /// - Returns: whether there is one.
-    package func killReadingScript() -> Bool {
-        guard self.isPaused, self.long.isRead, let run = self.long.script else { return false }
-        run.isKilled = true
-        return true
-    }
-
     func script(_ reply: inout ReplyBuffer) -> Bool {
         let subcommand = self.arguments[0]
         if spells(subcommand, "load"), self.arguments.count == 2 {
@@ -299,7 +343,7 @@ extension CacheMachine {
         let code = UnsafeRawBufferPointer(rebasing: text[header.length...])
         let pointer = kintsugi_script_new(
             String(decoding: name, as: UTF8.self), code.baseAddress, code.count, nil, 0, 0, 0, 0)!
-        let run = ScriptRun(pointer, mayWrite: false, start: 0, database: 0)
+        let run = ScriptRun(pointer, .script, mayWrite: false, in: self)
         kintsugi_script_only_compile(pointer)
         while kintsugi_script_run(pointer, .max / 2) == KINTSUGI_SCRIPT_PAUSED {}
         guard run.output.isEmpty else { return reply.bytes.append(contentsOf: run.output) }

@@ -61,8 +61,7 @@ extension CacheMachine {
             case .highest: return set.count
             case .member(let member, let isOpen):
                 guard !set.first.isEmpty else { return 0 }
-                // All are to have one score, or what comes out is nobody's business: Redis says so as well.
-                let (position, isFound) = set.first.find(self.key(Score.read(set.first[0].key), member))
+                let (position, isFound) = self.find(member, in: set)
                 return isFound && isOpen != isEnd ? position + 1 : position
             }
         }
@@ -75,6 +74,23 @@ extension CacheMachine {
             return (position(from.0, isAfter: from.isOpen), position(to.0, isAfter: !to.isOpen))
         case .members(let from, let to): return (position(from, isEnd: false), position(to, isEnd: true))
         }
+    }
+
+    /// The first position whose member is not less, in a set that is not empty. Its members have to be in the order of its scores, as
+    /// where all have the same; else what comes out is nobody's business, as Redis says too. O(log n); O(log² n) with several scores.
+    private func find(_ member: UnsafeRawBufferPointer, in set: Aggregate) -> (position: Int, isFound: Bool) {
+        let lowest = Score.read(set.first[0].key)
+        guard lowest != Score.read(set.first[set.count - 1].key), !self.isBeforeVersion5 else {
+            return set.first.find(self.key(lowest, member))
+        }
+        var (low, high) = (0, set.count)
+        while low < high {
+            let middle = (low + high) / 2
+            let order = PackedTree.compare(self.member(of: set.first[middle]), member)
+            if order == 0 { return (middle, true) }
+            if order < 0 { low = middle + 1 } else { high = middle }
+        }
+        return (low, false)
     }
 
     // MARK: ZRANGE and its kin

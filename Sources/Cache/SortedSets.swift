@@ -191,7 +191,7 @@ extension CacheMachine {
     }
 
     func zadd(increments: Bool, _ reply: inout ReplyBuffer) throws(CommandError) -> Bool {
-        var options = increments ? AddOptions(increments: true) : try self.addOptions()
+        var options = increments && self.isBeforeVersion5 ? AddOptions(increments: true) : try self.addOptions()
         options.increments = options.increments || increments
         if self.long.phase == 0 {
             // All or nothing: no score may be found wrong when others are in.

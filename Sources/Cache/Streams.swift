@@ -28,7 +28,7 @@ extension CacheMachine {
 
     private func number(_ text: UnsafeRawBufferPointer) -> UInt64? {
         if let value = integer(text) { return value < 0 ? nil : UInt64(value) }
-        return text.isEmpty ? nil : self.cursor(text)
+        return text.isEmpty || text.first == 0 && !self.isBeforeVersion5 ? nil : self.cursor(text)
     }
 
     /// An ID, and whether its sequence was given. `missing`: the sequence where there is none. `isOpen`: `ms-*` is allowed.

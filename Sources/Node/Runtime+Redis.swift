@@ -76,7 +76,7 @@ extension Runtime: RedisBackend {
         self.cache(of: space)?.value(of: setting) ?? []
     }
 
-    func killReadingScript(in space: GroupID) -> Bool { self.cache(of: space)?.killReadingScript() ?? false }
+    func pausedScript(in space: GroupID) -> PausedScript? { self.cache(of: space).flatMap(PausedScript.init) }
 
     var listener: Listener { Listener(node: self.configuration.node, run: self.identity.run) }
 

@@ -31,8 +31,8 @@ package protocol RedisBackend: AnyObject {
     /// Of a space at all its nodes, as far as this one has applied it.
     func value(of setting: CacheSetting, in space: GroupID) -> [UInt8]
 
-    /// `SCRIPT KILL`: whether a script ran as a read at this node, and ends.
-    func killReadingScript(in space: GroupID) -> Bool
+    /// The script that this node's copy of the space is busy with.
+    func pausedScript(in space: GroupID) -> PausedScript?
 
     /// This node's run, as the others know its subscriptions.
     var listener: Listener { get }

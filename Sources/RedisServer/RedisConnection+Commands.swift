@@ -34,6 +34,9 @@ extension RedisConnection {
                 "ERR Can't execute '\(fullName)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
             )
         }
+        if self.server.busyMilliseconds < PausedScript.mostMilliseconds, self.refuseBesideScript(spec, arguments) {
+            return
+        }
         if !self.server.monitors.isEmpty { self.server.show(arguments, of: self) }
         if self.transaction != nil, ![.exec, .watch, .multi, .discard, .reset, .quit].contains(spec.id) {
             return self.queue(spec, arguments)
@@ -45,22 +48,14 @@ extension RedisConnection {
             self.fail("ERR keys do not go from one space to another, and this one has one database")
         case .write where Self.asRead(spec.id) != nil && !Self.stores(arguments):
             self.submit(CommandTable.spec(Self.asRead(spec.id)!), arguments)
-        case .write where (spec.id == .script || spec.id == .function) && arguments.isWord(1, "kill"):
-            self.kill(spec, arguments)
+        case .write where spec.id.runsScript: self.submitScript(spec, arguments)
+        case .write where spec.id == .script || spec.id == .function: self.manageScripts(spec, arguments)
         // The condition is said for each: it holds for the pattern before it alone.
         case .read where spec.id.blocks, .write where spec.id.blocks: self.submitWaiting(spec, arguments)
         case .read, .write: self.submit(spec, arguments)
         case .local: self.local(spec, arguments)
         case .internal: self.unknown(arguments)
         }
-    }
-
-    /// In the log it would wait for the script's end, and find none.
-    private func kill(_ spec: CommandSpec, _ arguments: RedisArguments) {
-        guard self.server.backend?.killReadingScript(in: self.space) ?? false else {
-            return self.submit(spec, arguments)
-        }
-        self.answer { $0.ok() }
     }
 
     private static func namesDatabase(_ id: CommandID, _ arguments: RedisArguments) -> Bool {
@@ -129,6 +124,8 @@ extension RedisConnection {
         case .lastsave: self.lastSave()
         case .acl: self.accessControl(arguments)
         case .save, .bgsave: self.fail(Self.isSaved)
+        case .cluster: self.fail("ERR This instance has cluster support disabled")
+        case .shutdown: self.fail("ERR a client does not stop a node: send it SIGTERM, and it hands over what it leads")
         case .replconf: self.copyOptions(arguments)
         case .sync: self.copyOut()
         case .psync: self.fail(Self.isNoMaster)
@@ -229,7 +226,9 @@ extension RedisConnection {
             if Self.databases.contains(number) { self.transaction!.database = Int(number) }
         }
         if spec.kind == .local {
-            guard spec.id != .save else { return self.fail("ERR Command not allowed inside a transaction") }
+            guard spec.id != .save, spec.id != .shutdown else {
+                return self.fail("ERR Command not allowed inside a transaction")
+            }
             guard spec.id != .kintsugi, !Self.isSubscription(spec.id) else {
                 return self.fail("ERR '\(spec.name)' is not supported within a transaction")
             }

@@ -25,6 +25,8 @@ extension RedisConnection {
         let slow = [
             ("slowlog-log-slower-than", self.server.statistics.slowFrom.map { "\($0 / 1000)" } ?? "-1"),
             ("slowlog-max-len", "\(self.server.slowLog.maxLength)"),
+            ("busy-reply-threshold", "\(self.server.busyMilliseconds)"),
+            ("lua-time-limit", "\(self.server.busyMilliseconds)"),
         ]
         return (fixed + slow + shared + Self.hints.map { ($0.name, self.server.hints[$0.name] ?? $0.value) }).sorted {
             $0.0 < $1.0
@@ -35,11 +37,11 @@ extension RedisConnection {
     /// its own way: clients that set them at their start go on.
     private static let hints: [(name: String, value: String)] = [
         ("active-expire-effort", "1"), ("activedefrag", "no"), ("activerehashing", "yes"),
-        ("busy-reply-threshold", "5000"), ("hash-max-listpack-entries", "512"), ("hash-max-listpack-value", "64"),
+        ("hash-max-listpack-entries", "512"), ("hash-max-listpack-value", "64"),
         ("hash-max-ziplist-entries", "512"), ("hash-max-ziplist-value", "64"), ("hll-sparse-max-bytes", "3000"),
         ("latency-monitor-threshold", "0"), ("lazyfree-lazy-expire", "no"), ("lazyfree-lazy-server-del", "no"),
         ("lazyfree-lazy-user-del", "no"), ("lazyfree-lazy-user-flush", "no"), ("list-compress-depth", "0"),
-        ("list-max-listpack-size", "-2"), ("list-max-ziplist-size", "-2"), ("lua-time-limit", "5000"),
+        ("list-max-listpack-size", "-2"), ("list-max-ziplist-size", "-2"),
         ("set-max-intset-entries", "512"),
         ("stream-node-max-bytes", "4096"), ("zset-max-listpack-entries", "128"),
         ("zset-max-listpack-value", "64"), ("zset-max-ziplist-entries", "128"), ("zset-max-ziplist-value", "64"),
@@ -80,6 +82,7 @@ extension RedisConnection {
         var hints: [String: String] = [:]
         var settings: [[UInt8]] = []
         var slow: (from: Int64?, length: Int64?)
+        var busy: Int64?
         for at in stride(from: 2, to: arguments.count, by: 2) {
             let name = arguments.text(at).lowercased()
             guard let parameter = known.first(where: { $0.name == name }) else {
@@ -102,6 +105,11 @@ extension RedisConnection {
                     return refuse("argument must be between \(least) and \(Int64.max) inclusive")
                 }
                 if least == 0 { slow.length = value } else { slow.from = value }
+            } else if name == "busy-reply-threshold" || name == "lua-time-limit" {
+                guard let value = integer(arguments[at + 1]), value >= 0 else {
+                    return refuse("argument must be between 0 and \(Int64.max) inclusive")
+                }
+                busy = value
             } else if Self.hints.contains(where: { $0.name == name }) {
                 hints[name] = arguments.text(at + 1)
             } else if !arguments[at + 1].elementsEqual(parameter.value.utf8) {
@@ -112,6 +120,7 @@ extension RedisConnection {
             return self.fail("ERR CONFIG SET of what holds at all nodes is not supported within a transaction")
         }
         self.server.hints.merge(hints) { $1 }
+        if let busy { self.server.busyMilliseconds = busy }
         if let length = slow.length { self.server.slowLog.maxLength = Int(length) }
         if let from = slow.from {
             self.server.statistics.slowFrom =

@@ -10,6 +10,7 @@ extension RedisConnection {
     func deliver(_ reply: UnsafeRawBufferPointer) {
         guard case .operation(let purpose, let version, let isSilent, let bytes)? = self.owed.first else { return }
         if purpose == .blocking, self.server.goesOnWaiting(self, reply) { return }
+        if case .trial(let script) = purpose, self.passes(trial: script, reply) { return }
         self.owed.removeFirst()
         self.noteAsked(-1, bytes: -bytes)
         if purpose != .command { self.isBlocked = false }
@@ -19,7 +20,7 @@ extension RedisConnection {
         // Fast: each time that a pipeline waits for the window may cost a sync.
         self.reach = min(self.reach + 7, Self.maxOwed)
         switch purpose {
-        case .command, .blocking:
+        case .command, .blocking, .trial:
             if isSilent { break }
             if reply.first == 0x2d, self.burst == 1, reply.starts(with: Self.nothingDone) {
                 // The one word on which common clients try again by themselves. They send their whole pipeline again, so it

@@ -31,6 +31,8 @@ final class RedisConnection: ChannelInboundHandler {
         case blocking
         /// SELECT of a number that this node knows no space of: it may be one that the node has not heard of yet.
         case selection(Int64)
+        /// Of a script, by its hash, before it enters the log: see `submitScript`.
+        case trial(Int)
     }
 
     let id: ConnectionID
@@ -104,6 +106,8 @@ final class RedisConnection: ChannelInboundHandler {
     var watchedBytes = 0
     var watching: [[UInt8]] = []
     var mixed: [Queued] = []
+    /// The script whose trial is under way, in canonical form.
+    var onTrial: [UInt8] = []
     let openedAt = NIODeadline.now()
     var lastCommandAt = NIODeadline.now()
     /// Full name of the command asked for last.

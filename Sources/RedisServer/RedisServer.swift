@@ -90,6 +90,8 @@ package final class RedisServer {
     var monitors: Set<ConnectionID> = []
     /// What CONFIG SET has said and nothing here follows: see `RedisConnection.hints`.
     var hints: [String: String] = [:]
+    /// `busy-reply-threshold`.
+    var busyMilliseconds: Int64 = 5000
 
     package init(loop: any EventLoop, options: RedisServerOptions, logger: Logger) {
         self.loop = loop

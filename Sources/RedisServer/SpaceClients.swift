@@ -15,6 +15,8 @@ final class SpaceClients {
     let speaker: ConnectionID
     var subscribers = Subscribers()
     var waiting = WaitingClients()
+    /// Hashes of the scripts that have passed a trial at this node.
+    var triedScripts: Set<Int> = []
 
     init(space: GroupID, firstDatabase: Int, speaker: ConnectionID) {
         self.space = space

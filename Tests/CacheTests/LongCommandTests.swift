@@ -228,6 +228,37 @@ import Testing
         #expect(pair.parted.ask("llen", "list") == ":600\r\n" && pair.parted.ask("hlen", "hash") == ":600\r\n")
     }
 
+    @Test(arguments: [
+        ("redis.call = nil return 1", ":1"), ("rawset(_G, 'x', 2) return x", ":2"),
+        ("return redis.pcall('cluster', 'info')", "-ERR Unknown"),
+        ("redis.call('zadd', 'z', 1, 'a', 2, 'b') return redis.call('zremrangebylex', 'z', '[b', '[b')", ":0"),
+        ("return redis.pcall('xadd', 's', '\\0', 'f', 'v')", "-ERR The ID"),
+        ("return redis.pcall('zincrby', 'z', 'nx', 'a')", "-ERR value is not"),
+    ])
+    func anEntryOfVersion4DoesWhatItDid(script: String, before: String) {
+        for version: UInt16 in [4, 5] {
+            var call = Call(index: 1, time: WallTime(nanoseconds: 1))
+            call.version = version
+            _ = CommandCoding.encode(.eval, [script, "0"].map(bytes)).withUnsafeBytes {
+                CacheMachine.small().apply($0, &call)
+            }
+            #expect(
+                call.reply.starts(with: bytes(before)) == (version == 4),
+                "\(String(decoding: call.reply, as: UTF8.self))")
+        }
+    }
+
+    @Test func sealedTablesAreReadAsOthers() {
+        let script = """
+            local count = 0
+            for name in pairs(bit) do count = count + 1 end
+            return {count, type(next(cjson)), type(rawget(redis, 'call')), ('a'):upper(), #setmetatable({1}, {})}
+            """
+        #expect(
+            CacheMachine.small().ask("eval_ro", script, "0")
+                == "*5\r\n:12\r\n$6\r\nstring\r\n$8\r\nfunction\r\n$1\r\nA\r\n:1\r\n")
+    }
+
     @Test func onlyAScriptThatRunsAsAReadIsKilled() {
         let machine = CacheMachine.small()
         let endless = ["while true do pcall(function() end) end", "0"].map(bytes)
@@ -238,10 +269,10 @@ import Testing
                 id == .eval ? machine.apply($0, &call) : machine.read($0, &call)
             }
         }
-        #expect(!machine.killReadingScript())
-        #expect(step(.evalRO) == .paused && machine.killReadingScript())
+        #expect(PausedScript(in: machine) == nil)
+        #expect(step(.evalRO) == .paused && PausedScript(in: machine)?.kill() == true)
         #expect(step(.evalRO) == .done && call.reply.starts(with: bytes("-ERR Script killed")))
         call.clearReply()
-        #expect(step(.eval) == .paused && !machine.killReadingScript() && step(.eval) == .paused)
+        #expect(step(.eval) == .paused && PausedScript(in: machine)?.kill() == false && step(.eval) == .paused)
     }
 }

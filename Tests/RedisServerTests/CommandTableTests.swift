@@ -23,7 +23,7 @@ import Testing
         let containers = [
             "client", "command", "config", "object", "xgroup", "xinfo", "script", "pubsub", "function", "memory",
             "slowlog",
-            "latency", "acl",
+            "latency", "acl", "cluster",
         ]
         for name in Self.names where !containers.contains(name) {
             for about in ["INFO", "DOCS"] {
@@ -145,6 +145,10 @@ import Testing
         for name in all where name.contains("|") && !here.contains(name) {
             let parts = name.split(separator: "|").map(String.init)
             guard Self.names.contains(parts[0]) else { continue }
+            guard parts[0] != "cluster" else {
+                #expect(try ours.ask(parts[0], parts[1]) == theirs.ask("CLUSTER", "INFO"))
+                continue
+            }
             #expect(
                 try ours.ask(parts[0], parts[1])
                     == "-ERR unknown subcommand '\(parts[1])'. Try \(parts[0].uppercased()) HELP.\r\n")

@@ -249,10 +249,9 @@ private struct Comparison {
         return switch words[0] {
         case "zunion", "zinter":
             theirs.replacing("$2\r\n-0\r\n", with: "$1\r\n0\r\n").replacing(",-0\r\n", with: ",0\r\n") == own
-        case "zincrby": theirs.hasPrefix("-ERR syntax") && own.hasPrefix("-ERR value is not")
         case "lcs": own.hasPrefix("-ERR Insufficient memory")
-        case "xautoclaim" where theirs.hasPrefix("-ERR Insufficient memory"): true
-        default: words[0].hasPrefix("x") && theirs.hasPrefix("-ERR") && request.contains { $0.first == 0 }
+        case "xautoclaim": theirs.hasPrefix("-ERR Insufficient memory")
+        default: false
         }
     }
 

@@ -160,7 +160,7 @@ final class DirectBackend: RedisBackend {
         reply.bytes.withUnsafeBytes { self.server.deliver($0, to: connection) }
     }
 
-    func killReadingScript(in space: GroupID) -> Bool { self.machines[space]?.killReadingScript() ?? false }
+    func pausedScript(in space: GroupID) -> PausedScript? { self.machines[space].flatMap(PausedScript.init) }
 
     func awaits(_ keys: Set<DatabaseKey>, in space: GroupID) { self.machines[space]?.awaited = keys }
 

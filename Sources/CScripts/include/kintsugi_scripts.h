@@ -14,6 +14,9 @@
 
 typedef struct kintsugi_script kintsugi_script;
 
+/// About two seconds.
+static const int64_t KINTSUGI_SCRIPT_MOST_WORK = 2000000000;
+
 typedef enum {
     /// `output` is its reply, in RESP3.
     KINTSUGI_SCRIPT_DONE,
@@ -37,6 +40,8 @@ kintsugi_script *kintsugi_script_new(
 /// u8 flags (no-writes, allow-oom, allow-stale, no-cluster, allow-cross-slot-keys; the lowest first), u8 whether it has a
 /// description, u32 length, description; or an error.
 void kintsugi_script_is_library(kintsugi_script *script, const char *function);
+/// It cannot change its globals, nor tables like `redis`. Else it can, for the one run.
+void kintsugi_script_seal(kintsugi_script *script);
 /// It will not be run: its reply is empty, or what is wrong with the text.
 void kintsugi_script_only_compile(kintsugi_script *script);
 void kintsugi_script_free(kintsugi_script *script);
@@ -45,6 +50,7 @@ void kintsugi_script_free(kintsugi_script *script);
 kintsugi_script_event kintsugi_script_run(kintsugi_script *script, int64_t work);
 /// Of the run before.
 int64_t kintsugi_script_work(const kintsugi_script *script);
+int64_t kintsugi_script_all_work(const kintsugi_script *script);
 /// Counts what was done for it outside. It ends by that, too, once it goes on.
 void kintsugi_script_did_work(kintsugi_script *script, int64_t work);
 
