@@ -63,7 +63,8 @@ let package = Package(
         layer("Linearizability", ["Replication"]),
         layer(
             "Simulation",
-            ["NodeCore", "Formats", "Replication", "Cache", "Catalog", "Linearizability"] + collections),
+            ["NodeCore", "Formats", "Replication", "Cache", "Catalog", "Linearizability", "Pages", "Database"]
+                + collections),
 
         // Shells: I/O.
         .systemLibrary(name: "COpenSSL", providers: [.apt(["libssl-dev"])]),
@@ -89,7 +90,7 @@ let package = Package(
                 .product(name: "NIOHTTP1", package: "swift-nio"),
             ] + nio),
         .systemLibrary(name: "CSQLite", providers: [.apt(["libsqlite3-dev"])]),
-        layer("Database", ["CSQLite", "CKintsugi", "Pages", "Journal", "Formats", "Replication"]),
+        layer("Database", ["CSQLite", "CKintsugi", "Pages", "Formats", "Replication"]),
         layer(
             "PostgresServer",
             [

@@ -26,29 +26,30 @@ extension Database {
         }
         var isTaken = false
         defer { if !isTaken { self.monitor.locked { _ = self.locks.remove(number) } } }
-        let began = Deadline.now
+        let began = self.monitor.now
         /// The process that has it, its signs, and since when there is no other.
         var silent: (writer: Lane.Writer, signs: UInt64, since: Deadline)?
         while true {
             // Twice is once, so an answer that is lost does no harm.
             isTaken = try self.say(.take(hold, session: session, number: number))
             if isTaken { return number }
-            guard .now < deadline else { return nil }
+            guard self.monitor.now < deadline else { return nil }
             // What the state says from here on is newer than that answer.
             let locks = try self.current().state.locks
             if let obstacle = locks.obstacle(to: hold, for: owner)?.writer {
                 let signs = locks.signs(of: obstacle)
-                if silent?.writer != obstacle || silent?.signs != signs { silent = (obstacle, signs, .now) }
-                if silent!.since.advanced(milliseconds: Self.lockPatience) < .now {
+                if silent?.writer != obstacle || silent?.signs != signs { silent = (obstacle, signs, self.monitor.now) }
+                if silent!.since.advanced(milliseconds: Self.lockPatience) < self.monitor.now {
                     _ = try self.say(.forget(obstacle))
                 }
             }
-            let next = min(deadline, .after(milliseconds: Self.questionEvery))
-            while .now < next, self.latest.state.locks.obstacle(to: hold, for: owner) != nil {
+            let next = min(deadline, self.monitor.now.advanced(milliseconds: Self.questionEvery))
+            while self.monitor.now < next, self.latest.state.locks.obstacle(to: hold, for: owner) != nil {
                 if isCancelled() { throw .cancelled }
-                if began.advanced(milliseconds: 1000) < .now, isInTheWay() { throw .deadlock }
+                if began.advanced(milliseconds: 1000) < self.monitor.now, isInTheWay() { throw .deadlock }
                 self.monitor.locked {
-                    self.monitor.wait(for: self.locksChanged, until: .after(milliseconds: Self.freeEvery))
+                    self.monitor.wait(
+                        for: self.locksChanged, until: self.monitor.now.advanced(milliseconds: Self.freeEvery))
                 }
             }
         }

@@ -37,8 +37,6 @@ extension Database {
     static let lookEvery = 1000
     /// Milliseconds that a transaction waits for others at most: see `isGathering`.
     static let longestGathering = 4
-    /// Bytes of changes in one command.
-    private static let maxCommandBytes = 8 << 20
 
     func talk() {
         while true {
@@ -59,7 +57,7 @@ extension Database {
     private func next() -> Step {
         self.monitor.locked {
             var pulse = self.published.lane.pulse
-            var since = Deadline.now
+            var since = self.monitor.now
             while true {
                 if self.isStopped { return .stop }
                 if let (commit, answer) = self.unclear {
@@ -70,7 +68,7 @@ extension Database {
                 let lane = self.published.lane
                 if lane.pulse != pulse {
                     pulse = lane.pulse
-                    since = .now
+                    since = self.monitor.now
                 }
                 var deadline = Deadline.never
                 var step: Step?
@@ -85,24 +83,26 @@ extension Database {
                 if !self.locks.isEmpty || !self.listeners.isEmpty {
                     // A machine that was made anew has forgotten whom to show its states.
                     deadline = self.lookedAt.advanced(milliseconds: Self.lookEvery)
-                    if .now >= deadline {
-                        self.lookedAt = .now
+                    if self.monitor.now >= deadline {
+                        self.lookedAt = self.monitor.now
                         return .look
                     }
                 }
                 if let tenure = self.tenure {
                     if !lane.waiting.isEmpty {
                         deadline = min(deadline, since.advanced(milliseconds: Self.signEvery))
-                        let isDue = .now >= since.advanced(milliseconds: Self.signEvery)
+                        let isDue = self.monitor.now >= since.advanced(milliseconds: Self.signEvery)
                         step = self.isLaneFree ? .release(tenure: tenure) : isDue ? .keep(tenure: tenure) : nil
                     }
+                } else if let holder = lane.holder, holder.writer == self.me {
+                    if !self.line.isEmpty || !lane.waiting.isEmpty { step = .release(tenure: holder.tenure) }
                 } else if !self.line.isEmpty {
                     deadline = min(deadline, since.advanced(milliseconds: Self.patience))
                     if !lane.waiting.contains(self.me) {
                         step = .ask
                     } else if let holder = lane.holder,
-                        .now >= since.advanced(milliseconds: Self.patience)
-                            || self.missed[holder.writer.node].map({ .now < $0 }) ?? false
+                        self.monitor.now >= since.advanced(milliseconds: Self.patience)
+                            || self.missed[holder.writer.node].map({ self.monitor.now < $0 }) ?? false
                     {
                         step = .seize(tenure: holder.tenure)
                     }
@@ -120,7 +120,8 @@ extension Database {
 
     /// Another node waits for the lane, and has its turn now. Under the lock.
     private var isLaneFree: Bool {
-        !self.published.lane.waiting.isEmpty && self.turn == nil && (self.allowance == 0 || self.line.isEmpty)
+        !self.published.lane.waiting.isEmpty && self.turn == nil && self.confirming == 0
+            && (self.allowance == 0 || self.line.isEmpty)
     }
 
     /// The command is over, and the next one may go. Under the lock.
@@ -136,7 +137,8 @@ extension Database {
     /// runs while the first is on its way. Not where another node waits: the lane leaves after all that was executed. Under the
     /// lock.
     private var isGathering: Bool {
-        !self.unsent.isEmpty && self.line.count > self.unsent.count && !self.isLaneFree && .now < self.gathersUntil
+        !self.unsent.isEmpty && self.line.count > self.unsent.count && !self.isLaneFree
+            && self.monitor.now < self.gathersUntil
     }
 
     /// What was executed and is not on its way, if nothing else is: whoever gets it has to `send` it. Under the lock.
@@ -156,7 +158,7 @@ extension Database {
     /// Returns once it is on its way.
     func send(_ commit: Commit) {
         var basis = DatabaseCommand.Basis(commits: commit.before, id: commit.number)
-        let last = commit.seal.encode(size: Self.maxCommandBytes) { changes in
+        let last = commit.seal.encode(size: self.maxCommandBytes) { changes in
             let answer = self.ask(.part, tenure: commit.tenure, basis: basis, changes: changes)
             basis.parts += 1
             if case .reply(let reply) = answer, reply.status == .done { return true }
@@ -186,8 +188,26 @@ extension Database {
         }
     }
 
+    /// Where this node does not know the state that the commit has left, nothing more is written in its tenure. Else:
+    ///
+    /// 1. A commit has no answer, and the full log takes no release. What was executed is dropped.
+    /// 2. The commit takes effect after all, and this node counts it among those of its tenure.
+    /// 3. The next commit fits by that count. It was made on pages without the first one, and breaks them at every node.
     private func conclude(_ commit: Commit, _ answer: Answer) {
-        if case .reply(let reply) = answer { self.follow(reply) }
+        var isClear = true
+        switch answer {
+        case .reply(let reply):
+            self.follow(reply)
+            isClear = self.isKnown(reply)
+        case .unknown: isClear = false
+        case .notDone, .refused: break
+        }
+        if !isClear {
+            self.monitor.locked {
+                self.givenUpTenure = commit.tenure
+                self.followLane()
+            }
+        }
         self.settle(commit, self.result(of: answer, in: commit.tenure, after: commit.before))
     }
 
@@ -249,12 +269,14 @@ extension Database {
             if case .refused(let reason) = answer {
                 self.refuseLine(reason)
             } else {
-                self.refuseLine(.unreachable, before: Deadline.now.nanoseconds - Self.patienceForMajority)
+                self.refuseLine(.unreachable, after: Self.patienceForMajority)
             }
             // Nobody leads, or too much waits: the next try is a little later.
             self.monitor.locked {
-                let deadline = Deadline.after(milliseconds: 20)
-                while !self.isStopped, .now < deadline { self.monitor.wait(for: self.work, until: deadline) }
+                let deadline = self.monitor.now.advanced(milliseconds: 20)
+                while !self.isStopped, self.monitor.now < deadline {
+                    self.monitor.wait(for: self.work, until: deadline)
+                }
             }
             return
         }
@@ -262,15 +284,16 @@ extension Database {
     }
 
     /// Who waits for the right to write would not get it before that is mended.
-    /// - Parameter before: who has come since then waits on.
-    private func refuseLine(_ reason: DatabaseError, before time: UInt64 = .max) {
+    /// - Parameter milliseconds: who has not waited for so long waits on.
+    private func refuseLine(_ reason: DatabaseError, after milliseconds: Int = 0) {
         self.monitor.locked {
-            for turn in self.line where turn.cameAt < time { turn.refuse(reason) }
+            let now = self.monitor.now
+            for turn in self.line where turn.cameAt.advanced(milliseconds: milliseconds) <= now { turn.refuse(reason) }
         }
     }
 
-    /// So long the group may be without a leader, or out of this node's reach, before clients are told. In nanoseconds.
-    private static let patienceForMajority: UInt64 = 3_000_000_000
+    /// So long the group may be without a leader, or out of this node's reach, before clients are told. In milliseconds.
+    private static let patienceForMajority = 3000
 
     /// A machine that is new, or was made anew, does not know yet that this object wants its states: reading the group tells
     /// it. So after a reply the state that is known here is at least that old.
@@ -327,10 +350,4 @@ private final class AnswerBox: @unchecked Sendable {
     // @unchecked: read and written under the database's lock.
     var answer: SpaceAnswer?
     let came = Monitor.Condition()
-}
-
-extension Deadline {
-    func advanced(milliseconds: Int) -> Deadline {
-        Deadline(nanoseconds: self.nanoseconds + UInt64(milliseconds) * 1_000_000)
-    }
 }

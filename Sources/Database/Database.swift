@@ -1,4 +1,4 @@
-import Journal
+import CKintsugi
 package import Pages
 package import Replication
 
@@ -9,12 +9,15 @@ package import Replication
 /// One entry is on its way at a time; what ends meanwhile goes together into the next.
 package final class Database: @unchecked Sendable {
     // @unchecked: every variable is read and written under the monitor's lock.
-    let monitor = Monitor()
+    let monitor: Monitor
     let log: any DatabaseLog
     private let views: DatabaseViews
     private let query: [UInt8]
     let me: Lane.Writer
-    let thread = JoinableThread()
+    /// Bytes of changes in one command.
+    let maxCommandBytes: Int
+    /// The thread that talks to the log has not ended.
+    private var isTalking = true
     /// There may be something to do for the thread that talks to the log.
     let work = Monitor.Condition()
 
@@ -24,13 +27,15 @@ package final class Database: @unchecked Sendable {
     var draft = Draft()
     /// The lane's tenure that is this process's; nil: another one writes.
     var tenure: UInt64?
+    /// One that is not used any more, though the log may not have ended it yet: see `conclude`.
+    var givenUpTenure: UInt64?
     /// Grows when what was executed is dropped: a connection that saw any of it is not used again, as SQLite would take its
     /// cache for valid.
     var generation: UInt64 = 0
     /// Of the transactions that no entry has yet.
     var unsent: [Outcome] = []
     /// Until when they may wait for those in line, so as to share an entry with them.
-    var gathersUntil = Deadline.now
+    var gathersUntil = Deadline(nanoseconds: 0)
     /// Of the entry on its way.
     var sent: [Outcome] = []
     /// The last that was executed: who builds on it waits for it.
@@ -52,6 +57,8 @@ package final class Database: @unchecked Sendable {
     var turn: Turn?
     /// Transactions that may still begin before the lane goes to a node that waits for it: those that came before it did.
     var allowance: Int?
+    /// Transactions that wrote nothing, and ask whether the lane is still this process's: it stays until they know.
+    var confirming = 0
     /// Nodes that gave no sign any more, and until when that counts: a process that comes back has a lane of its own.
     var missed: [NodeID: Deadline] = [:]
     /// Sessions that listen.
@@ -62,7 +69,7 @@ package final class Database: @unchecked Sendable {
     var locks: Set<UInt64> = []
     var lastLock: UInt64 = 0
     let locksChanged = Monitor.Condition()
-    var lookedAt = Deadline.now
+    var lookedAt: Deadline
     /// All that was committed anywhere before this instant is in `published`; nil: nobody has asked yet.
     private var currentAt: Deadline?
     /// Of others about locks, how many were answered.
@@ -71,25 +78,44 @@ package final class Database: @unchecked Sendable {
     var end: DatabaseError?
     var isStopped: Bool { self.end != nil }
 
-    package init(_ views: DatabaseViews, log: any DatabaseLog, me: Lane.Writer) {
+    /// - Parameter scheduler: nil: the system's threads and clock.
+    package init(
+        _ views: DatabaseViews, log: any DatabaseLog, me: Lane.Writer, maxCommandBytes: Int = 8 << 20,
+        scheduler: (any Scheduler)? = nil
+    ) {
+        self.monitor = Monitor(scheduler: scheduler)
+        self.lookedAt = self.monitor.now
+        self.maxCommandBytes = maxCommandBytes
         self.views = views
         self.query = views.newQuery()
         self.log = log
         self.me = me
         views.observe(self.query) { [weak self] in self?.publish($0) }
         // The thread keeps this object until `stop`.
-        self.thread.start(name: "database") { self.talk() }
+        let body: @Sendable () -> Void = {
+            kintsugi_name_thread("database")
+            self.talk()
+            self.monitor.locked {
+                self.isTalking = false
+                self.work.signal()
+            }
+        }
+        if let scheduler {
+            scheduler.start(body)
+        } else if !startThread(stackBytes: 1 << 20, body) {
+            fatalError("no thread can be started")
+        }
     }
 
     /// Ends the thread. Who waits is told that nothing more is known.
     package func stop() {
         self.finish(.stopped)
-        self.thread.join()
+        self.monitor.locked { while self.isTalking { self.monitor.wait(for: self.work) } }
         self.views.observe(self.query, nil)
     }
 
     /// Whoever waits, or comes later, is told why.
-    func finish(_ reason: DatabaseError) {
+    package func finish(_ reason: DatabaseError) {
         self.monitor.locked {
             self.end = self.end ?? reason
             self.monitor.signalAll()
@@ -100,7 +126,7 @@ package final class Database: @unchecked Sendable {
     /// transactions that it had under way.
     package func misses(_ node: NodeID) {
         self.monitor.locked {
-            self.missed[node] = .after(milliseconds: 1000)
+            self.missed[node] = self.monitor.now.advanced(milliseconds: 1000)
             self.work.signal()
         }
     }
@@ -124,9 +150,9 @@ package final class Database: @unchecked Sendable {
     }
 
     /// The lane as the state has it. Under the lock.
-    private func followLane() {
+    func followLane() {
         let holder = self.published.lane.holder
-        let tenure = holder?.writer == self.me ? holder?.tenure : nil
+        let tenure = holder?.writer == self.me && holder?.tenure != self.givenUpTenure ? holder?.tenure : nil
         if tenure != self.tenure {
             // What is on its way may have been in time: its answer tells.
             self.discard(.undone)
@@ -188,7 +214,8 @@ package final class Turn: @unchecked Sendable {
     // @unchecked: written under the database's lock, before its owner has it.
     package fileprivate(set) var pages = PageTable()
     package fileprivate(set) var generation: UInt64 = 0
-    let cameAt = Deadline.now.nanoseconds
+    let cameAt: Deadline
+    fileprivate var tenure: UInt64?
     /// What the transaction builds on.
     fileprivate var last: Outcome?
     /// Why its owner is not to have it.
@@ -196,6 +223,8 @@ package final class Turn: @unchecked Sendable {
     fileprivate let isNext = Monitor.Condition()
     /// Commits of the state that `pages` are; nil where something is on top of it that no state has yet.
     fileprivate var version: UInt64?
+
+    fileprivate init(cameAt: Deadline) { self.cameAt = cameAt }
 
     func refuse(_ reason: DatabaseError) {
         self.refusal = reason
@@ -260,7 +289,7 @@ extension Database {
     }
 
     private func catchUp(_ answer: @escaping @Sendable (SpaceAnswer) -> Void) {
-        let asked = Deadline.now
+        let asked = self.monitor.now
         self.log.catchUp(self.query) { [self] result in
             if case .reply = result { self.monitor.locked { self.currentAt = max(asked, self.currentAt ?? asked) } }
             answer(result)
@@ -269,7 +298,7 @@ extension Database {
 
     /// Milliseconds that `stale` is behind at most. Nil: not known.
     package var staleness: UInt64? {
-        self.monitor.locked { self.currentAt.map { (Deadline.now.nanoseconds - $0.nanoseconds) / 1_000_000 } }
+        self.monitor.locked { self.currentAt.map { (self.monitor.now.nanoseconds - $0.nanoseconds) / 1_000_000 } }
     }
 
     private func begin(_ round: CatchUp) {
@@ -306,8 +335,8 @@ extension Database {
     /// What this node has, which may be old: but for one that has heard nothing of the database yet, which asks.
     package func stale() throws(DatabaseError) -> View {
         let (view, isDue) = self.monitor.locked {
-            let isDue = .now >= self.lookedAt.advanced(milliseconds: Self.lookEvery)
-            if isDue { self.lookedAt = .now }
+            let isDue = self.monitor.now >= self.lookedAt.advanced(milliseconds: Self.lookEvery)
+            if isDue { self.lookedAt = self.monitor.now }
             return (View(state: self.published, generation: self.generation), isDue)
         }
         guard view.state.version > 0 else { return try self.current() }
@@ -326,7 +355,7 @@ extension Database {
     package func enter(until deadline: Deadline, isCancelled: () -> Bool) throws(DatabaseError) -> Turn {
         guard self.log.takesWrites else { throw .readOnly }
         return try self.monitor.locked { () throws(DatabaseError) in
-            let mine = Turn()
+            let mine = Turn(cameAt: self.monitor.now)
             self.line.append(mine)
             if self.tenure == nil { self.work.signal() }
             while true {
@@ -335,7 +364,7 @@ extension Database {
                         end
                     } else if isCancelled() {
                         .cancelled
-                    } else if Deadline.now >= deadline {
+                    } else if self.monitor.now >= deadline {
                         .lockTimeout
                     } else {
                         nil
@@ -353,6 +382,7 @@ extension Database {
             self.turn = mine
             mine.pages = self.draft.pages
             mine.generation = self.generation
+            mine.tenure = self.tenure
             mine.last = self.last
             mine.version = self.sent.isEmpty && self.unsent.isEmpty ? self.published.version : nil
             return mine
@@ -362,10 +392,32 @@ extension Database {
     /// Whether what the transaction built on still stands. An early word: `leave` has the last one.
     package func stands(_ turn: Turn) -> Bool { self.monitor.locked { turn.generation == self.generation } }
 
-    /// Ends a turn, with the pages that its transaction wrote, and lets the next one write. O(pages).
-    /// - Returns: what to wait for before the client hears that its transaction is over, also where it wrote nothing: what
-    ///   it has read may be another's that is still on its way.
-    package func leave(_ turn: Turn, written: [UInt32: Page]) throws(DatabaseError) -> Outcome? {
+    /// Ends a turn, with the pages that its transaction wrote, and returns once its client may hear so. One that wrote nothing waits
+    /// too: what it has read may be another's that is still on its way. And no commit shows that it had the lane, so it asks:
+    ///
+    /// 1. Node 1 has the lane, and is cut off. Node 2 passes it over, and inserts a row.
+    /// 2. A client of node 1 updates that row, finds none, and would be told so.
+    func end(_ turn: Turn, written: [UInt32: Page]) throws(DatabaseError) {
+        let outcome = written.isEmpty ? try self.leaveConfirmed(turn) : try self.leave(turn, written: written)
+        if let outcome { try self.wait(for: outcome) }
+    }
+
+    private func leaveConfirmed(_ turn: Turn) throws(DatabaseError) -> Outcome? {
+        self.monitor.locked { self.confirming += 1 }
+        defer {
+            self.monitor.locked {
+                self.confirming -= 1
+                if self.allowance != nil { self.work.signal() }
+            }
+        }
+        let outcome = try self.leave(turn, written: [:])
+        guard try self.current().state.lane.holder?.tenure == turn.tenure else { throw .undone }
+        return outcome
+    }
+
+    /// Lets the next one write. O(pages).
+    /// - Returns: the transaction's own outcome; where it wrote nothing, that of the last one before it.
+    func leave(_ turn: Turn, written: [UInt32: Page]) throws(DatabaseError) -> Outcome? {
         let (outcome, commit) = try self.monitor.locked { () throws(DatabaseError) -> (Outcome?, Commit?) in
             invariant(self.turn === turn, "a turn ends that is not under way")
             self.turn = nil
@@ -379,7 +431,7 @@ extension Database {
             self.draft.add(written)
             let outcome = Outcome()
             let isFirst = self.unsent.isEmpty
-            if isFirst { self.gathersUntil = .after(milliseconds: Self.longestGathering) }
+            if isFirst { self.gathersUntil = self.monitor.now.advanced(milliseconds: Self.longestGathering) }
             self.unsent.append(outcome)
             self.last = outcome
             let commit = self.nextCommit()
@@ -393,7 +445,7 @@ extension Database {
     }
 
     /// Waits until what was executed is committed, or is known not to be.
-    package func wait(for outcome: Outcome) throws(DatabaseError) {
+    private func wait(for outcome: Outcome) throws(DatabaseError) {
         try self.monitor.locked { () throws(DatabaseError) in
             while outcome.result == nil {
                 if let end = self.end { throw end == .dropped ? end : .unknown }

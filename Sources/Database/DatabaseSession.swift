@@ -154,6 +154,9 @@ package final class DatabaseSession {
         self.connections += 1
     }
 
+    /// A mistake that a simulation makes on purpose: the connection is taken to have seen nothing that may be dropped.
+    package func trustConnection() { self.wroteIn = nil }
+
     private func close() {
         self.statements = [:]
         if let connection, !connection.isIdle { try? connection.run("ROLLBACK") }
@@ -182,7 +185,7 @@ package final class DatabaseSession {
         }
         let written = self.connection!.file.written
         self.forget()
-        if let outcome = try self.database.leave(turn, written: written) { try self.database.wait(for: outcome) }
+        try self.database.end(turn, written: written)
     }
 
     /// As `commit`, of pages that SQLite did not write: its connection has others in its cache.
@@ -191,7 +194,7 @@ package final class DatabaseSession {
         self.close()
         self.forget()
         let written = Dictionary(uniqueKeysWithValues: pages.enumerated().map { (UInt32($0 + 1), $1) })
-        if let outcome = try self.database.leave(turn, written: written) { try self.database.wait(for: outcome) }
+        try self.database.end(turn, written: written)
     }
 
     /// What the connection reads.
@@ -203,7 +206,7 @@ package final class DatabaseSession {
         guard let turn = self.turn else { return self.forget() }
         if !self.connection!.isIdle { try? self.connection!.run("ROLLBACK") }
         self.forget()
-        if let outcome = try self.database.leave(turn, written: [:]) { try self.database.wait(for: outcome) }
+        try self.database.end(turn, written: [:])
     }
 
     /// Ends the transaction without waiting for anything: nobody hears of it.

@@ -1,16 +1,30 @@
 import Glibc
 
+/// Threads and time of a simulation, in the place of the system's: one thread runs at a time, and a seed says which.
+package protocol Scheduler: Sendable {
+    var now: Deadline { get }
+    func start(_ body: @escaping @Sendable () -> Void)
+    /// Others may run now.
+    func yield()
+    /// Returns at the deadline, or earlier.
+    /// - Parameter register: is given what ends the wait.
+    func wait(until deadline: Deadline, register: (@escaping () -> Void) -> Void)
+}
+
 /// A lock, and waiting under it for what others change. Held for short work only.
 final class Monitor: @unchecked Sendable {
     // @unchecked: made for use by several threads, and stays where it is for this object's life.
     private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
     private var waiting: [Condition] = []
+    private let scheduler: (any Scheduler)?
 
     /// What a thread waits for. Whoever brings it about wakes those who wait for it, and nobody else: with a crowd that looks
     /// at each change whether it was theirs, most of the processor's time would go there.
     final class Condition: @unchecked Sendable {
         // @unchecked: as the monitor.
         fileprivate let handle = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
+        /// Of those who wait under a scheduler.
+        fileprivate var wakers: [() -> Void] = []
 
         init() {
             var attributes = pthread_condattr_t()
@@ -25,17 +39,28 @@ final class Monitor: @unchecked Sendable {
             self.handle.deallocate()
         }
 
-        func signal() { pthread_cond_broadcast(self.handle) }
+        /// Under the lock.
+        func signal() {
+            pthread_cond_broadcast(self.handle)
+            while let wake = self.wakers.popLast() { wake() }
+        }
     }
 
-    init() { pthread_mutex_init(self.mutex, nil) }
+    /// - Parameter scheduler: nil: the system's threads and clock.
+    init(scheduler: (any Scheduler)? = nil) {
+        self.scheduler = scheduler
+        pthread_mutex_init(self.mutex, nil)
+    }
 
     deinit {
         pthread_mutex_destroy(self.mutex)
         self.mutex.deallocate()
     }
 
+    var now: Deadline { self.scheduler?.now ?? .now }
+
     func locked<Result, Failure: Error>(_ body: () throws(Failure) -> Result) throws(Failure) -> Result {
+        self.scheduler?.yield()
         pthread_mutex_lock(self.mutex)
         defer { pthread_mutex_unlock(self.mutex) }
         return try body()
@@ -45,6 +70,11 @@ final class Monitor: @unchecked Sendable {
     func wait(for condition: Condition, until deadline: Deadline = .never) {
         self.waiting.append(condition)
         defer { self.waiting.remove(at: self.waiting.firstIndex { $0 === condition }!) }
+        if let scheduler {
+            pthread_mutex_unlock(self.mutex)
+            defer { pthread_mutex_lock(self.mutex) }
+            return scheduler.wait(until: deadline) { condition.wakers.append($0) }
+        }
         guard deadline != .never else {
             pthread_cond_wait(condition.handle, self.mutex)
             return
@@ -60,7 +90,9 @@ final class Monitor: @unchecked Sendable {
 
 /// A moment of the system's monotonic clock.
 package struct Deadline: Comparable, Sendable {
-    var nanoseconds: UInt64
+    package var nanoseconds: UInt64
+
+    package init(nanoseconds: UInt64) { self.nanoseconds = nanoseconds }
 
     package static let never = Deadline(nanoseconds: .max)
 
@@ -70,8 +102,10 @@ package struct Deadline: Comparable, Sendable {
         return Deadline(nanoseconds: UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec))
     }
 
-    package static func after(milliseconds: Int) -> Deadline {
-        Deadline(nanoseconds: self.now.nanoseconds + UInt64(milliseconds) * 1_000_000)
+    package static func after(milliseconds: Int) -> Deadline { self.now.advanced(milliseconds: milliseconds) }
+
+    func advanced(milliseconds: Int) -> Deadline {
+        Deadline(nanoseconds: self.nanoseconds + UInt64(milliseconds) * 1_000_000)
     }
 
     package static func < (one: Deadline, other: Deadline) -> Bool { one.nanoseconds < other.nanoseconds }

@@ -1,6 +1,5 @@
 import CKintsugi
 import Glibc
-import Journal
 
 /// Runs something on a thread of its own, which ends with it.
 /// - Parameter stackBytes: only what is touched costs memory.
@@ -28,19 +27,23 @@ package func startThread(stackBytes: Int, _ body: @escaping @Sendable () -> Void
 package func runOnLargeStack<Result>(bytes: Int, _ body: @escaping () throws -> Result) throws -> Result {
     let call = Call(body)
     let isStarted = startThread(stackBytes: bytes) {
-        call.result = Swift.Result { try call.body() }
-        call.done.raise()
+        let result = Swift.Result { try call.body() }
+        call.monitor.locked {
+            call.result = result
+            call.done.signal()
+        }
     }
     guard isStarted else { throw SQLiteError(code: 7, message: "no memory for a thread") }
-    call.done.wait()
+    call.monitor.locked { while call.result == nil { call.monitor.wait(for: call.done) } }
     return try call.result!.get()
 }
 
 private final class Call<Result>: @unchecked Sendable {
-    // @unchecked: the thread writes, then raises the signal that its reader waits for.
+    // @unchecked: the result is read and written under the monitor's lock.
     let body: () throws -> Result
     var result: Swift.Result<Result, any Error>?
-    let done = Signal()
+    let monitor = Monitor()
+    let done = Monitor.Condition()
     init(_ body: @escaping () throws -> Result) { self.body = body }
 }
 

@@ -41,12 +41,7 @@ extension Runtime: SpaceGateway {
     func answer(_ question: ClientID, _ bytes: UnsafeRawBufferPointer, _ outcome: Reply.Outcome) {
         guard let answer = self.questions.removeValue(forKey: question) else { return }
         self.core.closed(question)
-        switch outcome {
-        case .answered: answer(.reply(Array(bytes)))
-        case .unknown: answer(.unknown)
-        case .noTime: answer(.refused(.disksFull))
-        case .notWritten, .notRead, .copies, .notice: answer(.notDone)
-        }
+        answer(SpaceAnswer(outcome, bytes))
     }
 }
 

@@ -112,8 +112,12 @@ package struct DigestTable {
     }
 
     /// Whether another voter says that it has this state too.
-    package func isSharedByOther(_ own: StateDigest, of me: MemberID, _ membership: Membership) -> Bool {
-        self.comparable(to: own, of: me, membership).contains { $0.member != me && $0.said.digest == own.digest }
+    package func isSharedByOther(
+        _ own: StateDigest, of me: MemberID, _ membership: Membership, atLeast standing: StateDigest.Standing = .copied
+    ) -> Bool {
+        self.comparable(to: own, of: me, membership).contains {
+            $0.member != me && $0.said.digest == own.digest && $0.said.standing >= standing
+        }
     }
 
     /// Whether another voter reproduced a state other than this one at its checkpoint.

@@ -428,11 +428,14 @@ extension NodeCore {
             self.now - divergence.began >= (self.awaitsWord(of: group) ? Self.patienceForVoter : Self.patience)
         else { return }
         if self.canReplay(group) { return self.dropState(of: group) }
-        // The log does not reach back: who has reproduced another state is right.
+        // The log does not reach back: who has reproduced a state is right.
         let me = self.configuration.me
         guard let own = group.digests[me, divergence.index] else { return }
         if group.digests.isContradictedByProof(own, of: me, group.replica.membership) {
             self.dropState(of: group)
+        } else if group.digests.isSharedByOther(own, of: me, group.replica.membership, atLeast: .reproduced) {
+            // Else a leader in doubt proposes no further checkpoint, and voters that skipped this one never make a majority.
+            self.endDivergence(of: group, "another node has applied the log of \(group.id) again, with this state")
         } else {
             self.becomeStuck(group)
         }

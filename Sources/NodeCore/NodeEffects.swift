@@ -233,3 +233,15 @@ package enum SuspicionCause: UInt8, Sendable {
     /// A later run of the node answers: the one before is gone.
     case restarted = 3
 }
+
+extension SpaceAnswer {
+    /// A reply as a node's own servers get it.
+    package init(_ outcome: Reply.Outcome, _ bytes: some Sequence<UInt8>) {
+        switch outcome {
+        case .answered: self = .reply(Array(bytes))
+        case .unknown: self = .unknown
+        case .noTime: self = .refused(.disksFull)
+        case .notWritten, .notRead, .copies, .notice: self = .notDone
+        }
+    }
+}

@@ -3,7 +3,7 @@ package import Replication
 
 /// The state of a `database` space. Only effects are replicated: SQL runs where the client is, in the lane.
 package final class DatabaseMachine: StateMachine {
-    private var state = DatabaseState()
+    package private(set) var state = DatabaseState()
     private var checkpoint: Checkpoint?
     private let views: DatabaseViews
     /// Runs SQL at this node.

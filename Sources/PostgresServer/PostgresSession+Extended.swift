@@ -25,7 +25,7 @@ extension PostgresSession {
             self.cancellation.clear()
             // Answers to what is not in the unit would be lost.
             self.isPastReturn = self.out.count > 0
-            self.beforeUnit = (self.statements[""], self.portals)
+            self.beforeUnit = self.outset
         }
         let canBeginAnew = self.block == .idle || self.block == .implicit
         if canBeginAnew { self.unit.append(message) }
@@ -41,11 +41,10 @@ extension PostgresSession {
             } catch {
                 var error = self.fail(error)
                 while canBeginAnew, !self.isPastReturn, error as? DatabaseError == .undone, .now < giveUp {
-                    self.out.truncate(to: 0)
-                    (self.statements[""], self.portals) = self.beforeUnit
+                    self.goBack(to: self.beforeUnit)
                     do {
                         // All but the last are as they were; the last may be Sync, which answers.
-                        for earlier in self.unit { try self.process(earlier, again: true) }
+                        for earlier in self.unit { try self.process(earlier) }
                         return
                     } catch let closed as ClientStream.Closed {
                         throw closed
@@ -62,10 +61,10 @@ extension PostgresSession {
         }
     }
 
-    private func process(_ message: ClientMessage, again: Bool = false) throws {
+    private func process(_ message: ClientMessage) throws {
         var reader = MessageReader(message.body)
         switch message.kind {
-        case UInt8(ascii: "P"): try self.parse(&reader, again: again)
+        case UInt8(ascii: "P"): try self.parse(&reader)
         case UInt8(ascii: "B"): try self.bind(&reader)
         case UInt8(ascii: "D"): try self.describe(&reader)
         case UInt8(ascii: "E"): try self.run(&reader)
@@ -89,7 +88,7 @@ extension PostgresSession {
         }
     }
 
-    private func parse(_ reader: inout MessageReader, again: Bool) throws {
+    private func parse(_ reader: inout MessageReader) throws {
         let name = try reader.string()
         let text = try reader.string()
         var types: [Int: PostgresType] = [:]
@@ -102,7 +101,7 @@ extension PostgresSession {
             }
             types[index + 1] = type
         }
-        guard name.isEmpty || again || self.statements[name] == nil else {
+        guard name.isEmpty || self.statements[name] == nil else {
             throw PostgresError("42P05", "prepared statement \"\(name)\" already exists")
         }
         guard self.statements.count < 10_000 else { throw PostgresError("53400", "too many prepared statements") }

@@ -43,6 +43,7 @@ extension PostgresSession {
                 return false
             }
             self.locks[hold]!.session -= 1
+            self.isPastReturn = true
             self.giveBack()
         }
         return true
@@ -60,6 +61,7 @@ extension PostgresSession {
     func unlockAll(isEnd: Bool = false) {
         for hold in Array(self.locks.keys) {
             self.locks[hold]!.session = 0
+            self.isPastReturn = true
             if isEnd { self.locks[hold]!.transaction = 0 }
         }
         self.giveBack(waits: !isEnd)

@@ -34,7 +34,7 @@ extension PostgresSession {
     func simpleQuery(_ text: String) throws {
         self.cancellation.clear()
         self.portals[""] = nil
-        let wasIdle = self.block == .idle
+        let (wasIdle, outset) = (self.block == .idle, self.outset)
         let giveUp = Deadline.after(milliseconds: 20_000)
         while true {
             do {
@@ -52,9 +52,7 @@ extension PostgresSession {
             } catch {
                 let error = self.fail(error)
                 if wasIdle, !self.isPastReturn, error as? DatabaseError == .undone, .now < giveUp {
-                    // Nothing took effect, and nobody has heard anything: it may run again as if for the first time.
-                    self.block = .idle
-                    self.out.truncate(to: 0)
+                    self.goBack(to: outset)
                     continue
                 }
                 try self.tell(error)
@@ -210,6 +208,10 @@ extension PostgresSession {
         case .execute(let name, let arguments):
             guard let target = self.statements[name] else {
                 throw PostgresError("26000", "prepared statement \"\(name)\" does not exist")
+            }
+            // Parse takes any text, also one that names itself: that would overflow the stack, and end the node.
+            if case .execute = target.statement.action {
+                throw PostgresError("0A000", "EXECUTE of a prepared EXECUTE is not supported")
             }
             let values = try self.evaluate(arguments, as: target)
             try self.execute(target, values, formats: formats, describes: describes)

@@ -18,6 +18,28 @@ extension PostgresSession {
         let cursors: Set<String>
     }
 
+    /// What no rollback takes back, as it was before a request that may run again. Else the second run would find the statement
+    /// that the first has prepared, fetch the rows after those, and have each lock twice.
+    struct Outset {
+        var statements: [String: Prepared] = [:]
+        var portals: [String: Portal] = [:]
+        var cursors: [String: Cursor] = [:]
+        var locks: [AdvisoryLocks.Hold: HeldLock] = [:]
+    }
+
+    var outset: Outset {
+        Outset(statements: self.statements, portals: self.portals, cursors: self.cursors, locks: self.locks)
+    }
+
+    /// Nothing took effect, and nobody has heard anything: the request may run again as if for the first time.
+    func goBack(to outset: Outset) {
+        self.block = .idle
+        self.out.truncate(to: 0)
+        (self.statements, self.portals, self.cursors) = (outset.statements, outset.portals, outset.cursors)
+        for hold in Array(self.locks.keys) { self.locks[hold]!.session = outset.locks[hold]?.session ?? 0 }
+        self.endLocks()
+    }
+
     func beginUnit() {
         guard self.block == .idle else { return }
         self.block = .implicit

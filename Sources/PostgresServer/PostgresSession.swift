@@ -38,7 +38,8 @@ final class PostgresSession {
     var statementEnd = Deadline.never
     /// The last statement took longer than it may.
     var isTimedOut = false
-    /// What the client asked for cannot begin anew unseen: something of the answer has left, or a transaction within it has ended.
+    /// What the client asked for cannot begin anew unseen: something of the answer has left, a transaction within it has ended, or a
+    /// lock was given back.
     ///
     /// 1. One text has two transactions. The first is committed; a fail-over cuts the second.
     /// 2. The text runs again, and the first takes effect twice.
@@ -49,8 +50,7 @@ final class PostgresSession {
     var holdsResults = false
     /// Messages of the extended protocol since the last time that nothing was open: to run them again.
     var unit: [ClientMessage] = []
-    /// The statement without a name and the portals as they were before them: they may use these, and then put others in their place.
-    var beforeUnit: (unnamed: Prepared?, portals: [String: Portal]) = (nil, [:])
+    var beforeUnit = Outset()
 
     final class Facts {
         var user = ""

@@ -148,6 +148,7 @@ extension World {
         try self.checkSpaces()
         try self.checkPlacedSpaces()
         try self.checkApplications()
+        try self.checkDatabase()
         for group in self.groupsOfAll ?? Self.groups {
             let digests = self.present.map { $0.core?.stateDigest(group) }
             guard digests.allSatisfy({ $0 == digests[0] }) else {

@@ -49,6 +49,10 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case scriptsEndByTheClock = "scripts-end-by-the-clock"
     case losesTails = "loses-tails"
     case agreesTooSoon = "agrees-too-soon"
+    case keepsConnections = "keeps-connections"
+    case answersBeforePredecessors = "answers-before-predecessors"
+    case sealsHalves = "seals-halves"
+    case takesSilenceForNo = "takes-silence-for-no"
 
     var concernsSpaces: Bool { self == .forgetsDrops || self == .retiresByInference }
 
@@ -107,6 +111,10 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .losesTails: "What a new primary lacks is cut off before it is kept elsewhere."
         case .agreesTooSoon: "A backup takes what is committed for agreed: its snapshots hold what may be cut off."
         case .overlooksOldPrograms: "Entries of a new version are written while a node has the program of before."
+        case .keepsConnections: "A connection to SQLite, with its cache, outlives transactions that never were."
+        case .answersBeforePredecessors: "A transaction ends well before those are committed whose rows it has read."
+        case .sealsHalves: "An entry is made in the middle of a transaction."
+        case .takesSilenceForNo: "A commit whose answer is lost counts as one that never was."
         case .breaksInvariant: "After a restart an invariant of the code itself breaks: the process dies of it."
         }
     }
@@ -125,6 +133,9 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     var workload: Workload {
         if self == .followsOneClock { return .locks }
         if self == .confirmsByApplied { return .writes }
+        if [.keepsConnections, .answersBeforePredecessors, .sealsHalves, .takesSilenceForNo].contains(self) {
+            return .database
+        }
         return self.isOfMachine || self == .publishesAtOnce ? .applications : .mixed
     }
 

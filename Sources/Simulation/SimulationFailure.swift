@@ -38,6 +38,8 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case exactlyOnce
     /// What was acknowledged is there in the end.
     case noAcknowledgedWriteLost
+    /// Nobody sees half of a transaction, nor a database that SQLite takes for damaged.
+    case transactionsAreWhole
     /// A group that a node has dropped does not come back there.
     case droppedStaysDropped
     /// What was refused never takes effect.
@@ -168,5 +170,7 @@ package struct SimulationReport: Sendable {
     package var recovery: Nanoseconds
     /// Of spaces on some of the nodes.
     package var copiesDeleted = 0
+    /// Of a database, that wrote and were seen.
+    package var transactions = 0
     package var answeredWithoutCopy = 0
 }

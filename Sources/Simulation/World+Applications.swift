@@ -1,5 +1,7 @@
 import Cache
+import Catalog
 import NodeCore
+import Pages
 import Replication
 
 /// What applications do beyond strings (`Workload.applications`): a queue of jobs whose workers wait, messages, scripts, and values
@@ -50,7 +52,9 @@ extension World {
         let hashKey = HashKey(self.cluster)
         let hasApplications = self.options.workload == .applications
         let (bug, number) = (self.options.bug, UInt64(node.number))
-        return { _, _ in
+        let views = self.database?.views
+        return { kind, _ in
+            if kind == .database { return DatabaseMachine(views!) }
             let cache = CacheMachine(shardCount: 16, hashKey: hashKey)
             cache.notifies = true
             guard hasApplications else { return cache }

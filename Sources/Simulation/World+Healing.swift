@@ -76,6 +76,7 @@ extension World {
             ("equal logs", self.isSettled), ("all votes", self.hasAllVoters),
             ("no node on its way", !self.isChangingNodes),
             ("copies where they belong", self.arePlacementsSettled),
+            ("a database that serves", self.isDatabaseServed),
             ("a complete ledger", self.isLedgerComplete),
             ("right states", self.present.allSatisfy { !self.isWrong($0) && $0.core?.isReady ?? false }),
             ("nothing rotten", self.isClean),

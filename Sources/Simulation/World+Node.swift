@@ -1,5 +1,6 @@
 import Cache
 import Catalog
+import Database
 import Formats
 import NodeCore
 import Replication
@@ -174,6 +175,7 @@ extension World {
     func leave(_ node: SimulatedNode, isTold: Bool) {
         self.closeConnections(of: node, isTold: isTold)
         self.clients.nodeEnded(node.index)
+        self.endDatabase(at: node)
         node.life += 1
         node.power = .down
         node.isPaused = false
@@ -317,7 +319,7 @@ extension World {
         self.noteSkips(core.effects.events, node)
         for reply in core.effects.replies where reply.client < NodeChanges.firstClient {
             let bytes = core.effects.replyBytes[reply.offset..<reply.offset + reply.count]
-            if try self.takePlaced(reply, bytes, node) { continue }
+            if try self.takePlaced(reply, bytes, node) || self.takeForDatabase(reply, bytes, node) { continue }
             if case .notice = reply.outcome {
                 try self.noticed(bytes, node)
                 continue
@@ -372,7 +374,9 @@ extension World {
                 .role, node, (group.rawValue >> 32) << 8 | UInt64(role.rawValue),
                 UInt64(leader?.rawValue ?? 0) << 32 | (term & 0xffff_ffff))
             if role == .candidate { self.considerDeathAtElection() }
-        case .suspected(let peer, let cause): self.note(.suspected, node, UInt64(peer.rawValue), UInt64(cause.rawValue))
+        case .suspected(let peer, let cause):
+            self.database?.processes[node.index]?.database.misses(peer)
+            self.note(.suspected, node, UInt64(peer.rawValue), UInt64(cause.rawValue))
         case .trusted(let peer): self.note(.trusted, node, UInt64(peer.rawValue))
         case .checkpointDone(let group, let index):
             self.counts.checkpoints += 1

@@ -77,6 +77,7 @@ package final class World {
     var spaces: SpaceLoad?
     var applications: ApplicationLoad?
     var placed: PlacedLoad?
+    let database: DatabaseLoad?
     var tails = Tails()
     var ambush: Ambush?
     var succession = Succession()
@@ -144,6 +145,7 @@ package final class World {
 
     package init(_ options: SimulationOptions) {
         self.options = options
+        self.database = options.workload == .database ? DatabaseLoad() : nil
         var random = Random(seed: options.seed ^ options.noise &* 0x9e37_79b9_7f4a_7c15)
         self.schedule = FaultSchedule(options)
         self.requestTimeout = .milliseconds(300) + random.below(.milliseconds(1800))
@@ -189,6 +191,8 @@ package final class World {
         self.beginSpaces()
         self.beginApplications()
         self.beginPlacement()
+        self.beginDatabase()
+        defer { for node in self.nodes { self.endDatabase(at: node) } }
         self.beginNodeChanges()
         for fault in self.schedule.faults { self.queue.add(.fault(fault), at: fault.time) }
         self.queue.add(.heal, at: self.options.faultTime)
@@ -238,6 +242,7 @@ package final class World {
             tailsCutOff: self.counts.tailsCutOff, entriesLost: self.counts.entriesLost,
             writesLost: self.counts.writesLost, strategyChanges: self.strategyChanges,
             recovery: self.recoveredAt - self.healedAt)
+        report.transactions = self.database?.history.longest ?? 0
         report.copiesDeleted = self.counts.copiesDeleted
         report.answeredWithoutCopy = self.counts.answeredWithoutCopy
         for operation in self.clients.operations {

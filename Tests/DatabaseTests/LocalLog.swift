@@ -14,9 +14,14 @@ final class LocalCluster: Sendable {
         var faults: UInt64 = 0
         /// Commands without an answer that are still to take effect.
         var late: [[UInt8]] = []
+        var delaysNext = false
         var cutOff: Set<Int> = []
+        var isolated: Set<Int> = []
         /// To the next commands, which do not take effect; nil: one that does.
         var nextAnswers: [SpaceAnswer?] = []
+        /// The next commits have no answer: whether each takes effect.
+        var cuts: [Bool] = []
+        var cutCount = 0
         /// Commands are kept, with who waits for their answers.
         var isHolding = false
         var held: [@Sendable (SpaceAnswer) -> Void] = []
@@ -41,6 +46,20 @@ final class LocalCluster: Sendable {
         for answer in held { answer(.notDone) }
     }
     func answerNext(_ answers: SpaceAnswer?...) { self.state.withLock { $0.nextAnswers = answers } }
+    func cutCommits(_ cuts: [Bool]) { self.state.withLock { $0.cuts = cuts } }
+    var cutCount: Int { self.state.withLock { $0.cutCount } }
+    /// The next command has no answer, and takes effect with `applyLate`.
+    func delayNext(thenRefuse count: Int) {
+        self.state.withLock { ($0.delaysNext, $0.nextAnswers) = (true, Array(repeating: .notDone, count: count)) }
+    }
+    func applyLate() { self.state.withLock { _ = Self.apply($0.late.removeFirst(), &$0) } }
+    /// For good: its machine applies nothing more.
+    func isolate(_ node: Int) {
+        self.state.withLock { state in
+            state.cutOff.insert(node)
+            state.isolated.insert(node)
+        }
+    }
     func cutOff(_ node: Int) { self.state.withLock { _ = $0.cutOff.insert(node) } }
 
     /// One more node, with its clients' side.
@@ -78,7 +97,17 @@ final class LocalCluster: Sendable {
     private func write(_ command: [UInt8], from node: Int) -> SpaceAnswer {
         self.state.withLock { state in
             guard !state.cutOff.contains(node) else { return .notDone }
+            if state.delaysNext {
+                state.delaysNext = false
+                state.late.append(command)
+                return .unknown
+            }
             if !state.nextAnswers.isEmpty, let answer = state.nextAnswers.removeFirst() { return answer }
+            if !state.cuts.isEmpty, command[0] == DatabaseCommand.Action.commit.rawValue {
+                state.cutCount += 1
+                if state.cuts.removeFirst() { _ = Self.apply(command, &state) }
+                return .unknown
+            }
             if !state.late.isEmpty, state.random.chance(1, in: 3) { _ = Self.apply(state.late.removeFirst(), &state) }
             if state.random.chance(state.faults, in: 100) {
                 switch state.random.below(3) {
@@ -88,18 +117,18 @@ final class LocalCluster: Sendable {
                 }
                 return .unknown
             }
-            return .reply(Self.apply(command, &state)[node])
+            return .reply(Self.apply(command, &state))
         }
     }
 
-    private static func apply(_ command: [UInt8], _ state: inout State) -> [[UInt8]] {
-        let replies = state.machines.map { machine in
+    private static func apply(_ command: [UInt8], _ state: inout State) -> [UInt8] {
+        let replies = state.machines.enumerated().filter { !state.isolated.contains($0.offset) }.map { _, machine in
             var call = Call(index: 0, time: WallTime(nanoseconds: 0), random: 0)
             _ = command.withUnsafeBytes { machine.apply($0, &call) }
             return call.reply
         }
         invariant(replies.allSatisfy { $0 == replies[0] }, "replicas answer differently")
-        return replies
+        return replies[0]
     }
 
     /// What each node would write into a checkpoint.

@@ -7,7 +7,7 @@ import Testing
 /// Clients of nodes with one database, over the wire.
 @Suite struct ServerTests {
     static func withServer(
-        nodes: Int = 1, _ body: (LocalCluster, [Int]) throws -> Void
+        nodes: Int = 1, _ body: (LocalCluster, [Int]) async throws -> Void
     ) async throws {
         let cluster = LocalCluster(seed: 1)
         let databases = (0..<nodes).map { _ in cluster.addNode() }
@@ -21,7 +21,7 @@ import Testing
         }
         var ports: [Int] = []
         for server in servers { ports.append(try await server.listen().get()) }
-        try body(cluster, ports)
+        try await body(cluster, ports)
     }
 
     static func connect(_ port: Int) throws -> WireClient {

@@ -180,6 +180,34 @@ import Testing
         #expect(throws: DatabaseError.self) { try dead.commit() }
     }
 
+    /// 1. A node has the lane, and is cut off. 2. Another one passes it over, and inserts. 3. The first finds no such row.
+    @Test func whoWritesNothingInALostLaneIsTold() throws {
+        let cluster = LocalCluster(seed: 1)
+        let databases = (0..<2).map { _ in cluster.addNode() }
+        defer { for database in databases { database.stop() } }
+        let (alone, other) = (DatabaseSession(databases[0]), DatabaseSession(databases[1]))
+        try Self.write(alone, ["CREATE TABLE t(v)"])
+        cluster.isolate(0)
+        try Self.write(other, ["INSERT INTO t VALUES (1)"])
+        try alone.beginWriting()
+        #expect(try alone.statement("DELETE FROM t RETURNING v")!.run() == [])
+        #expect(throws: DatabaseError.unreachable) { try alone.commit() }
+    }
+
+    /// The schedule at `Database.conclude`.
+    @Test func aLateCommitIsNotWrittenOver() throws {
+        let cluster = LocalCluster(seed: 1)
+        let database = cluster.addNode()
+        defer { database.stop() }
+        let session = DatabaseSession(database)
+        try Self.write(session, ["CREATE TABLE t(v)"])
+        cluster.delayNext(thenRefuse: 6)
+        #expect(throws: DatabaseError.unknown) { try Self.write(session, ["INSERT INTO t VALUES ('late')"]) }
+        cluster.applyLate()
+        try Self.write(session, ["INSERT INTO t VALUES (2)"])
+        #expect(try Self.number(session, "SELECT count(*) FROM t") == 2)
+    }
+
     /// A transaction that reads one state for all of it may write only if that is still the newest.
     @Test func onePinnedStateIsNotWrittenOver() throws {
         let cluster = LocalCluster(seed: 1)

@@ -45,10 +45,9 @@ final class WireClient {
 
     func send(_ bytes: [UInt8]) { _ = Glibc.send(self.socket, bytes, bytes.count, Int32(MSG_NOSIGNAL)) }
 
-    func message(_ kind: Character, _ parts: [UInt8]...) {
-        let body = parts.flatMap { $0 }
-        self.send([kind.asciiValue!] + Self.length(body) + body)
-    }
+    static func bytes(of kind: Character, _ body: [UInt8]) -> [UInt8] { [kind.asciiValue!] + Self.length(body) + body }
+
+    func message(_ kind: Character, _ parts: [UInt8]...) { self.send(Self.bytes(of: kind, parts.flatMap { $0 })) }
 
     private func read(_ count: Int) throws -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: count)

@@ -183,6 +183,10 @@ import Testing
                 // A leader that remembers what the disk once had never sends it again.
                 .liveness,
             ]
+        case .keepsConnections, .answersBeforePredecessors:
+            [.linearizability, .noAcknowledgedWriteLost, .transactionsAreWhole]
+        case .sealsHalves: [.transactionsAreWhole]
+        case .takesSilenceForNo: [.refusedNeverApplied]
         case .forgetsIncidents: [.liveness]
         case .takesTheLeadersWord: [.equalStates, .noAcknowledgedWriteLost, .exactlyOnce, .linearizability]
         case .cutsAtBadChecksum: [.durableStateSurvives]

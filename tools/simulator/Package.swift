@@ -30,7 +30,10 @@ let package = Package(
         layer("Catalog", ["Replication"]),
         layer("NodeCore", ["Formats", "Catalog"]),
         layer("Linearizability", ["Replication"]),
-        layer("Simulation", ["NodeCore", "Cache", "Linearizability"]),
+        .systemLibrary(name: "CSQLite"),
+        layer("Pages", ["Formats"]),
+        layer("Database", ["Pages", "CSQLite"]),
+        layer("Simulation", ["NodeCore", "Cache", "Linearizability", "Database"]),
         .executableTarget(name: "seeds", dependencies: ["Simulation"], path: "Seeds"),
         // The example needs a whole node, and is tested with that. The tests' own code takes longer to optimise than to run.
         .testTarget(

@@ -1,0 +1,27 @@
+import Replication
+import Simulation
+import Testing
+
+/// SQL at every node: `World+Database` has the load, `BankClient` its checks.
+@Suite struct SimulatedDatabaseTests {
+    @Test(arguments: [Strategy.consensus, .inSync], ["default", "full-logs", "nodes", "strategies", "rot"])
+    func transactionsAreSerializableAmongFaults(strategy: Strategy, faults: String) throws {
+        var transactions = 0
+        for seed in 1...12 {
+            let token =
+                "\(seed)+nodes=\(3 + seed / 10 * 2)+workload=database+strategy=\(strategy.name)+faults=\(faults)"
+            transactions += try World.run(SimulationOptions(token: token)).transactions
+        }
+        #expect(transactions > 12 * 20)
+    }
+
+    @Test func theOrderOfThreadsFollowsFromTheSeed() throws {
+        let hashes = try (0..<3).map { _ in try World.run(SimulationOptions(token: "7+workload=database")).traceHash }
+        #expect(Set(hashes).count == 1)
+    }
+
+    /// Two of five states are wrong, two voters skip the checkpoint that shows it, and the leader cannot apply its log again.
+    @Test func aLeaderInDoubtTakesAnothersProof() throws {
+        _ = try World.run(SimulationOptions(token: "353+nodes=5+workload=database"))
+    }
+}
