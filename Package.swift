@@ -56,7 +56,7 @@ let package = Package(
         layer("Catalog", ["Replication"]),
         layer("Files", ["Replication", "Formats"]),
         layer("NodeCore", ["Replication", "Formats", "Catalog"] + collections),
-        layer("Pages", ["Replication", "Formats"]),
+        layer("Pages", ["Replication", "Formats", "CKintsugi"]),
         .systemLibrary(name: "CPgQuery", providers: [.apt(["libpg-query-dev", "libprotobuf-c-dev"])]),
         .systemLibrary(name: "CPCRE", providers: [.apt(["libpcre2-dev"])]),
         layer("PostgresLanguage", ["CPgQuery"]),

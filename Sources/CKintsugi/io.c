@@ -52,6 +52,15 @@ void kintsugi_forget_pages(int fd, off_t offset, off_t length) {
 
 int kintsugi_try_lock(int fd) { return flock(fd, LOCK_EX | LOCK_NB) == 0 ? 0 : errno; }
 
+void *kintsugi_map_aligned(size_t length) {
+  char *start = mmap(NULL, 2 * length, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+  if (start == MAP_FAILED) return NULL;
+  size_t before = -(size_t)start & (length - 1);
+  if (before > 0) munmap(start, before);
+  munmap(start + before + length, length - before);
+  return start + before;
+}
+
 void kintsugi_advise_huge(void *start, size_t length, bool is_huge) {
   madvise(start, length, is_huge ? MADV_HUGEPAGE : MADV_NOHUGEPAGE);
 }

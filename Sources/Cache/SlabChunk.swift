@@ -117,14 +117,8 @@ struct SlabChunk: Hashable {
     ///
     /// - Parameter isHuge: one huge page, which takes 2 MiB as soon as a byte of it is used.
     static func map(isHuge: Bool) -> SlabChunk {
-        let length = 2 * Self.bytes
-        guard let start = mmap(nil, length, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0),
-            start != MAP_FAILED
-        else { fatalError("no memory for keys and values") }
-        let chunk = SlabChunk(holding: start + Self.bytes - 1)
-        let before = chunk.base - start
-        if before > 0 { munmap(start, before) }
-        if before < Self.bytes { munmap(chunk.base + Self.bytes, Self.bytes - before) }
+        guard let start = kintsugi_map_aligned(Self.bytes) else { fatalError("no memory for keys and values") }
+        let chunk = SlabChunk(holding: start)
         kintsugi_advise_huge(chunk.base, Self.bytes, isHuge)
         chunk.head.initialize(to: Head(next: nil, previous: nil, free: Self.allFree))
         return chunk

@@ -162,13 +162,22 @@ package final class SnapshotStore: Sendable {
 
     /// The file of a snapshot that is not needed any more, kept for the next one to be written over it. To make a large file,
     /// and to remove one, are changes of the file system that other files' syncs wait for, the journal's among them: some 50 ms
-    /// for 140 MB where the disk is told what is free. Where checkpoints come seldom it goes all the same, after a while.
-    private static let spare = "spare.part"
+    /// for 140 MB where the disk is told what is free. Where checkpoints come seldom it goes all the same, after a while, and a
+    /// piece at a time.
+    private static let spareName = "spare.part"
     private static let spareFor = Nanoseconds.seconds(30)
+    private static let sparePiece = (bytes: 8 << 20, pause: Nanoseconds.milliseconds(50))
     /// Smaller ones are not worth it.
     private static let minSpareBytes = 4 << 20
 
-    private var sparePath: String { self.directory + "/" + Self.spare }
+    private var sparePath: String { self.directory + "/" + Self.spareName }
+    private static var now: Instant { Instant(nanoseconds: bootTime()) }
+
+    private struct Spare {
+        /// Only its own group writes over it: another's would be cut down to its own size.
+        var group: GroupID
+        var shrinksAt: Instant
+    }
 
     private struct Writing {
         var group: GroupID
@@ -193,12 +202,12 @@ package final class SnapshotStore: Sendable {
         var staging: [Staging] = []
         var repairing: [Repairing] = []
         var readings: [Reading] = []
-        var hasSpare = false
+        var spare: Spare?
         while true {
-            if hasSpare, !self.signal.wait(atMost: Self.spareFor) {
-                unlink(self.sparePath)
-                hasSpare = false
-            } else if !hasSpare {
+            self.shrink(&spare)
+            if let spare {
+                self.signal.wait(atMost: spare.shrinksAt - Self.now)
+            } else {
                 self.signal.wait()
             }
             let items = self.work.withLock { items in
@@ -207,14 +216,13 @@ package final class SnapshotStore: Sendable {
             }
             for item in items {
                 switch item {
-                case .begin(let group, let mark): self.begin(group, mark, &writing, &hasSpare)
+                case .begin(let group, let mark): self.begin(group, mark, &writing, &spare)
                 case .block(let group, let bytes): self.block(group, bytes, &writing)
                 case .finish(let group): self.finish(group, &writing)
                 case .abandon(let group): Self.drop(group, &writing)
                 case .read(let group, let index, let offset, let member): self.read(group, index, offset, member)
                 case .stage(let piece):
-                    if hasSpare { unlink(self.sparePath) }
-                    hasSpare = false
+                    if spare.take() != nil { unlink(self.sparePath) }
                     self.stage(piece, &staging)
                 case .load(let group, let mark, let number): self.beginReading(group, mark, number, &readings)
                 case .loadMore(let group, let number): self.readOn(group, number, &readings)
@@ -225,10 +233,10 @@ package final class SnapshotStore: Sendable {
                 case .lend(let group, let index, let offset, let member): self.lend(group, index, offset, member)
                 case .abandonRepair(let group): Self.dropRepair(group, &repairing)
                 case .setAside(let group, let index): self.setAside(group, index)
-                case .drop(let group, let index): self.retire(self.path(group, index), of: group, &hasSpare)
+                case .drop(let group, let index): self.retire(self.path(group, index), of: group, &spare)
                 case .keepTail(let group, let index, let name, let bytes): self.keep(group, index, name, bytes)
                 case .remove(let group, let index, let kept):
-                    self.removeOlder(group, than: index, keeping: kept, &hasSpare)
+                    self.removeOlder(group, than: index, keeping: kept, &spare)
                 case .other(let work): try? work()
                 case .close:
                     for file in writing { Glibc.close(file.fd) }
@@ -264,7 +272,7 @@ package final class SnapshotStore: Sendable {
     }
 
     private func begin(
-        _ group: GroupID, _ mark: SnapshotMark, _ writing: inout [Writing], _ hasSpare: inout Bool
+        _ group: GroupID, _ mark: SnapshotMark, _ writing: inout [Writing], _ spare: inout Spare?
     ) {
         Self.drop(group, &writing)
         let path = self.path(group, mark.index) + ".part"
@@ -272,9 +280,8 @@ package final class SnapshotStore: Sendable {
         var file = Writing(
             group: group, mark: mark, path: path, fd: -1, framing: SnapshotFraming(header: header),
             digest: SnapshotDigest(key: self.hashKey))
-        // The default group's, whose state is the large one: another's would be cut down to its own size.
-        let isReused = hasSpare && group == .default && Glibc.rename(self.sparePath, path) == 0
-        if isReused { hasSpare = false }
+        let isReused = spare?.group == group && Glibc.rename(self.sparePath, path) == 0
+        if isReused { spare = nil }
         do {
             file.fd = try Files.open(path, O_RDWR | O_CREAT | (isReused ? 0 : O_TRUNC))
             writing.append(file)
@@ -335,26 +342,39 @@ package final class SnapshotStore: Sendable {
     }
 
     private func removeOlder(
-        _ group: GroupID, than index: LogIndex, keeping kept: [LogIndex], _ hasSpare: inout Bool
+        _ group: GroupID, than index: LogIndex, keeping kept: [LogIndex], _ spare: inout Spare?
     ) {
         let prefix = "\(group.rawValue)-"
         for name in Files.list(self.directory) where name.hasPrefix(prefix) && name.hasSuffix(".snapshot") {
             if let other = LogIndex(name.dropFirst(prefix.count).dropLast(".snapshot".count)), other < index,
                 !kept.contains(other)
             {
-                self.retire(self.directory + "/" + name, of: group, &hasSpare)
+                // A space that is dropped gives its room back at once.
+                let path = self.directory + "/" + name
+                if index == .max { unlink(path) } else { self.retire(path, of: group, &spare) }
             }
         }
     }
 
-    private func retire(_ path: String, of group: GroupID, _ hasSpare: inout Bool) {
+    private func retire(_ path: String, of group: GroupID, _ spare: inout Spare?) {
         // One that is being copied elsewhere is not written over.
-        if !hasSpare, group == .default, Self.size(path) >= Self.minSpareBytes, Self.links(path) == 1,
+        if spare == nil, Self.size(path) >= Self.minSpareBytes, Self.links(path) == 1,
             Glibc.rename(path, self.sparePath) == 0
         {
-            hasSpare = true
+            spare = Spare(group: group, shrinksAt: Self.now + Self.spareFor)
         } else {
             unlink(path)
+        }
+    }
+
+    private func shrink(_ spare: inout Spare?) {
+        guard let due = spare?.shrinksAt, Self.now >= due else { return }
+        let size = Self.size(self.sparePath) - Self.sparePiece.bytes
+        if size > 0, truncate(self.sparePath, off_t(size)) == 0 {
+            spare!.shrinksAt = Self.now + Self.sparePiece.pause
+        } else {
+            unlink(self.sparePath)
+            spare = nil
         }
     }
 
@@ -428,6 +448,9 @@ package final class SnapshotStore: Sendable {
             }
             let fd = staging[at].fd
             try Files.write(fd, piece.bytes, at: Int(piece.offset), path: path)
+            for at in stride(from: 0, to: piece.bytes.count, by: Self.stretch) {
+                kintsugi_write_back(fd, Int(piece.offset) + at, Self.stretch, Self.stretch)
+            }
             let next = piece.offset + UInt64(piece.bytes.count)
             guard next >= piece.size else {
                 return self.completion(

@@ -136,7 +136,8 @@ enum Setting: String, CaseIterable, Sendable {
         case .requestTimeout: "How long a request is held at most."
         case .segmentBytes: "Size of a journal file."
         case .checkpointBytes: "A checkpoint is taken after so much log ..."
-        case .checkpointSeconds: "... or after so many seconds with writes."
+        case .checkpointSeconds:
+            "... or after so many seconds with writes; above 128 MiB, once they come to 3 % of the state."
         case .heartbeat: "How often nodes tell each other that they live."
         case .replaceAfter:
             "After how long a spare takes a lost node's place by itself (10m); 0: never. The same on all nodes."

@@ -13,7 +13,7 @@ extension NodeCore {
         else { return }
         let isDue =
             group.checkpoint.bytesSince >= self.logDistance(of: group)
-            || self.now - group.checkpoint.lastAt >= self.configuration.checkpointInterval
+            || self.now - group.checkpoint.lastAt >= self.configuration.checkpointInterval && self.isWorthWriting(group)
         let hasNews = group.lastEffectiveIndex > group.checkpoint.lastIndex
         // A quiet group's few entries, whatever they are, keep every segment since from being used again, as all groups
         // share the journal.
@@ -30,6 +30,11 @@ extension NodeCore {
         {
             group.checkpoint.isProposed = true
         }
+    }
+
+    /// Time alone does not have a large state written again: one row a minute would cost a gigabyte a minute.
+    private func isWorthWriting(_ group: Group) -> Bool {
+        group.checkpoint.durableSize <= 128 << 20 || group.checkpoint.bytesSince >= group.checkpoint.durableSize / 32
     }
 
     /// Who wants a checkpoint wants one that counts. Where the last waits for the others' word it has some time for that.
@@ -116,7 +121,7 @@ extension NodeCore {
     }
 
     /// How much of the running checkpoint may be written by now. It shares disk and processor with the clients' writes, on
-    /// all nodes at once: so it takes its time, a quarter of the interval, or half of the log until the next one is due,
+    /// all nodes at once: so it takes its time, a quarter of the interval or more, or half of the log until the next one is due,
     /// whichever comes first. Small states are written at once.
     private func checkpointAllowance(of group: Group, stateBytes: Int) -> Int {
         // Nothing is served before it is done, here or elsewhere: where others differ this one's word decides. Or this node is no
@@ -124,8 +129,8 @@ extension NodeCore {
         guard group.divergence == nil, !group.replica.isDetached,
             !(group.checkpoint.running.map { group.digests.isDisputed(at: $0.index) } ?? false)
         else { return .max }
-        let byTime =
-            Double(self.now - group.checkpoint.lastAt) / Double(max(1, self.configuration.checkpointInterval / 4))
+        let time = max(1, self.configuration.checkpointInterval / 4, Nanoseconds(stateBytes) * Self.quietPace)
+        let byTime = Double(self.now - group.checkpoint.lastAt) / Double(time)
         let byLog = Double(group.checkpoint.bytesSince) / Double(max(1, self.logDistance(of: group) / 2))
         let byJournal = Double(self.journalSince(group)) / Double(max(1, self.journalDistance(of: group) / 2))
         let share = max(byTime, byLog, byJournal)
@@ -135,6 +140,8 @@ extension NodeCore {
 
     /// Nanoseconds for each byte where somebody waits: 64 MB a second.
     private static let awaitedPace = 15
+    /// The same where nothing presses: 16 MB a second.
+    private static let quietPace: Nanoseconds = 60
 
     private func hand(_ block: [UInt8], of group: Group) {
         group.checkpoint.blocksInFlight += 1

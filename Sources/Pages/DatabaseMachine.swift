@@ -115,9 +115,7 @@ package final class DatabaseMachine: StateMachine {
             var number = try reader.read(UInt32.self)
             while reader.remaining > 0 {
                 guard number > 0, number <= PageTable.maxCount else { throw MalformedBytes("page \(number)") }
-                let page = Page()
-                page.bytes.copyMemory(from: try reader.take(Page.size).baseAddress!, byteCount: Page.size)
-                self.state.pages[number] = page
+                self.state.pages[number] = Page(bytes: try reader.take(Page.size).baseAddress!)
                 number += 1
             }
         case nil:

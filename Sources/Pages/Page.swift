@@ -3,11 +3,13 @@
 package final class Page: @unchecked Sendable {
     // @unchecked: written only by its maker, before it is shared.
     package static let size = 4096
-    package let bytes: UnsafeMutableRawPointer
+    package let bytes = PagePool.take()
+
+    /// - Parameter source: `size` bytes.
+    package init(bytes source: UnsafeRawPointer) { self.bytes.copyMemory(from: source, byteCount: Self.size) }
 
     /// All zeros, or a copy.
     package init(copying page: Page? = nil) {
-        self.bytes = .allocate(byteCount: Self.size, alignment: 16)
         if let page {
             self.bytes.copyMemory(from: page.bytes, byteCount: Self.size)
         } else {
@@ -15,7 +17,7 @@ package final class Page: @unchecked Sendable {
         }
     }
 
-    deinit { self.bytes.deallocate() }
+    deinit { PagePool.give(self.bytes) }
 
     package var buffer: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: self.bytes, count: Self.size) }
 }

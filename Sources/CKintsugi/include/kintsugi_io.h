@@ -26,6 +26,9 @@ void kintsugi_forget_pages(int fd, off_t offset, off_t length);
 int kintsugi_try_lock(int fd);
 /// Whether huge pages may be used from here on: the first byte touched then takes 2 MiB.
 void kintsugi_advise_huge(void *start, size_t length, bool is_huge);
+
+/// Memory from the system itself, at a multiple of `length`, which is a power of two; null where there is none.
+void *kintsugi_map_aligned(size_t length);
 /// Gives freed memory back to the system.
 void kintsugi_trim_memory(void);
 /// From here on blocks of this size or more are the system's again as soon as they are freed.
