@@ -15,6 +15,7 @@ static inline int sqlite_guard_schema(sqlite3 *db, int is_guarded) {
 static inline int sqlite_defend(sqlite3 *db) {
   int rc = sqlite3_db_config(db, SQLITE_DBCONFIG_DQS_DML, 0, (int *)0);
   if (rc == SQLITE_OK) rc = sqlite3_db_config(db, SQLITE_DBCONFIG_DQS_DDL, 0, (int *)0);
+  if (rc == SQLITE_OK) rc = sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_FTS3_TOKENIZER, 0, (int *)0);
   if (rc == SQLITE_OK) rc = sqlite_guard_schema(db, 1);
   // SQLITE_BloomFilter: up to 3.40 it tells texts apart by their length, and joins lose rows where a collation has
   // 1.5 and 1.50 for the same.

@@ -117,9 +117,11 @@ void push_arguments(lua_State *L, kintsugi_script *script) {
 
 /// Makes the value on top a global, which is refused to scripts.
 static void set_global(lua_State *L, const char *name) {
+    if (!running->is_sealed || !push_contents(L, LUA_GLOBALSINDEX)) lua_pushvalue(L, LUA_GLOBALSINDEX);
     lua_pushstring(L, name);
-    lua_insert(L, -2);
-    lua_rawset(L, LUA_GLOBALSINDEX);
+    lua_pushvalue(L, -3);
+    lua_rawset(L, -3);
+    lua_pop(L, 2);
 }
 
 static const char chunk[] = "chunk";

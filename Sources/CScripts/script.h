@@ -57,6 +57,8 @@ void put_error(buffer *out, const char *text, size_t count);
 void open_libraries(lua_State *L);
 /// After that: nobody changes them.
 void seal_libraries(lua_State *L);
+/// Pushes the table with a sealed one's contents; false, and nothing is pushed, for any other value.
+int push_contents(lua_State *L, int at);
 int error_handler(lua_State *L);
 /// An error as a value, or raised.
 int fail(lua_State *L, const char *text, int raises);

@@ -7,8 +7,7 @@ static const char refusal[] = "Attempt to modify a readonly table";
 
 static int refuse(lua_State *L) { return luaL_error(L, refusal); }
 
-/// Pushes the table with a sealed one's contents; false, and nothing is pushed, for any other value.
-static int push_contents(lua_State *L, int at) {
+int push_contents(lua_State *L, int at) {
     if (!lua_istable(L, at) || !lua_getmetatable(L, at)) return 0;
     lua_pushliteral(L, "__newindex");
     lua_rawget(L, -2);

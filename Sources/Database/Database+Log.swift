@@ -64,6 +64,11 @@ extension Database {
                     self.unclear = nil
                     return .conclude(commit, answer)
                 }
+                if let turn = self.turn, turn.endsAt != .never, self.monitor.now >= turn.endsAt {
+                    // What it has written is its own until it leaves.
+                    self.turn = nil
+                    self.offerTurn()
+                }
                 if let commit = self.nextCommit() { return .commit(commit) }
                 let lane = self.published.lane
                 if lane.pulse != pulse {
@@ -113,7 +118,8 @@ extension Database {
                     self.isBusy = true
                     return step
                 }
-                self.monitor.wait(for: self.work, until: self.isBusy ? .never : deadline)
+                self.monitor.wait(
+                    for: self.work, until: min(self.isBusy ? .never : deadline, self.turn?.endsAt ?? .never))
             }
         }
     }

@@ -176,7 +176,7 @@ package final class Database: @unchecked Sendable {
     }
 
     /// The next in line may write, if there is anything to write in. Under the lock, after each change of what that needs.
-    private func offerTurn() {
+    func offerTurn() {
         if self.mayBegin { self.line.first?.isNext.signal() }
     }
 
@@ -218,13 +218,19 @@ package final class Turn: @unchecked Sendable {
     fileprivate var tenure: UInt64?
     /// What the transaction builds on.
     fileprivate var last: Outcome?
+    fileprivate let isGone: @Sendable () -> Bool
+    /// When it is taken from its owner, whose client is gone.
+    fileprivate(set) var endsAt = Deadline.never
     /// Why its owner is not to have it.
     private(set) var refusal: DatabaseError?
     fileprivate let isNext = Monitor.Condition()
     /// Commits of the state that `pages` are; nil where something is on top of it that no state has yet.
     fileprivate var version: UInt64?
 
-    fileprivate init(cameAt: Deadline) { self.cameAt = cameAt }
+    fileprivate init(cameAt: Deadline, isGone: @escaping @Sendable () -> Bool) {
+        self.cameAt = cameAt
+        self.isGone = isGone
+    }
 
     func refuse(_ reason: DatabaseError) {
         self.refusal = reason
@@ -351,11 +357,15 @@ extension Database {
     }
 
     /// Waits for the right to write.
-    /// - Parameter isCancelled: asked whenever something changes; see `wake`.
-    package func enter(until deadline: Deadline, isCancelled: () -> Bool) throws(DatabaseError) -> Turn {
+    /// - Parameters:
+    ///   - isCancelled: asked whenever something changes; see `wake`.
+    ///   - isGone: whether its client is, asked by other threads.
+    package func enter(
+        until deadline: Deadline, isCancelled: () -> Bool, isGone: @escaping @Sendable () -> Bool = { false }
+    ) throws(DatabaseError) -> Turn {
         guard self.log.takesWrites else { throw .readOnly }
         return try self.monitor.locked { () throws(DatabaseError) in
-            let mine = Turn(cameAt: self.monitor.now)
+            let mine = Turn(cameAt: self.monitor.now, isGone: isGone)
             self.line.append(mine)
             if self.tenure == nil { self.work.signal() }
             while true {
@@ -419,7 +429,7 @@ extension Database {
     /// - Returns: the transaction's own outcome; where it wrote nothing, that of the last one before it.
     func leave(_ turn: Turn, written: [UInt32: Page]) throws(DatabaseError) -> Outcome? {
         let (outcome, commit) = try self.monitor.locked { () throws(DatabaseError) -> (Outcome?, Commit?) in
-            invariant(self.turn === turn, "a turn ends that is not under way")
+            guard self.turn === turn else { throw .cancelled }
             self.turn = nil
             defer {
                 self.offerTurn()
@@ -467,6 +477,14 @@ extension Database {
         self.monitor.locked { !self.line.isEmpty || !self.published.lane.waiting.isEmpty }
     }
 
-    /// Lets those who wait look again whether they are cancelled.
-    package func wake() { self.monitor.locked { for turn in self.line { turn.isNext.signal() } } }
+    /// Lets those who wait look again whether they are cancelled. Who writes for a client that is gone has a second to notice: one
+    /// call of a function, as LIKE over megabytes, may take minutes, and nobody else would write meanwhile.
+    package func wake() {
+        self.monitor.locked {
+            for turn in self.line { turn.isNext.signal() }
+            guard let turn = self.turn, turn.endsAt == .never, turn.isGone() else { return }
+            turn.endsAt = self.monitor.now.advanced(milliseconds: 1000)
+            self.work.signal()
+        }
+    }
 }

@@ -30,6 +30,7 @@ package final class DatabaseSession {
     /// When to give up waiting for a turn.
     package var lockDeadline: () -> Deadline = { .never }
     package var isCancelled: () -> Bool = { false }
+    package var isGone: @Sendable () -> Bool = { false }
 
     private static let maxStatements = 256
 
@@ -107,7 +108,8 @@ package final class DatabaseSession {
             guard self.database.stands(turn) else { throw DatabaseError.undone }
             return
         }
-        let turn = try self.database.enter(until: min(deadline, self.lockDeadline()), isCancelled: self.isCancelled)
+        let turn = try self.database.enter(
+            until: min(deadline, self.lockDeadline()), isCancelled: self.isCancelled, isGone: self.isGone)
         self.turn = turn
         if let pinned = self.pinned, !turn.isBased(on: pinned.state) { throw DatabaseError.undone }
         try self.open(in: turn.generation)

@@ -74,9 +74,12 @@ package final class SQLiteConnection {
                             table: String(cString: first), column: String(cString: second),
                             within: String(cString: source)))
                 }
-                return connection.authorize(action, first.map { String(cString: $0) }, second != nil)
+                return connection.authorize(action, first.map { String(cString: $0) }, second)
             }, Unmanaged.passUnretained(self).toOpaque())
     }
+
+    /// Of all connections of the process together: sorts, temporary tables, plans. Beyond it a statement fails, and not the node.
+    package static func limitMemory(to bytes: Int) { sqlite3_hard_heap_limit64(Int64(bytes)) }
 
     deinit { sqlite3_close_v2(self.handle) }
 
@@ -87,12 +90,14 @@ package final class SQLiteConnection {
         "optimize",
     ]
 
-    private func authorize(_ action: Int32, _ name: String?, _ hasArgument: Bool) -> Int32 {
+    private func authorize(_ action: Int32, _ name: String?, _ argument: UnsafePointer<CChar>?) -> Int32 {
         switch action {
         case SQLITE_ATTACH, SQLITE_DETACH: self.isTrusted ? SQLITE_OK : SQLITE_DENY
         case SQLITE_PRAGMA:
-            self.isTrusted || Self.openPragmas.contains(name?.lowercased() ?? "") || !hasArgument
+            self.isTrusted || Self.openPragmas.contains(name?.lowercased() ?? "") || argument == nil
                 ? SQLITE_OK : SQLITE_DENY
+        // It takes an address from whoever calls it, and SQLite would jump there.
+        case SQLITE_FUNCTION where argument.map { sqlite3_stricmp($0, "fts3_tokenizer") } == 0: SQLITE_DENY
         default: SQLITE_OK
         }
     }

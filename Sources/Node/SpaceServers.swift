@@ -22,7 +22,7 @@ extension Runtime {
             PostgresSpaces(
                 loop: loop, serverLoop: parts.serverLoop, views: self.databaseViews, node: parts.identity.node,
                 instance: parts.identity.run, password: parts.configuration.password,
-                tls: parts.configuration.tls, logger: parts.logger),
+                tls: parts.configuration.tls, maxMemory: parts.configuration.maxMemory, logger: parts.logger),
             parts.chunks,
             S3Server(
                 loop: loop, serverLoop: parts.serverLoop, chunks: parts.chunks, options: s3, logger: parts.logger),

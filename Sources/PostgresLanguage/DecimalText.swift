@@ -23,7 +23,7 @@ package enum DecimalText {
         guard !whole.isEmpty || !fraction.isEmpty else { return nil }
         if let letter = rest.first {
             guard letter == 101 || letter == 69, let exponent = Int(String(rest.dropFirst()) ?? ""),
-                abs(exponent) <= Self.maxWhole
+                exponent.magnitude <= Self.maxWhole
             else { return nil }
             if exponent > 0 {
                 let count = min(exponent, fraction.count)

@@ -177,6 +177,7 @@ extension JSONDocument {
         let isBinary: Bool
         private var bytes = UnsafeBufferPointer<UInt8>(start: nil, count: 0)
         private var place = 0
+        private var digitCount = 0
 
         init(isBinary: Bool) { self.isBinary = isBinary }
 
@@ -282,6 +283,9 @@ extension JSONDocument {
             guard let plain = DecimalText.plain(text) else {
                 throw LanguageError("22003", "value overflows numeric format")
             }
+            // `1e131000` is written out.
+            self.digitCount += plain.utf8.count
+            guard self.digitCount <= 64 << 20 else { throw LanguageError("54000", "a JSON value is too long") }
             return plain
         }
 

@@ -5,8 +5,14 @@ extension Translator {
     func expression(_ node: Node, expecting expected: PostgresType? = nil) throws -> Expression {
         let before = self.grouping.columns.count
         let result = try self.nested { try self.translate(node, expected) }
+        try Self.checkLength(result.sql.utf8.count)
         if self.grouping.keys.contains(result.sql) { self.grouping.columns.removeSubrange(before...) }
         return self.ungrouped?.contains(result.sql) ?? false ? Expression("NULL", result.type) : result
+    }
+
+    /// What stands twice in its translation grows exponentially where it is nested.
+    private static func checkLength(_ bytes: Int) throws {
+        guard bytes <= 32 << 20 else { throw LanguageError("54001", "statement is too complex") }
     }
 
     private func translate(_ node: Node, _ expected: PostgresType?) throws -> Expression {
@@ -288,6 +294,7 @@ extension Translator {
         var start = subject.map { " \($0.sql)" } ?? ""
         // Numbers of two forms SQLite does not compare itself.
         if let subject, ([subject] + conditions).contains(where: { $0.type?.isLong ?? false }) {
+            try Self.checkLength(subject.sql.utf8.count * conditions.count)
             conditions = conditions.map { Expression(self.comparable([subject, $0]).joined(separator: " = "), .bool) }
             start = ""
         }

@@ -63,7 +63,7 @@ extension Functions {
             guard arguments[0] != .null, arguments[1] != .null else { return .null }
             let other = arguments.count > 2 && arguments[2] != .null ? Self.text(arguments[2]) : nil
             let items = try ArrayText.decode(Self.text(arguments[0])).compactMap { $0 ?? other }
-            return .text(items.joined(separator: Self.text(arguments[1])))
+            return .text(try Self.joined(items, by: Self.text(arguments[1])))
         }
         // Of an array and NULL the array is left.
         try connection.define("pg_join", arguments: 2) { arguments in

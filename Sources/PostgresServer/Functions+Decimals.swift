@@ -185,7 +185,7 @@ extension Functions {
     }
 
     private static func compute(_ operation: String, _ left: Number, _ right: Number) throws -> Number {
-        let isDivision = ["/", "%", "div"].contains(operation)
+        let isDivision = !["+", "-", "*", "^", "log"].contains(operation)
         guard case .finite(let one) = left, case .finite(let other) = right else {
             let (one, other) = (left.double, right.double)
             if isDivision, other == 0, !one.isNaN { throw FunctionError("22012", "division by zero") }

@@ -6,13 +6,13 @@ extension Functions {
     func addText(_ connection: SQLiteConnection) throws {
         try self.strict(connection, "lower", 1) { .text(Self.text($0[0]).lowercased()) }
         try self.strict(connection, "upper", 1) { .text(Self.text($0[0]).uppercased()) }
-        try connection.define("concat") { .text($0.map(Self.text).joined()) }
+        try connection.define("concat") { .text(try Self.joined($0.map(Self.text), by: "")) }
         try connection.define("concat_ws", atLeast: 1) { arguments in
             arguments[0] == .null
                 ? .null
                 : .text(
-                    arguments.dropFirst().filter { $0 != .null }.map(Self.text)
-                        .joined(separator: Self.text(arguments[0])))
+                    try Self.joined(
+                        arguments.dropFirst().filter { $0 != .null }.map(Self.text), by: Self.text(arguments[0])))
         }
         try self.strict(connection, "left", 2) { arguments in
             let (text, count) = (Self.text(arguments[0]), Self.integer(arguments[1]))
@@ -24,10 +24,8 @@ extension Functions {
         }
         try self.strict(connection, "repeat", 2) { arguments in
             let (text, count) = (Self.text(arguments[0]), max(0, Self.integer(arguments[1])))
-            guard text.utf8.count.multipliedReportingOverflow(by: count).partialValue <= 64 << 20, count <= 64 << 20
-            else {
-                throw FunctionError("54000", "the result is too long")
-            }
+            try Self.checkLength(count)
+            try Self.checkLength(text.utf8.count * count)
             return .text(String(repeating: text, count: count))
         }
         try self.strict(connection, "reverse", 1) { .text(String(Self.text($0[0]).reversed())) }
@@ -46,6 +44,7 @@ extension Functions {
                 let fill = arguments.count > 2 ? Self.text(arguments[2]) : " "
                 guard text.count < length, !fill.isEmpty else { return .text(String(text.prefix(length))) }
                 let missing = length - text.count
+                try Self.checkLength(fill.utf8.count * (missing / fill.count))
                 let padding = String(String(repeating: fill, count: missing / fill.count + 1).prefix(missing))
                 return .text(isLeft ? padding + text : text + padding)
             }
@@ -77,7 +76,8 @@ extension Functions {
             let places = Dictionary(
                 Self.text(arguments[1]).enumerated().map { ($1, $0) }, uniquingKeysWith: { first, _ in first })
             return .text(
-                Self.text(arguments[0]).reduce(into: "") { out, character in
+                try Self.text(arguments[0]).reduce(into: "") { out, character in
+                    try Self.checkLength(out.utf8.count)
                     guard let place = places[character] else { return out.append(character) }
                     if place < to.count { out.append(to[place]) }
                 })
@@ -101,6 +101,16 @@ extension Functions {
             guard arguments[0] != .null else { return .null }
             return .text(try Self.format(Self.text(arguments[0]), Array(arguments.dropFirst())))
         }
+    }
+
+    /// For a result that may be as long as the product of its arguments, before it is made: SQLite would refuse it afterwards.
+    static func checkLength(_ bytes: Int) throws {
+        guard bytes <= 64 << 20 else { throw FunctionError("54000", "the result is too long") }
+    }
+
+    static func joined(_ texts: [String], by separator: String) throws -> String {
+        try self.checkLength(texts.reduce(0) { $0 + $1.utf8.count + separator.utf8.count } - separator.utf8.count)
+        return texts.joined(separator: separator)
     }
 
     /// A constant as PostgreSQL reads it whatever it is told of backslashes.
@@ -146,7 +156,7 @@ extension Functions {
                 rest.removeFirst()
                 try place()
                 width = Int(self.text(try argument())) ?? 0
-                (isLeft, width) = (isLeft || width < 0, abs(width))
+                (isLeft, width) = (isLeft || width < 0, Int(clamping: width.magnitude))
             } else {
                 let digits = rest.prefix { $0.isNumber }
                 (width, rest) = (Int(digits) ?? 0, rest.dropFirst(digits.count))
@@ -171,6 +181,7 @@ extension Functions {
             }
             let blanks = String(repeating: " ", count: max(0, width - text.count))
             out += isLeft ? text + blanks : blanks + text
+            try self.checkLength(out.utf8.count)
         }
         return out
     }

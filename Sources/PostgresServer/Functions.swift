@@ -32,7 +32,9 @@ struct Functions {
         try self.addLocks(connection)
         let facts = self.facts
         try connection.define("pg_notify", arguments: 2, isConstant: false) { arguments in
-            try facts.notify?(Self.text(arguments[0]), arguments[1] == .null ? "" : Self.text(arguments[1]))
+            do {
+                try facts.notify?(Self.text(arguments[0]), arguments[1] == .null ? "" : Self.text(arguments[1]))
+            } catch let error as PostgresError { throw FunctionError(error.code, error.message) }
             return .text("")
         }
     }

@@ -152,6 +152,7 @@ final class Pattern {
             end = match[0]!.upperBound
             var place = 0
             while place < template.count {
+                try Functions.checkLength(out.count)
                 let next = place + 1 < template.count ? template[place + 1] : 0
                 switch (template[place], next) {
                 case (92, 49...57), (92, 38):

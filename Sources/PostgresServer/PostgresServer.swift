@@ -148,11 +148,12 @@ final class Cancellation: Sendable {
     func watch(_ database: Database) { self.database.withLock { $0 = database } }
 
     func cancel(_ reason: Reason) {
-        self.reason.store(reason.rawValue, ordering: .relaxed)
+        self.reason.max(reason.rawValue, ordering: .relaxed)
         self.database.withLock { $0 }?.wake()
     }
 
     /// Before a statement begins: what was asked for concerned the last one.
     func clear() { _ = self.reason.compareExchange(expected: 1, desired: 0, ordering: .relaxed) }
+    var isGone: Bool { self.reason.load(ordering: .relaxed) == Reason.gone.rawValue }
     var isCancelled: Bool { self.reason.load(ordering: .relaxed) != 0 }
 }

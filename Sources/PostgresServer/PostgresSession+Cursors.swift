@@ -9,6 +9,7 @@ struct Cursor {
     var isHeld: Bool
     /// That is committed.
     var isKept = false
+    var bytes = 0
 }
 
 /// DECLARE, FETCH, MOVE, CLOSE. The whole result is made by DECLARE, so that no statement is left half-way while others run.
@@ -25,19 +26,31 @@ extension PostgresSession {
         guard self.cursors.count < Self.maxCursors else { throw PostgresError("53400", "too many cursors") }
         guard let query = try self.prepare(text, types: types) else { return }
         var cursor = Cursor(columns: [], rows: [], isHeld: isHeld)
-        var bytes = 0
         try self.run(
             query, values, begin: { cursor.columns = $0 },
             row: { row, columns in
                 let values = columns.indices.map { row[column: $0] }
-                bytes += values.reduce(48) { $0 + $1.size }
-                guard bytes < Self.maxHeldBytes else {
+                cursor.bytes += values.reduce(48) { $0 + $1.size }
+                guard cursor.bytes < Self.maxHeldBytes else {
                     throw PostgresError("54000", "a cursor's result has \(Self.maxHeldBytes >> 20) MiB at most")
                 }
                 cursor.rows.append(values)
             })
+        try self.checkRoom(for: cursor.bytes)
         self.cursors[name] = cursor
         self.complete("DECLARE CURSOR")
+    }
+
+    /// For one more cursor, portal or long statement. O(those that there are).
+    func checkRoom(for bytes: Int) throws {
+        let held =
+            self.cursors.values.reduce(0) { $0 + $1.bytes } + self.portals.values.reduce(0) { $0 + $1.bytes }
+            + self.statements.values.reduce(0) { $0 + $1.text.utf8.count }
+        guard held + bytes <= 4 * Self.maxHeldBytes, self.portals.count < 10_000 else {
+            throw PostgresError(
+                "53400", "a session's cursors, portals and statements have \((4 * Self.maxHeldBytes) >> 20) MiB at most"
+            )
+        }
     }
 
     func fetch(_ name: String, _ count: Int?, isMove: Bool, _ formats: [Int16], describes: Bool) throws {
@@ -76,7 +89,7 @@ extension PostgresSession {
 
 extension SQLValue {
     /// Bytes in memory, roughly.
-    fileprivate var size: Int {
+    var size: Int {
         switch self {
         case .text(let text): 24 + text.utf8.count
         case .blob(let bytes): 24 + bytes.count

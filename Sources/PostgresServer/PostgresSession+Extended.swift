@@ -9,6 +9,8 @@ struct Portal {
     /// Of a result that the client takes in pieces: messages that it has not had. Empty: it has run to its end.
     var rest: [ArraySlice<UInt8>]?
     var tag = ""
+    /// Of its parameters and its result.
+    var bytes = 0
 }
 
 /// Parse, Bind, Describe, Execute, Sync.
@@ -105,6 +107,7 @@ extension PostgresSession {
             throw PostgresError("42P05", "prepared statement \"\(name)\" already exists")
         }
         guard self.statements.count < 10_000 else { throw PostgresError("53400", "too many prepared statements") }
+        if text.utf8.count > 16 << 10 { try self.checkRoom(for: text.utf8.count) }
         var prepared = try self.prepare(text, types: types)
         if case .run? = prepared?.statement.action {
             // The client is told types before anything runs, and keeps to them.
@@ -157,7 +160,9 @@ extension PostgresSession {
                 bytes, as: prepared.parameter(index + 1), isBinary: Self.format(given, index) == 1,
                 in: self.settings.zone.zone)
         }
-        self.portals[portal] = Portal(prepared: prepared, values: values, formats: try formats(&reader))
+        let bytes = values.reduce(0) { $0 + $1.size }
+        if !portal.isEmpty { try self.checkRoom(for: bytes) }
+        self.portals[portal] = Portal(prepared: prepared, values: values, formats: try formats(&reader), bytes: bytes)
         self.out.message("2")
     }
 
@@ -224,6 +229,8 @@ extension PostgresSession {
             self.holdsResults = true
             defer { self.holdsResults = wasHeld }
             try self.execute(portal.prepared, portal.values, formats: portal.formats, describes: false)
+            try self.checkRoom(for: self.out.count)
+            portal.bytes += self.out.count
             portal.rest = Self.messages(self.out.bytes)
         }
         var rest = portal.rest!

@@ -126,6 +126,10 @@ extension PostgresSession {
             self.isPastReturn = true
         case .savepoint(let name):
             try self.requireBlock("SAVEPOINT")
+            guard self.savepoints.count < 50_000 else {
+                throw PostgresError(
+                    "53400", "a transaction has 50,000 savepoints at most", hint: "RELEASE SAVEPOINT ends one.")
+            }
             try self.sql.savepoint(name)
             self.savepoints.append(
                 Savepoint(

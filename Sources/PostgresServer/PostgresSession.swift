@@ -120,6 +120,7 @@ final class PostgresSession {
         self.sql = DatabaseSession(database) { connection in
             try Functions(facts: facts, databases: { databases.names }).add(to: connection)
         }
+        self.sql.isGone = { [cancellation] in cancellation.isGone }
         self.sql.isCancelled = { [unowned self] in self.cancellation.isCancelled || .now >= self.statementEnd }
         self.sql.lockDeadline = { [unowned self] in self.settings.lockDeadline }
         self.cancellation.watch(database)

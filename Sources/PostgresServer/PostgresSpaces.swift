@@ -1,3 +1,4 @@
+import Database
 package import Logging
 package import NIOCore
 package import Pages
@@ -20,10 +21,12 @@ package final class PostgresSpaces: SpaceServer {
     ///   - serverLoop: has the sockets.
     ///   - views: what the node's machines of databases were given.
     ///   - instance: tells this process from the node's earlier ones.
+    ///   - maxMemory: the node's, in bytes.
     package init(
         loop: any EventLoop, serverLoop: any EventLoop, views: DatabaseViews, node: NodeID, instance: UInt64,
-        password: String?, tls: ServerTLS?, logger: Logger
+        password: String?, tls: ServerTLS?, maxMemory: Int, logger: Logger
     ) {
+        SQLiteConnection.limitMemory(to: max(maxMemory / 2, 256 << 20))
         self.loop = loop
         self.serverLoop = serverLoop
         self.views = views

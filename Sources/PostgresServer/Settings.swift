@@ -89,6 +89,12 @@ struct Settings {
         func refuse(_ reason: String) -> PostgresError {
             PostgresError("22023", "invalid value for parameter \"\(name)\": \"\(value ?? "")\"", hint: reason)
         }
+        guard
+            self.values.reduce(value?.utf8.count ?? 0, { $0 + $1.key.utf8.count + $1.value.utf8.count + 64 }) <= 1 << 20
+                || value == nil
+        else {
+            throw PostgresError("53400", "a session's settings have 1 MiB at most")
+        }
         var value = value ?? self.initial[name]
         if name == "timezone" {
             guard let zone = TimeZones.session(value ?? "UTC") else {

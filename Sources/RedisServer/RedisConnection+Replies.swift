@@ -215,6 +215,8 @@ extension RedisConnection {
     func flush() {
         self.isDirty = false
         guard let context = self.context, self.output.readableBytes > 0 else { return }
+        // A client may send a pipeline and close at once. A reply would reset the connection, and what waits behind a trial with it.
+        if self.output.readableBytes <= Self.flushBytes, case .operation(.trial, _, _, _)? = self.owed.last { return }
         self.server.traffic.total.outputBytes += UInt64(self.output.readableBytes)
         context.writeAndFlush(self.wrapOutboundOut(self.output), promise: nil)
         // A new buffer where the old one is still being sent; the same where the kernel has taken it.

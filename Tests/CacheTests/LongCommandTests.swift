@@ -229,7 +229,7 @@ import Testing
     }
 
     @Test(arguments: [
-        ("redis.call = nil return 1", ":1"), ("rawset(_G, 'x', 2) return x", ":2"),
+        ("redis.call = nil return 1", ":1"), ("rawset(_G, 'x', 2) return x", ":2"), ("KEYS = 3 return KEYS", ":3"),
         ("return redis.pcall('cluster', 'info')", "-ERR Unknown"),
         ("redis.call('zadd', 'z', 1, 'a', 2, 'b') return redis.call('zremrangebylex', 'z', '[b', '[b')", ":0"),
         ("return redis.pcall('xadd', 's', '\\0', 'f', 'v')", "-ERR The ID"),

@@ -194,6 +194,22 @@ import Testing
         #expect(throws: DatabaseError.unreachable) { try alone.commit() }
     }
 
+    /// Its thread is in a call that nothing interrupts.
+    @Test func theTurnOfAClientThatIsGoneGoesOn() throws {
+        let database = LocalCluster(seed: 1).addNode()
+        defer { database.stop() }
+        let (stuck, other) = (DatabaseSession(database), DatabaseSession(database))
+        try Self.write(other, ["CREATE TABLE t(v)"])
+        stuck.isGone = { true }
+        try stuck.beginWriting()
+        _ = try stuck.statement("INSERT INTO t VALUES (1)")!.run()
+        database.wake()
+        other.lockDeadline = { .after(milliseconds: 30_000) }
+        try Self.write(other, ["INSERT INTO t VALUES (2)"])
+        #expect(throws: DatabaseError.cancelled) { try stuck.commit() }
+        #expect(try Self.number(stuck, "SELECT sum(v) FROM t") == 2)
+    }
+
     /// The schedule at `Database.conclude`.
     @Test func aLateCommitIsNotWrittenOver() throws {
         let cluster = LocalCluster(seed: 1)

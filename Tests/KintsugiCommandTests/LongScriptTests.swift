@@ -9,7 +9,7 @@ struct LongScriptTests {
     func endless() throws {
         let cluster = try TestCluster()
         let script = """
-            import concurrent.futures, redis, sys, time
+            import concurrent.futures, redis, socket, sys
             own, other = (redis.Redis(port=int(port), socket_timeout=60) for port in sys.argv[1:])
             beside = concurrent.futures.ThreadPoolExecutor(1).submit
             def said(ask, *words):
@@ -31,6 +31,9 @@ struct LongScriptTests {
             # What is tried first is done once, and in its place.
             order = own.pipeline(False).rpush("l", 1).eval("return redis.call('rpush', 'l', 2)", 0).rpush("l", 3)
             assert order.eval("return redis.call('lrange', 'l', 0, -1)", 0).execute() == [1, 2, 3, [b"1", b"2", b"3"]]
+            with socket.create_connection(("127.0.0.1", int(sys.argv[1]))) as hasty:
+                hasty.sendall(b'EVAL "return 1" 0\\r\\nEVAL "return 2" 0\\r\\nEVAL "return 3" 0\\r\\nRPUSH hasty 1\\r\\n')
+            assert other.blpop("hasty", 20)
             running = begin("EVAL", "redis.call('set', 'written', 1) while true do end", 0)
             assert said(own.script_kill).startswith("UNKILLABLE")
             assert "what it wrote stays" in running.result() and other.get("written") == b"1"
