@@ -2,7 +2,7 @@
 /// is told from the command and the state before it, not from the budget of a turn.
 extension CacheMachine {
     /// About what a call costs whose command does next to nothing.
-    private static let callWork = 4000
+    static let callWork = 4000
 
     /// In nanoseconds, about. What a command answers is counted apart. O(arguments).
     func scriptWork(_ command: UnsafeRawBufferPointer) -> Int {

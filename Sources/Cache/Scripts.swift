@@ -145,6 +145,7 @@ extension CacheMachine {
             if let command = run.command {
                 if !run.isCounted {
                     run.isCounted = true
+                    self.budget -= Self.callWork
                     kintsugi_script_did_work(run.pointer, Int64(command.withUnsafeBytes(self.scriptWork)))
                 }
                 guard command.withUnsafeBytes({ self.runCalled($0, of: run) }) else { return false }

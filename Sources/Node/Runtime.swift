@@ -266,7 +266,8 @@ final class Runtime {
         }
         self.considerAddress()
         self.redis.supervise()
-        self.scheduleTurn()
+        // Where turns outlast ticks one would be due after each, and the loop would never look at its sockets.
+        if !self.isAnotherTurnScheduled { self.scheduleTurn() }
     }
 
     /// The core may have a deadline before the next tick.
