@@ -52,13 +52,13 @@ def rate(port, words, count, keys=1_000_000):
     return float(text.splitlines()[-1].split('","')[1])
 
 
-def hear(listener):
-    try:
-        for _ in listener.listen():
-            pass
-    except redis.ConnectionError:
-        # The cluster is stopped.
-        pass
+def hear(port, heard):
+    """Counts messages by their first byte: redis-py takes longer to read one than all nodes take to deliver it."""
+    with socket.create_connection(("127.0.0.1", port)) as listener:
+        listener.sendall(b"SUBSCRIBE news\r\n")
+        listener.recv(100)
+        while data := listener.recv(1 << 16):
+            heard[port] += data.count(b"*")
 
 
 def rates(cluster, count):
@@ -66,15 +66,15 @@ def rates(cluster, count):
     client = redis.Redis(port=cluster.port)
     commands = {name: text.replace("__data__", "x" * 20).split() for name, text in COMMANDS.items()}
     commands["EVALSHA"] = ["EVALSHA", client.script_load(BUCKET), "1", "b:__rand_int__"]
-    listeners = [redis.Redis(port=port).pubsub() for port in cluster.ports]
-    for listener in listeners:
-        listener.subscribe("news")
-        threading.Thread(target=hear, args=(listener,), daemon=True).start()
+    heard = dict.fromkeys(cluster.ports, 0)
+    for port in heard:
+        threading.Thread(target=hear, args=(port, heard), daemon=True).start()
     found = {name: [] for name in commands}
     for _ in range(ROUNDS):
         for name, words in commands.items():
             beside = rate(cluster.port, ["SET", "k:__rand_int__", "x" * 100], count)
             found[name].append((rate(cluster.port, words, count), beside))
+    assert all(number == ROUNDS * count for number in heard.values()), heard
     for name, pairs in found.items():
         print(f"{name}: {statistics.median(p[0] for p in pairs):,.0f}/s, "
               f"{statistics.median(p[0] / p[1] for p in pairs):.2f} x SET", flush=True)
