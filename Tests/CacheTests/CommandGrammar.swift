@@ -244,7 +244,7 @@ struct CommandGrammar {
         grouping: Self.text.split(separator: "\n").map(String.init), by: { String($0.prefix { $0 != " " }) })
     /// Of every command that is applied or read, whether or not `text` has a line for it.
     static let names: [String] = CommandTable.specs.filter { $0.kind != .local }.map { "\($0.name)" }
-        .filter { !["exec", "watch", "subscriptions", "setting", "flushall", "flushdb"].contains($0) }
+        .filter { !["exec", "watch", "subscriptions", "setting", "trial", "flushall", "flushdb"].contains($0) }
 
     var random: Random
 
