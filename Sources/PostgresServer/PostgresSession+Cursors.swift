@@ -53,6 +53,12 @@ extension PostgresSession {
         }
     }
 
+    /// Short ones are only counted: their sum is not taken for each Parse.
+    func checkRoom(forStatement text: String) throws {
+        guard self.statements.count < 10_000 else { throw PostgresError("53400", "too many prepared statements") }
+        if text.utf8.count > 16 << 10 { try self.checkRoom(for: text.utf8.count) }
+    }
+
     func fetch(_ name: String, _ count: Int?, isMove: Bool, _ formats: [Int16], describes: Bool) throws {
         guard var cursor = self.cursors[name] else { throw PostgresError("34000", "cursor \"\(name)\" does not exist") }
         let rows = cursor.rows.prefix(count ?? .max)

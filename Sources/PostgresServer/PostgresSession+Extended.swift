@@ -106,8 +106,7 @@ extension PostgresSession {
         guard name.isEmpty || self.statements[name] == nil else {
             throw PostgresError("42P05", "prepared statement \"\(name)\" already exists")
         }
-        guard self.statements.count < 10_000 else { throw PostgresError("53400", "too many prepared statements") }
-        if text.utf8.count > 16 << 10 { try self.checkRoom(for: text.utf8.count) }
+        try self.checkRoom(forStatement: text)
         var prepared = try self.prepare(text, types: types)
         if case .run? = prepared?.statement.action {
             // The client is told types before anything runs, and keeps to them.

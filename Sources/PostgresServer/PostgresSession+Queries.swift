@@ -202,8 +202,7 @@ extension PostgresSession {
             guard self.statements[name] == nil else {
                 throw PostgresError("42P05", "prepared statement \"\(name)\" already exists")
             }
-            guard self.statements.count < 10_000 else { throw PostgresError("53400", "too many prepared statements") }
-            if text.utf8.count > 16 << 10 { try self.checkRoom(for: text.utf8.count) }
+            try self.checkRoom(forStatement: text)
             let numbered = Dictionary(uniqueKeysWithValues: types.enumerated().map { ($0 + 1, $1) })
             self.statements[name] = try self.prepare(text, types: numbered)
             self.complete(statement.tag)

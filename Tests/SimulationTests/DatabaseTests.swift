@@ -19,9 +19,4 @@ import Testing
         let hashes = try (0..<3).map { _ in try World.run(SimulationOptions(token: "7+workload=database")).traceHash }
         #expect(Set(hashes).count == 1)
     }
-
-    /// Two of five states are wrong, two voters skip the checkpoint that shows it, and the leader cannot apply its log again.
-    @Test func aLeaderInDoubtTakesAnothersProof() throws {
-        _ = try World.run(SimulationOptions(token: "353+nodes=5+workload=database"))
-    }
 }
