@@ -1,8 +1,23 @@
 #pragma once
 #include <pg_query.h>
 #include <pg_query/pg_query.pb-c.h>
+#include <pthread.h>
+#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+
+/// What the library does when a thread first calls it, but for taking a `pthread_key_t`.
+/// Returns false where this thread has been there before.
+static inline bool pg_begin_thread(void) {
+  extern __thread int pg_query_initialized;
+  extern void MemoryContextInit(void), SetDatabaseEncoding(int);
+  enum { utf8 = 6 };
+  if (pg_query_initialized) return false;
+  pg_query_initialized = 1;
+  MemoryContextInit();
+  SetDatabaseEncoding(utf8);
+  return true;
+}
 
 /// Calls `visit` for each message of one kind in a tree.
 static inline void pg_visit(ProtobufCMessage *message, const ProtobufCMessageDescriptor *kind,

@@ -5,6 +5,19 @@ package enum PostgresLanguage {
     /// Bytes of a text. Its parser and the tree take a multiple of it, also of the thread's stack.
     package static let maxBytes = 1 << 20
 
+    /// Left to itself the parser takes a new key for each thread, to free its memory at that thread's end, and never gives one back.
+    /// A process has 1,024, and each client has a thread.
+    private static func prepareThread() {
+        if pg_begin_thread() { pthread_setspecific(self.threadKey, UnsafeRawPointer(bitPattern: 1)) }
+    }
+
+    private static let threadKey: pthread_key_t = {
+        var key = pthread_key_t()
+        let result = pthread_key_create(&key) { _ in pg_query_exit() }
+        precondition(result == 0, "pthread_key_create: \(result)")
+        return key
+    }()
+
     /// Splits a text into its statements: one may make a table that the next one uses, so each is translated when those
     /// before it have run.
     ///
@@ -13,6 +26,7 @@ package enum PostgresLanguage {
         guard text.utf8.count <= self.maxBytes else {
             throw LanguageError("54000", "a statement's text is at most \(self.maxBytes) bytes")
         }
+        self.prepareThread()
         let result = pg_query_split_with_scanner(text)
         defer { pg_query_free_split_result(result) }
         // What the scanner cannot read the parser explains.
@@ -71,6 +85,7 @@ package enum PostgresLanguage {
         guard Chains.longest(in: text) <= Chains.maxLength else {
             throw LanguageError("54001", "the statement is nested too deeply")
         }
+        self.prepareThread()
         let parsed = pg_query_parse_protobuf(text)
         defer { pg_query_free_protobuf_parse_result(parsed) }
         if let error = parsed.error?.pointee {
