@@ -6,7 +6,8 @@
 Three nodes on this machine, clients at each. A third of them move money in transactions, which a kill may cut (40001: they run it
 again). A third add a row with each statement, and count what they were told; a statement by itself is to see no error at a node
 that lives. The others read lists and append to them in serializable transactions, which `appends.py` judges.
-Kills alternate between SIGKILL of the leader and of another node. Needs psycopg 3.
+Kills alternate between SIGKILL of the leader and of another node. Under primary-backup the primary's own clients write alone before
+every other of its deaths; what is cut off then has to be in the quarantine, and the rest is judged without it. Needs psycopg 3.
 """
 
 import argparse
@@ -14,6 +15,7 @@ import itertools
 import json
 import os
 import random
+import re
 import statistics
 import subprocess
 import sys
@@ -38,9 +40,13 @@ class Client(threading.Thread):
         self.connection = None
         # When each statement or transaction was acknowledged; what went wrong while its node lived.
         self.answers, self.cut, self.errors = [], 0, []
+        self.rests = False
 
     def run(self):
         while not self.stop.is_set():
+            if self.rests:
+                time.sleep(0.005)
+                continue
             try:
                 if self.connection is None or self.connection.closed:
                     self.connection = psycopg.connect(
@@ -77,19 +83,23 @@ class Mover(Client):
 class Adder(Client):
     """Each row once. What was under way when its node died may be there or not."""
 
-    next, acknowledged, doubtful, is_open = 0, 0, 0, False
+    next, is_open = 0, False
+
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.acknowledged, self.doubtful = set(), set()
 
     def step(self):
         self.next += 1
         self.is_open = True
         self.connection.execute("insert into entry(client, number) values (%s, %s)", (self.number, self.next))
         self.is_open = False
-        self.acknowledged += 1
+        self.acknowledged.add((self.number, self.next))
 
     def lost(self):
         super().lost()
         if self.is_open:
-            self.doubtful += 1
+            self.doubtful.add((self.number, self.next))
             self.is_open = False
 
 
@@ -142,6 +152,29 @@ class Wanderer(Adder):
 
 def numbers(text):
     return [int(word) for word in text.split()]
+
+
+def quarantined(kintsugi):
+    """Rows of `entry`, and appends to lists, that were cut off."""
+    rows, appended = set(), set()
+    for item in kintsugi("quarantine", "list")["items"]:
+        for write in kintsugi("quarantine", "show", item["id"])["writes"]:
+            for statement in write["command"]:
+                if found := re.match(r'INSERT INTO "entry" .* VALUES \((\d+), (\d+)\)', statement):
+                    rows.add((int(found[1]), int(found[2])))
+                elif found := re.match(r"""INSERT INTO "list" .* VALUES \((\d+), '(\d+) '""", statement):
+                    appended.add((int(found[1]), int(found[2])))
+                elif found := re.match(r"""UPDATE "list" SET "items" = '.*?(\d+) ' WHERE "key" = (\d+)""", statement):
+                    appended.add((int(found[2]), int(found[1])))
+    return rows, appended
+
+
+def without(history, final, kept):
+    """Transactions that have neither appended nor read what was cut off for good."""
+    gone = {(key, value) for key, value in kept if value not in final.get(key, [])}
+    return [
+        transaction for transaction in history
+        if not any((key, value) in gone for kind, key, values in transaction.steps for value in (values if kind == "read" else [values]))]
 
 
 def longest_gap(answers, begin, end):
@@ -202,11 +235,19 @@ def drill(options, kintsugi, ports):
         time.sleep(0.2)
         begin = time.monotonic()
         gaps["nobody"].append(max(longest_gap(client.answers, begin - 0.5, begin) for client in steady))
+        # What other nodes' clients wait for goes to those nodes at once, and is not cut off.
+        is_alone = options.strategy == "primary-backup" and kill % 4 == 0
+        for client in clients:
+            client.rests = is_alone and client.port != ports[victim]
+        time.sleep(0.1 * is_alone)
         kintsugi("cluster", "kill", "--node", str(victim))
+        for client in clients:
+            client.rests = False
         time.sleep(0.5)
         end = time.monotonic()
         alive = [client for client in steady if client.port != ports[victim]]
-        gaps[kind].append(max(longest_gap(client.answers, begin, end) for client in alive))
+        if not is_alone:
+            gaps[kind].append(max(longest_gap(client.answers, begin, end) for client in alive))
         returns.append(longest_gap(wanderer.answers, begin, end))
         kintsugi("cluster", "restart", "--node", str(victim))
         time.sleep(0.5)
@@ -215,16 +256,21 @@ def drill(options, kintsugi, ports):
         client.join(20)
     check = psycopg.connect(f"host=127.0.0.1 port={ports[2]} dbname=bank user=bank", autocommit=True)
     total = check.execute("select sum(balance) from account").fetchone()[0]
-    rows = dict(check.execute("select client, count(*) from entry group by client").fetchall())
+    rows = set(check.execute("select client, number from entry").fetchall())
+    kept_rows, kept_appends = quarantined(kintsugi)
     adders = [client for client in clients if isinstance(client, Adder)]
-    lost = sum(max(0, client.acknowledged - rows.get(client.number, 0)) for client in adders)
-    extra = sum(max(0, rows.get(client.number, 0) - client.acknowledged - client.doubtful) for client in adders)
+    missing = set().union(*(client.acknowledged for client in adders)) - rows
+    lost = len(missing - kept_rows)
+    extra = len(rows.difference(*(client.acknowledged | client.doubtful for client in adders)))
     history = [transaction for client in clients if isinstance(client, Appender) for transaction in client.history]
     final = {key: numbers(items) for key, items in check.execute("select key, items from list")}
-    problems = appends.judge(history, final)
+    judged = without(history, final, kept_appends)
+    problems = appends.judge(judged, final)
     errors = [error for client in clients for error in client.errors]
     print(f"{sum(len(client.answers) for client in clients)} acknowledged, {sum(c.cut for c in clients)} transactions cut")
     print(f"money: {total}, {ACCOUNTS * BALANCE} wanted; rows lost {lost}, rows too many {extra}")
+    if options.strategy == "primary-backup":
+        print(f"in the quarantine: {len(missing & kept_rows)} acknowledged rows, and what {len(history) - len(judged)} transactions on lists wrote or read")
     committed = sum(transaction.outcome == "committed" for transaction in history)
     print(f"lists: {committed} of {len(history)} transactions committed, {len(problems)} anomalies")
     for problem in problems[:5]:

@@ -1,4 +1,5 @@
 #pragma once
+#define SQLITE_ENABLE_PREUPDATE_HOOK
 #include <sqlite3.h>
 
 // Swift sees neither functions with variable arguments nor casts of numbers to function pointers.

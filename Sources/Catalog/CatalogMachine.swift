@@ -169,7 +169,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
             let space: Space
             if command[0] == 2, var wish = reader.wish() {
                 if wish.isPlaced { wish.members.removeAll { self.register.isLeaving($0.node) } }
-                space = try spaces.create(wish)
+                space = try spaces.create(wish, version: self.version)
                 if space.strategy.isAppointed {
                     self.records[space.group.id] = GroupRecord(
                         strategy: space.strategy, era: 1, copies: space.group.members,
@@ -186,7 +186,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
                 space = try spaces.alter(
                     SpaceTable.Change(
                         name: name, minCopies: minCopies == 0 ? nil : minCopies, maxLag: hasLag == 0 ? nil : maxLag,
-                        strategy: strategy, copies: reader.take(UInt8.self)))
+                        strategy: strategy, copies: reader.take(UInt8.self)), version: self.version)
                 if let before, space.strategy != before.strategy { try self.wish(space, insteadOf: before.strategy) }
                 if minCopies > 0 { self.records[space.group.id]?.need(Int(minCopies)) }
             } else {

@@ -50,7 +50,7 @@ package struct SpaceTable: Equatable, Sendable {
         }
     }
 
-    mutating func create(_ wish: Wish) throws(CatalogRefusal) -> Space {
+    mutating func create(_ wish: Wish, version: UInt16 = .max) throws(CatalogRefusal) -> Space {
         guard self[wish.name] == nil else { throw CatalogRefusal("there is a space '\(wish.name)' already") }
         guard Self.isName(wish.name, of: wish.kind) else {
             throw CatalogRefusal(
@@ -65,7 +65,7 @@ package struct SpaceTable: Equatable, Sendable {
         guard wish.copies > 0, wish.minCopies <= min(Int(wish.copies), wish.members.count), !wish.members.isEmpty else {
             throw CatalogRefusal("a space has at least one copy, and min-copies is not more than copies")
         }
-        try Self.check(wish.strategy, of: wish.kind, wish.maxLag)
+        try Self.check(wish.strategy, of: wish.kind, wish.maxLag, version)
         var space = Space(
             name: wish.name, kind: wish.kind, number: wish.kind == .cache ? self.nextNumber : nil,
             strategy: wish.strategy, copies: wish.copies, minCopies: wish.minCopies, maxLag: wish.maxLag,
@@ -122,7 +122,7 @@ package struct SpaceTable: Equatable, Sendable {
         }
     }
 
-    mutating func alter(_ change: Change) throws(CatalogRefusal) -> Space {
+    mutating func alter(_ change: Change, version: UInt16 = .max) throws(CatalogRefusal) -> Space {
         guard let at = self.spaces.firstIndex(where: { $0.name == change.name }) else {
             throw CatalogRefusal("there is no space '\(change.name)'")
         }
@@ -142,7 +142,7 @@ package struct SpaceTable: Equatable, Sendable {
             self.spaces[at].minCopies = minCopies
         }
         if let strategy = change.strategy, strategy != self.spaces[at].strategy {
-            try Self.check(strategy, of: self.spaces[at].kind, self.spaces[at].maxLag)
+            try Self.check(strategy, of: self.spaces[at].kind, self.spaces[at].maxLag, version)
             self.spaces[at].strategy = strategy
         }
         if let maxLag = change.maxLag {
@@ -155,10 +155,16 @@ package struct SpaceTable: Equatable, Sendable {
         return self.spaces[at]
     }
 
-    private static func check(_ strategy: Strategy, of kind: SpaceKind, _ maxLag: MaxLag) throws(CatalogRefusal) {
+    /// - Parameter version: of entries, that all nodes know.
+    private static func check(_ strategy: Strategy, of kind: SpaceKind, _ maxLag: MaxLag, _ version: UInt16)
+        throws(CatalogRefusal)
+    {
         guard strategy.fateOfTail == .quarantined else { return }
-        // What is cut off of the others cannot be replayed: it rests on what stood before it.
-        guard kind == .cache else { throw CatalogRefusal("\(strategy.name) is for caches alone so far") }
+        // What is cut off of files cannot be replayed: it rests on what stood before it.
+        guard kind == .cache || kind == .database && version >= 5 else {
+            throw CatalogRefusal(
+                "\(strategy.name) is for \(version >= 5 ? "caches and databases" : "caches alone so far")")
+        }
         guard Self.isAllowed(maxLag) else { throw Self.noLag }
     }
 

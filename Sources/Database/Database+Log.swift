@@ -23,8 +23,10 @@ extension Database {
         fileprivate var tenure: UInt64
         /// Commits of the tenure before it.
         fileprivate var before: UInt64
+        fileprivate var stamp: UInt64
         fileprivate var number: UInt64
         fileprivate var seal: Draft.Seal
+        fileprivate var rows: [UInt8]
         /// The lane goes on with it.
         fileprivate var releases: Bool
     }
@@ -156,14 +158,16 @@ extension Database {
         let releases = self.isLaneFree
         if releases { self.allowance = 0 }
         self.lastCommit += 1
+        defer { self.unsentRows = [] }
         return Commit(
-            tenure: tenure, before: self.published.lane.holder?.commits ?? 0, number: self.lastCommit,
-            seal: self.draft.seal(), releases: releases)
+            tenure: tenure, before: self.published.lane.holder?.commits ?? 0, stamp: self.published.stamp,
+            number: self.lastCommit,
+            seal: self.draft.seal(), rows: self.unsentRows, releases: releases)
     }
 
     /// Returns once it is on its way.
     func send(_ commit: Commit) {
-        var basis = DatabaseCommand.Basis(commits: commit.before, id: commit.number)
+        var basis = DatabaseCommand.Basis(commits: commit.before, id: commit.number, stamp: commit.stamp)
         let last = commit.seal.encode(size: self.maxCommandBytes) { changes in
             let answer = self.ask(.part, tenure: commit.tenure, basis: basis, changes: changes)
             basis.parts += 1
@@ -174,7 +178,7 @@ extension Database {
         guard let last else { return }
         let command = DatabaseCommand.encode(
             commit.releases ? .commitAndRelease : .commit, by: self.me, tenure: commit.tenure, basis: basis,
-            changes: last)
+            rows: commit.rows, changes: last)
         let isWhole = basis.parts == 0
         self.log.write(command) { [self] answer in
             let answer = self.read(answer)

@@ -32,8 +32,13 @@ package final class Database: @unchecked Sendable {
     /// Grows when what was executed is dropped: a connection that saw any of it is not used again, as SQLite would take its
     /// cache for valid.
     var generation: UInt64 = 0
+    /// Grows where what was published may have been taken back. The same holds then for connections that have only read.
+    private var lineage: UInt64 = 0
+    /// Commits say which rows they change: see `KeptTransaction`.
+    private var keepsRows = false
     /// Of the transactions that no entry has yet.
     var unsent: [Outcome] = []
+    var unsentRows: [UInt8] = []
     /// Until when they may wait for those in line, so as to share an entry with them.
     var gathersUntil = Deadline(nanoseconds: 0)
     /// Of the entry on its way.
@@ -90,7 +95,7 @@ package final class Database: @unchecked Sendable {
         self.query = views.newQuery()
         self.log = log
         self.me = me
-        views.observe(self.query) { [weak self] in self?.publish($0) }
+        views.observe(self.query) { [weak self] in self?.publish($0, isFirst: $1) }
         // The thread keeps this object until `stop`.
         let body: @Sendable () -> Void = {
             kintsugi_name_thread("database")
@@ -131,8 +136,11 @@ package final class Database: @unchecked Sendable {
         }
     }
 
+    /// Whether a crash may cut off what is committed from now on.
+    package func expectLosses(_ mayLose: Bool) { self.monitor.locked { self.keepsRows = mayLose } }
+
     /// Takes a state that this node's machine has come to.
-    package func publish(_ state: DatabaseState) {
+    private func publish(_ state: DatabaseState, isFirst: Bool) {
         let listeners = self.monitor.locked {
             defer { self.heard = state.notices.number }
             return state.notices.number == self.heard ? [] : Array(self.listeners.values)
@@ -141,7 +149,12 @@ package final class Database: @unchecked Sendable {
         self.monitor.locked {
             if state.locks.questions != self.answeredQuestions { self.work.signal() }
             if !self.locks.isEmpty { self.locksChanged.signal() }
+            let isBreak = isFirst && state.stamp != self.published.stamp
             self.published = state
+            if isBreak {
+                self.lineage += 1
+                self.discard(.undone)
+            }
             self.followLane()
             // The thread watches the lane only where it, or somebody else, is wanted there.
             if !state.lane.waiting.isEmpty || self.tenure == nil && !self.line.isEmpty { self.work.signal() }
@@ -170,7 +183,7 @@ package final class Database: @unchecked Sendable {
     func discard(_ result: Outcome.Result) {
         self.generation += 1
         for outcome in self.unsent { outcome.end(result) }
-        self.unsent = []
+        (self.unsent, self.unsentRows) = ([], [])
         self.draft = Draft(on: self.published.pages)
         self.last = nil
     }
@@ -213,7 +226,8 @@ package final class Outcome: @unchecked Sendable {
 package final class Turn: @unchecked Sendable {
     // @unchecked: written under the database's lock, before its owner has it.
     package fileprivate(set) var pages = PageTable()
-    package fileprivate(set) var generation: UInt64 = 0
+    fileprivate(set) var sight = Database.Sight()
+    fileprivate(set) var keepsRows = false
     let cameAt: Deadline
     fileprivate var tenure: UInt64?
     /// What the transaction builds on.
@@ -224,8 +238,8 @@ package final class Turn: @unchecked Sendable {
     /// Why its owner is not to have it.
     private(set) var refusal: DatabaseError?
     fileprivate let isNext = Monitor.Condition()
-    /// Commits of the state that `pages` are; nil where something is on top of it that no state has yet.
-    fileprivate var version: UInt64?
+    /// Of the state that `pages` are; nil where something is on top of it that no state has yet.
+    fileprivate var basis: (version: UInt64, stamp: UInt64)?
 
     fileprivate init(cameAt: Deadline, isGone: @escaping @Sendable () -> Bool) {
         self.cameAt = cameAt
@@ -238,7 +252,7 @@ package final class Turn: @unchecked Sendable {
     }
 
     /// Nothing was written by anyone since that state.
-    func isBased(on state: DatabaseState) -> Bool { self.version == state.version }
+    func isBased(on state: DatabaseState) -> Bool { self.basis.map { $0 == (state.version, state.stamp) } ?? false }
 }
 
 package enum DatabaseError: Error, Equatable {
@@ -312,7 +326,7 @@ extension Database {
             if case .refused(.unknownGroup) = result { self.finish(.dropped) }
             let next = self.monitor.locked {
                 // Taken here: the machine may be made anew after this, and publish older states again.
-                if case .reply(_) = result { round.view = View(state: self.published, generation: self.generation) }
+                if case .reply(_) = result { round.view = self.view }
                 round.isOver = true
                 round.came.signal()
                 self.round = self.nextRound
@@ -334,16 +348,25 @@ extension Database {
     /// A committed state to read from.
     package struct View: Sendable {
         package var state: DatabaseState
-        /// See `Database.generation`.
-        var generation: UInt64
+        var sight: Sight
     }
+
+    /// When a connection saw pages: see `generation` and `lineage`.
+    struct Sight: Equatable {
+        var generation: UInt64 = 0
+        var lineage: UInt64 = 0
+    }
+
+    // Under the lock.
+    private var sight: Sight { Sight(generation: self.generation, lineage: self.lineage) }
+    private var view: View { View(state: self.published, sight: self.sight) }
 
     /// What this node has, which may be old: but for one that has heard nothing of the database yet, which asks.
     package func stale() throws(DatabaseError) -> View {
         let (view, isDue) = self.monitor.locked {
             let isDue = self.monitor.now >= self.lookedAt.advanced(milliseconds: Self.lookEvery)
             if isDue { self.lookedAt = self.monitor.now }
-            return (View(state: self.published, generation: self.generation), isDue)
+            return (self.view, isDue)
         }
         guard view.state.version > 0 else { return try self.current() }
         // A machine that was made anew has forgotten whom to show its states.
@@ -353,7 +376,7 @@ extension Database {
 
     /// The state that this object was shown last.
     package var latest: View {
-        self.monitor.locked { View(state: self.published, generation: self.generation) }
+        self.monitor.locked { self.view }
     }
 
     /// Waits for the right to write.
@@ -391,24 +414,26 @@ extension Database {
             if let allowance = self.allowance { self.allowance = allowance - 1 }
             self.turn = mine
             mine.pages = self.draft.pages
-            mine.generation = self.generation
+            (mine.sight, mine.keepsRows) = (self.sight, self.keepsRows)
             mine.tenure = self.tenure
             mine.last = self.last
-            mine.version = self.sent.isEmpty && self.unsent.isEmpty ? self.published.version : nil
+            if self.sent.isEmpty, self.unsent.isEmpty { mine.basis = (self.published.version, self.published.stamp) }
             return mine
         }
     }
 
     /// Whether what the transaction built on still stands. An early word: `leave` has the last one.
-    package func stands(_ turn: Turn) -> Bool { self.monitor.locked { turn.generation == self.generation } }
+    package func stands(_ turn: Turn) -> Bool { self.monitor.locked { turn.sight == self.sight } }
 
     /// Ends a turn, with the pages that its transaction wrote, and returns once its client may hear so. One that wrote nothing waits
     /// too: what it has read may be another's that is still on its way. And no commit shows that it had the lane, so it asks:
     ///
     /// 1. Node 1 has the lane, and is cut off. Node 2 passes it over, and inserts a row.
     /// 2. A client of node 1 updates that row, finds none, and would be told so.
-    func end(_ turn: Turn, written: [UInt32: Page]) throws(DatabaseError) {
-        let outcome = written.isEmpty ? try self.leaveConfirmed(turn) : try self.leave(turn, written: written)
+    func end(_ turn: Turn, written: [UInt32: Page], rows: KeptTransaction? = nil) throws(DatabaseError) {
+        let rows = turn.keepsRows ? (rows ?? KeptTransaction()).bytes : []
+        let outcome =
+            written.isEmpty ? try self.leaveConfirmed(turn) : try self.leave(turn, written: written, rows: rows)
         if let outcome { try self.wait(for: outcome) }
     }
 
@@ -421,13 +446,16 @@ extension Database {
             }
         }
         let outcome = try self.leave(turn, written: [:])
-        guard try self.current().state.lane.holder?.tenure == turn.tenure else { throw .undone }
+        let view = try self.current()
+        guard view.state.lane.holder?.tenure == turn.tenure, view.sight.lineage == turn.sight.lineage else {
+            throw .undone
+        }
         return outcome
     }
 
     /// Lets the next one write. O(pages).
     /// - Returns: the transaction's own outcome; where it wrote nothing, that of the last one before it.
-    func leave(_ turn: Turn, written: [UInt32: Page]) throws(DatabaseError) -> Outcome? {
+    func leave(_ turn: Turn, written: [UInt32: Page], rows: [UInt8] = []) throws(DatabaseError) -> Outcome? {
         let (outcome, commit) = try self.monitor.locked { () throws(DatabaseError) -> (Outcome?, Commit?) in
             guard self.turn === turn else { throw .cancelled }
             self.turn = nil
@@ -436,9 +464,11 @@ extension Database {
                 // The lane may go on to another node.
                 if self.allowance != nil { self.work.signal() }
             }
-            guard turn.generation == self.generation else { throw .undone }
+            guard turn.sight == self.sight else { throw .undone }
             guard !written.isEmpty else { return (turn.last, nil) }
             self.draft.add(written)
+            let hasRoom = self.unsentRows.count + rows.count <= KeptTransaction.maxEntryBytes
+            self.unsentRows += hasRoom ? rows : KeptTransaction().bytes
             let outcome = Outcome()
             let isFirst = self.unsent.isEmpty
             if isFirst { self.gathersUntil = self.monitor.now.advanced(milliseconds: Self.longestGathering) }

@@ -8,7 +8,9 @@ import Replication
 package final class DatabaseSession {
     package let database: Database
     let configure: (SQLiteConnection) throws -> Void
-    private var connection: SQLiteConnection?
+    private(set) var connection: SQLiteConnection?
+    /// Of `connection`, where commits say which rows they change.
+    private var watcher: RowWatcher?
     /// The one before, until the next has its temporary tables.
     private var former: SQLiteConnection?
     /// Connections opened so far: what was learned on one says nothing of the next.
@@ -17,6 +19,8 @@ package final class DatabaseSession {
     private var statements: [String: SQLiteStatement] = [:]
     /// When `connection` last saw what was not committed.
     private var wroteIn: UInt64?
+    /// When it last saw anything.
+    private var lineage: UInt64 = 0
     private var turn: Turn?
     /// Open savepoints, also those that SQLite knows nothing of, as the transaction has only read so far.
     private var savepoints: [String] = []
@@ -112,9 +116,14 @@ package final class DatabaseSession {
             until: min(deadline, self.lockDeadline()), isCancelled: self.isCancelled, isGone: self.isGone)
         self.turn = turn
         if let pinned = self.pinned, !turn.isBased(on: pinned.state) { throw DatabaseError.undone }
-        try self.open(in: turn.generation)
-        self.wroteIn = turn.generation
+        try self.open(for: turn.sight)
+        self.wroteIn = turn.sight.generation
+        if turn.keepsRows != (self.watcher != nil) {
+            self.statements = [:]
+            self.watcher = turn.keepsRows ? RowWatcher(self.connection!) : nil
+        }
         self.connection!.file.show(turn.pages, isWritable: true)
+        self.watcher?.begin(savepoints: self.savepoints.count)
         try self.connection!.run("BEGIN IMMEDIATE")
         for name in self.savepoints { try self.connection!.run("SAVEPOINT \(quoted(name))") }
     }
@@ -138,14 +147,16 @@ package final class DatabaseSession {
     }
 
     private func show(_ view: Database.View) throws {
-        try self.open(in: view.generation)
+        try self.open(for: view.sight)
         self.connection!.file.show(view.state.pages, isWritable: false)
     }
 
     /// SQLite trusts its cache where a counter in the first page is what it was. Of what was dropped the counters come
     /// again, with other pages: so a connection that saw any of it is closed.
-    private func open(in generation: UInt64) throws {
-        if let wroteIn = self.wroteIn, wroteIn != generation { self.close() }
+    private func open(for sight: Database.Sight) throws {
+        let isStale = self.wroteIn ?? sight.generation != sight.generation || self.lineage != sight.lineage
+        if isStale, self.connection != nil { self.close() }
+        self.lineage = sight.lineage
         guard self.connection == nil else { return }
         let connection = try SQLiteConnection(PageFile())
         try self.configure(connection)
@@ -163,14 +174,13 @@ package final class DatabaseSession {
         self.statements = [:]
         if let connection, !connection.isIdle { try? connection.run("ROLLBACK") }
         self.former = self.connection.take()
-        self.wroteIn = nil
+        (self.wroteIn, self.watcher) = (nil, nil)
     }
 
     /// SQLite's number for the schema, which grows with each change. Nil within a transaction that writes, which may have
     /// changed it: `PRAGMA schema_version` tells there, and costs more.
     package var committedSchema: SQLValue? {
-        guard self.turn == nil, let first = self.connection?.file.page(1) else { return nil }
-        return .integer(Int64(Int32(bigEndian: first.bytes.load(fromByteOffset: 40, as: Int32.self))))
+        self.turn == nil ? self.connection?.file.schema.map { .integer(Int64($0)) } : nil
     }
 
     // MARK: Ends
@@ -187,7 +197,7 @@ package final class DatabaseSession {
         }
         let written = self.connection!.file.written
         self.forget()
-        try self.database.end(turn, written: written)
+        try self.database.end(turn, written: written, rows: self.watcher?.end())
     }
 
     /// As `commit`, of pages that SQLite did not write: its connection has others in its cache.
@@ -229,14 +239,20 @@ package final class DatabaseSession {
     // MARK: Savepoints
 
     package func savepoint(_ name: String) throws {
-        if self.turn != nil { try self.connection!.run("SAVEPOINT \(quoted(name))") }
+        if self.turn != nil {
+            try self.connection!.run("SAVEPOINT \(quoted(name))")
+            self.watcher?.savepoint()
+        }
         self.savepoints.append(name)
     }
 
     /// - Returns: false where there is no such savepoint.
     package func release(_ name: String) throws -> Bool {
         guard let index = self.savepoints.lastIndex(of: name) else { return false }
-        if self.turn != nil { try self.connection!.run("RELEASE \(quoted(name))") }
+        if self.turn != nil {
+            try self.connection!.run("RELEASE \(quoted(name))")
+            self.watcher?.release(index)
+        }
         self.savepoints.removeSubrange(index...)
         return true
     }
@@ -247,6 +263,7 @@ package final class DatabaseSession {
         if let turn = self.turn {
             guard self.database.stands(turn) else { throw DatabaseError.undone }
             try self.connection!.run("ROLLBACK TO \(quoted(name))")
+            self.watcher?.rollback(to: index)
         }
         self.savepoints.removeSubrange((index + 1)...)
         return true

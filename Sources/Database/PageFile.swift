@@ -31,6 +31,9 @@ package final class PageFile {
     /// As the connection sees it, what it has written included.
     func page(_ number: UInt32) -> Page? { self.written[number] ?? self.pages[number] }
 
+    /// SQLite's number for the schema, which grows with each change of it that is committed.
+    var schema: Int32? { self.page(1).map { Int32(bigEndian: $0.bytes.load(fromByteOffset: 40, as: Int32.self)) } }
+
     fileprivate func read(_ out: UnsafeMutableRawPointer, count: Int, at offset: Int) -> Int32 {
         let number = UInt32(offset / Page.size) + 1
         let start = offset % Page.size

@@ -251,7 +251,7 @@ extension SQLiteConnection.Rows {
 }
 
 extension SQLValue {
-    fileprivate init(_ value: OpaquePointer) {
+    init(_ value: OpaquePointer) {
         switch sqlite3_value_type(value) {
         case SQLITE_INTEGER: self = .integer(sqlite3_value_int64(value))
         case SQLITE_FLOAT: self = .real(sqlite3_value_double(value))

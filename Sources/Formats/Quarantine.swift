@@ -73,7 +73,7 @@ package enum Quarantine {
     }
 
     private static func decode(_ bytes: UnsafeRawBufferPointer) throws(MalformedBytes) -> Item {
-        guard bytes.count > 24 else { throw MalformedBytes("a quarantine's file ends early") }
+        guard bytes.count >= 24 else { throw MalformedBytes("a quarantine's file ends early") }
         let end = bytes.count - 4
         let checksum = UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: end, as: UInt32.self))
         guard CRC32C.of(UnsafeRawBufferPointer(rebasing: bytes[..<end])) == checksum else {

@@ -270,6 +270,7 @@ extension Runtime {
             self.logger.warning(
                 "a snapshot counts though no majority has said that it has the same",
                 metadata: ["group": "\(group)", "index": "\(index)"])
+        case .catalogChanged: for server in self.servers { server.spacesChanged() }
         case .groupOpened(let group):
             self.measure(group)
             self.logger.notice(

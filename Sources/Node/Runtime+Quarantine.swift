@@ -4,6 +4,7 @@ import Formats
 import Journal
 import NIOCore
 import NodeCore
+import PostgresServer
 import RedisServer
 import Replication
 
@@ -25,6 +26,7 @@ extension Runtime {
         guard let item = self.core.tail(number) else {
             return refuse("there is no \(words[1]): `kintsugi quarantine list` shows what there is")
         }
+        let isDatabase = self.core.spaces.contains { $0.group.id == item.group && $0.kind == .database }
         switch action {
         case "DROP":
             self.change(.dropped(number)) { refusal in
@@ -34,15 +36,26 @@ extension Runtime {
             }
         case "SHOW":
             self.readTail(item, for: connection) { entries in
-                self.deliver(.success(Self.json(words[1], item, entries)), to: connection)
+                self.deliver(.success(Self.json(words[1], item, entries, isDatabase: isDatabase)), to: connection)
             }
         case "REPLAY":
             if item.isReplayed, !isDry { return refuse("\(words[1]) was replayed already") }
             self.readTail(item, for: connection) { entries in
-                let replay = Replay(
-                    Self.commands(item, entries).map(\.command.bytes), after: item.after,
-                    maxBytes: self.core.configuration.maxCommandBytes)
-                self.replay(replay, item, isDry: isDry, connection)
+                let commands = Self.commands(item, entries).map(\.command.bytes)
+                guard isDatabase else {
+                    let replay = Replay(commands, after: item.after, maxBytes: self.core.configuration.maxCommandBytes)
+                    return self.replay(replay, item, isDry: isDry, connection)
+                }
+                // Numbers of items come again in a cluster that imports the database.
+                let batch = "\(words[1]) of \(timestamp(entries.first?.time ?? WallTime(nanoseconds: 0)))"
+                let server = self.servers.lazy.compactMap { $0 as? PostgresSpaces }.first!
+                server.replay(commands, as: batch, in: self.name(of: item.group), isDry: isDry) { result in
+                    switch result {
+                    case .success(let (done, left)):
+                        self.endReplay(item, done: done, left: left, isDry: isDry, connection)
+                    case .failure(let refusal): self.deliver(.failure(refusal), to: connection)
+                    }
+                }
             }
         default: refuse(Self.usage)
         }
@@ -85,12 +98,20 @@ extension Runtime {
         }
     }
 
-    private static func json(_ id: String, _ item: TailLedger.Item, _ entries: [Quarantine.Record]) -> [UInt8] {
-        let rows = Self.commands(item, entries).map { entry, command in
-            let words = command.bytes.withUnsafeBytes { Replay.words(of: $0) }.map(Self.quoted)
-            return """
-                {"at":"\(timestamp(entry.time))","node":\(command.origin),"command":[\(words.joined(separator: ","))]}
+    /// A write is a command with its words, or a transaction with its statements.
+    private static func json(_ id: String, _ item: TailLedger.Item, _ entries: [Quarantine.Record], isDatabase: Bool)
+        -> [UInt8]
+    {
+        let rows = Self.commands(item, entries).flatMap { entry, command in
+            let writes =
+                isDatabase
+                ? PostgresSpaces.transactions(in: command.bytes)
+                : [command.bytes.withUnsafeBytes { Replay.words(of: $0) }]
+            return writes.map { words in
                 """
+                {"at":"\(timestamp(entry.time))","node":\(command.origin),"command":[\(words.map(Self.quoted).joined(separator: ","))]}
+                """
+            }
         }
         return Array("{\"id\":\"\(id)\",\"writes\":[\(rows.joined(separator: ","))]}".utf8)
     }
@@ -113,11 +134,7 @@ extension Runtime {
         var (done, left) = (0, replay.leftAlone)
         func next(_ at: Int) {
             guard at < replay.parts.count else {
-                let reply = Array("{\"replayed\":\(done),\"left_alone\":\(left)}".utf8)
-                if isDry { return self.deliver(.success(reply), to: connection) }
-                return self.change(.replayed(item.number)) { refusal in
-                    self.deliver(refusal.map { .failure($0) } ?? .success(reply), to: connection)
-                }
+                return self.endReplay(item, done: done, left: left, isDry: isDry, connection)
             }
             let part = replay.parts[at]
             self.write(isDry ? part.trial : part.transaction, to: item.group) { answer in
@@ -135,6 +152,14 @@ extension Runtime {
             }
         }
         next(0)
+    }
+
+    private func endReplay(_ item: TailLedger.Item, done: Int, left: Int, isDry: Bool, _ connection: ConnectionID) {
+        let reply = Array("{\"replayed\":\(done),\"left_alone\":\(left)}".utf8)
+        if isDry { return self.deliver(.success(reply), to: connection) }
+        self.change(.replayed(item.number)) { refusal in
+            self.deliver(refusal.map { .failure($0) } ?? .success(reply), to: connection)
+        }
     }
 
     private func change(_ word: TailLedger.Word, _ answer: @escaping (SpaceRefusal?) -> Void) {

@@ -64,6 +64,8 @@ extension Runtime: SpaceDirectory {
 
     func isDropped(_ group: GroupID) -> Bool { self.core.hasDropped(group) }
 
+    func mayLoseWrites(_ group: GroupID) -> Bool { self.core.mayLoseWrites(group) }
+
     func names(of kind: SpaceKind) -> [String] {
         self.core.spaces.filter { $0.kind == kind }.map(\.name).sorted()
     }

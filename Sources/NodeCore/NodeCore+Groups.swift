@@ -31,6 +31,7 @@ extension NodeCore {
             state: system.stateVersion, changes: catalog.changes, isCurrent: self.isCatalogCurrent)
         guard version != self.followed else { return }
         self.followed = version
+        self.effects.events.append(.catalogChanged)
         self.adopt(catalog.register)
         for member in catalog.retired where member != self.configuration.me { self.retire(member) }
         for guest in self.guests where catalog.spaces.hasDropped(guest.id) {

@@ -120,6 +120,13 @@ extension NodeCore {
         return kept.count + self.tails.lost.count + silent.count
     }
 
+    /// See `SpaceDirectory.mayLoseWrites`.
+    package func mayLoseWrites(_ group: GroupID) -> Bool {
+        [self.catalog.spaces[group]?.strategy, self.catalog.records[group]?.strategy].contains {
+            $0?.fateOfTail == .quarantined
+        }
+    }
+
     /// Items of the quarantine, as the command line has them.
     package func tailsJSON() -> [UInt8] { Array(self.catalog.tailsJSON().utf8) }
 

@@ -223,6 +223,8 @@ package enum NodeEvent: Sendable {
     /// This node keeps a copy of a space; the catalog has a space no more.
     case groupOpened(GroupID)
     case groupClosed(GroupID)
+    /// This node's copy of it.
+    case catalogChanged
 }
 
 package enum SuspicionCause: UInt8, Sendable {

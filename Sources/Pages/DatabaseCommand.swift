@@ -29,8 +29,11 @@ package struct DatabaseCommand {
         package var id: UInt64 = 0
         /// Parts before this command.
         package var parts: UInt32 = 0
+        /// See `DatabaseState.stamp`.
+        package var stamp: UInt64 = 0
 
-        package init(commits: UInt64 = 0, id: UInt64 = 0, parts: UInt32 = 0) {
+        package init(commits: UInt64 = 0, id: UInt64 = 0, parts: UInt32 = 0, stamp: UInt64 = 0) {
+            self.stamp = stamp
             self.commits = commits
             self.id = id
             self.parts = parts
@@ -41,19 +44,31 @@ package struct DatabaseCommand {
     package var writer: Lane.Writer
     package var tenure: UInt64
     package var basis: Basis
+    /// What a commit's transactions did, for people. No state depends on it.
+    package var rows = UnsafeRawBufferPointer(start: nil, count: 0)
     package var changes: UnsafeRawBufferPointer
 
+    /// Added to the action where a stamp and rows follow the rest of the basis: from version 5 of entries on.
+    package static let hasStamp: UInt8 = 0x80
+
     package static func encode(
-        _ action: Action, by writer: Lane.Writer, tenure: UInt64, basis: Basis = Basis(), changes: [UInt8] = []
+        _ action: Action, by writer: Lane.Writer, tenure: UInt64, basis: Basis = Basis(), rows: [UInt8] = [],
+        changes: [UInt8] = []
     ) -> [UInt8] {
+        let hasStamp = basis.stamp != 0 || !rows.isEmpty
         var out: [UInt8] = []
-        out.reserveCapacity(changes.count + 41)
-        out.append(action.rawValue)
+        out.reserveCapacity(rows.count + changes.count + 53)
+        out.append(action.rawValue | (hasStamp ? Self.hasStamp : 0))
         writer.encode(to: &out)
         out.append(littleEndian: tenure)
         out.append(littleEndian: basis.commits)
         out.append(littleEndian: basis.id)
         out.append(littleEndian: basis.parts)
+        if hasStamp {
+            out.append(littleEndian: basis.stamp)
+            out.append(littleEndian: UInt32(rows.count))
+            out.append(contentsOf: rows)
+        }
         out.append(contentsOf: changes)
         return out
     }
@@ -61,13 +76,19 @@ package struct DatabaseCommand {
     package init(_ bytes: UnsafeRawBufferPointer) throws(MalformedBytes) {
         var reader = ByteReader(bytes)
         let kind = try reader.read(UInt8.self)
-        guard let action = Action(rawValue: kind) else { throw MalformedBytes("a command of kind \(kind)") }
+        guard let action = Action(rawValue: kind & ~Self.hasStamp) else {
+            throw MalformedBytes("a command of kind \(kind)")
+        }
         self.action = action
         self.writer = try Lane.Writer(&reader)
         self.tenure = try reader.read(UInt64.self)
         self.basis = Basis(
             commits: try reader.read(UInt64.self), id: try reader.read(UInt64.self),
             parts: try reader.read(UInt32.self))
+        if kind & Self.hasStamp != 0 {
+            self.basis.stamp = try reader.read(UInt64.self)
+            self.rows = try reader.take(Int(try reader.read(UInt32.self)))
+        }
         self.changes = try reader.take(reader.remaining)
     }
 }

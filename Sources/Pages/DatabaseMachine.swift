@@ -23,8 +23,8 @@ package final class DatabaseMachine: StateMachine {
     package init(_ views: DatabaseViews) { self.views = views }
 
     package func apply(_ command: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {
-        self.state.apply(command).encode(to: &call.reply)
-        self.observer?(self.state)
+        self.state.apply(command, version: call.version).encode(to: &call.reply)
+        self.observer?(self.state, false)
         return .done
     }
 
@@ -32,8 +32,8 @@ package final class DatabaseMachine: StateMachine {
     /// committed before it asked.
     package func read(_ query: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {
         if let observer = self.views.observer(query) {
+            observer(self.state, self.observer == nil)
             self.observer = observer
-            observer(self.state)
         }
         return .done
     }
@@ -60,6 +60,7 @@ package final class DatabaseMachine: StateMachine {
             state.lane.encode(to: &block)
             block.append(littleEndian: state.partsID)
             state.locks.encode(to: &block)
+            if state.stamp != 0 { block.append(littleEndian: state.stamp) }
             return self.hand(over: block, .part(0, offset: 0))
         case .part(let index, let offset):
             guard index < state.parts.count else { return self.pages(from: 1, maxBytes) }
@@ -108,6 +109,7 @@ package final class DatabaseMachine: StateMachine {
             self.state.partsID = try reader.read(UInt64.self)
             // Checkpoints of earlier versions end here.
             if reader.remaining > 0 { self.state.locks = try AdvisoryLocks(&reader) }
+            if reader.remaining > 0 { self.state.stamp = try reader.read(UInt64.self) }
         case .part:
             if try reader.read(UInt8.self) == 1 || self.state.parts.isEmpty { self.state.parts.append([]) }
             self.state.parts[self.state.parts.count - 1] += try reader.take(reader.remaining)

@@ -1,4 +1,5 @@
 import Formats
+import Replication
 
 /// What every replica of a database has: its pages, and who may write. A value, so who has one keeps it as it is.
 package struct DatabaseState: Sendable {
@@ -11,6 +12,14 @@ package struct DatabaseState: Sendable {
     package private(set) var notices = Notices()
     /// Commits since the database was made.
     package var version: UInt64 = 0
+    /// Tells these pages from all others, also from those of commits that a crash cut off. Counts do not:
+    ///
+    /// 1. Node 1 commits under primary-backup, and hands the lane on. Node 2 begins tenure 5, on those pages.
+    /// 2. The primary dies, and the next one has none of that. Node 1 is passed over, and node 2 gets tenure 5 again.
+    /// 3. Its first commit arrives. It was made on pages that never were.
+    ///
+    /// 0 until the first commit in version 5 of entries.
+    package internal(set) var stamp: UInt64 = 0
     /// Of a commit that is larger than a command, and its number.
     var parts: [[UInt8]] = []
     var partsID: UInt64 = 0
@@ -21,12 +30,27 @@ package struct DatabaseState: Sendable {
     package init() {}
 
     /// Total: the same bytes do the same on every replica, or nothing.
-    package mutating func apply(_ command: UnsafeRawBufferPointer) -> DatabaseReply {
-        guard let command = try? DatabaseCommand(command) else { return DatabaseReply(status: .refused, record: nil) }
-        let tenure = self.lane.holder?.tenure
+    /// - Parameter version: of the entry.
+    package mutating func apply(_ bytes: UnsafeRawBufferPointer, version: UInt16 = 5) -> DatabaseReply {
+        let stamps = version >= 5 || self.stamp != 0
+        guard let command = try? DatabaseCommand(bytes), stamps || bytes[0] < DatabaseCommand.hasStamp else {
+            return DatabaseReply(status: .refused, record: nil)
+        }
+        let (tenure, commits) = (self.lane.holder?.tenure, self.version)
         let status = self.carryOut(command)
+        if stamps, self.version != commits { self.stamp(with: command) }
         if self.lane.holder?.tenure != tenure { self.parts = [] }
         return DatabaseReply(status: status, record: self.lane.record(of: command.writer))
+    }
+
+    /// No process gives two commits the same number. Mixed as by SplitMix64.
+    private mutating func stamp(with commit: DatabaseCommand) {
+        for word in [UInt64(commit.writer.node.rawValue), commit.writer.instance, commit.basis.id] {
+            var mixed = (self.stamp ^ word) &+ 0x9e37_79b9_7f4a_7c15
+            mixed = (mixed ^ mixed >> 30) &* 0xbf58_476d_1ce4_e5b9
+            mixed = (mixed ^ mixed >> 27) &* 0x94d0_49bb_1331_11eb
+            self.stamp = (mixed ^ mixed >> 31) | 1
+        }
     }
 
     private mutating func carryOut(_ command: DatabaseCommand) -> DatabaseReply.Status {
@@ -74,7 +98,7 @@ package struct DatabaseState: Sendable {
     }
 
     private func fits(_ basis: DatabaseCommand.Basis, _ holder: Lane.Record) -> Bool {
-        basis.commits == holder.commits && Int(basis.parts) == self.parts.count
+        basis.stamp == self.stamp && basis.commits == holder.commits && Int(basis.parts) == self.parts.count
             && (basis.parts == 0 || basis.id == self.partsID)
     }
 

@@ -4,7 +4,8 @@ import Synchronization
 /// costs nothing. Who wants it registers, and names its number in a read of the group; from then on it also gets the state
 /// after each command, as long as that machine is the group's.
 package final class DatabaseViews: Sendable {
-    package typealias Observer = @Sendable (DatabaseState) -> Void
+    /// `isFirst`: of this machine. The one before it may have shown commits that a crash has cut off since.
+    package typealias Observer = @Sendable (DatabaseState, _ isFirst: Bool) -> Void
 
     private struct State {
         var last: UInt64 = 0

@@ -105,7 +105,7 @@ final class PostgresSession {
         self.key = client.key
     }
 
-    private func open(_ database: Database) {
+    func open(_ database: Database) {
         let facts = self.facts
         facts.set = { [unowned self] in try self.change($0, to: $1, isLocal: $2) }
         facts.setting = { [unowned self] in self.settings.value($0.lowercased()) }

@@ -56,6 +56,33 @@ package final class PostgresSpaces: SpaceServer {
     }
 
     package func misses(_ node: NodeID) { self.running?.databases.misses(node) }
+    package func spacesChanged() { self.running?.databases.followStrategies() }
+
+    // MARK: Quarantine
+
+    /// The transactions of a command of a database's log, each as statements.
+    package static func transactions(in command: [UInt8]) -> [[String]] {
+        KeptTransaction.all(in: command).map(\.statements)
+    }
+
+    /// Does what commands did that a crash cut off: see `DatabaseSession.replay`.
+    /// - Parameter answer: in transactions; on the core loop.
+    package func replay(
+        _ commands: [[UInt8]], as batch: String, in database: String, isDry: Bool,
+        _ answer: @escaping (Result<(done: Int, left: Int), SpaceRefusal>) -> Void
+    ) {
+        guard let server = self.running?.server else {
+            return answer(.failure(SpaceRefusal(.notInTime, "the node ends")))
+        }
+        let transactions = commands.flatMap(KeptTransaction.all)
+        let (loop, answer) = (self.loop, NIOLoopBound(answer, eventLoop: self.loop))
+        // A thread that the core loop begins would share its descriptors.
+        self.serverLoop.execute {
+            server.replay(transactions, as: batch, in: database, isDry: isDry) { result in
+                loop.execute { answer.value(result.map { ($0, transactions.count - $0) }) }
+            }
+        }
+    }
 }
 
 @available(*, unavailable)

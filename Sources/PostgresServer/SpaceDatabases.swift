@@ -37,8 +37,16 @@ final class SpaceDatabases: DatabaseDirectory {
         for database in self.opened.withLock({ Array($0.values) }) { database.misses(node) }
     }
 
+    /// On the core loop.
+    func followStrategies() {
+        for (group, database) in self.opened.withLock({ $0 }) {
+            database.expectLosses(self.spaces.value.mayLoseWrites(group))
+        }
+    }
+
     func database(named name: String) throws(DatabaseError) -> Database? {
         guard let group = try self.group(of: name) else { return name == "postgres" ? self.lobby : nil }
+        defer { _ = self.onLoop { self.followStrategies() } }
         return self.opened.withLock { opened in
             if let database = opened[group] { return database }
             let database = Database(

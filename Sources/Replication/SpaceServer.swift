@@ -11,10 +11,13 @@ package protocol SpaceServer: AnyObject {
     func stop()
     /// Another node gives no sign any more, or refuses to be spoken to: whoever waits for it need not.
     func misses(_ node: NodeID)
+    /// `SpaceDirectory` may answer otherwise from now on.
+    func spacesChanged()
 }
 
 extension SpaceServer {
     package func misses(_ node: NodeID) {}
+    package func spacesChanged() {}
 }
 
 /// The cluster's spaces by name, as far as this node has heard of them. On the core loop.
@@ -34,6 +37,12 @@ package protocol SpaceDirectory: AnyObject {
     func isUp(_ node: NodeID) -> Bool
     /// The catalog says that the group is gone; that it lacks one says nothing.
     func isDropped(_ group: GroupID) -> Bool
+    /// Whether a crash may cut off what the group acknowledges: by its strategy, or by the one that it is changing from.
+    func mayLoseWrites(_ group: GroupID) -> Bool
+}
+
+extension SpaceDirectory {
+    package func mayLoseWrites(_ group: GroupID) -> Bool { false }
 }
 
 /// Why a space is not made or dropped: one sentence, for whoever asked.

@@ -58,7 +58,7 @@ struct BankClient {
     /// - Returns: whether its client hears that all went well.
     private mutating func transact(_ kind: Kind) throws -> Bool {
         let (load, threads) = (self.load, self.process.threads)
-        let least = load.history.longest
+        let least = load.history.count
         var number: Int?
         self.session.readsStale = kind == .staleRead
         self.session.isPinned = kind == .serializable
@@ -78,6 +78,10 @@ struct BankClient {
             if kind == .write || kind == .serializable {
                 self.think()
                 try self.session.beginWriting()
+                guard try !self.rows("SELECT 1 FROM sqlite_schema").isEmpty else {
+                    try self.makeTables()
+                    return false
+                }
                 number = load.history.begin()
                 try self.append(number!)
                 list.append(number!)
@@ -91,7 +95,7 @@ struct BankClient {
                 try self.session.rollback()
             }
             guard !threads.isDead else { return false }
-            try load.history.saw(list, atLeast: kind == .staleRead ? 0 : least, at: self.process.node.number)
+            load.history.saw(list, after: kind == .staleRead ? 0 : least, at: self.process.node.number)
             return true
         } catch let error as DatabaseError {
             self.session.abandon()
@@ -114,12 +118,33 @@ struct BankClient {
         (number % Self.accounts, number / Self.accounts % Self.accounts)
     }
 
-    private func append(_ number: Int) throws {
-        if try self.rows("SELECT 1 FROM sqlite_schema").isEmpty {
-            _ = try self.rows("CREATE TABLE entry(place INTEGER PRIMARY KEY, number, remark)")
-            _ = try self.rows("CREATE TABLE account(id INTEGER PRIMARY KEY, balance, remark)")
-            for id in 0..<Self.accounts { _ = try self.rows("INSERT INTO account VALUES (\(id), 0, zeroblob(1500))") }
+    /// In a transaction of its own, as rows are not kept of one that makes tables.
+    private func makeTables() throws {
+        _ = try self.rows("CREATE TABLE entry(place INTEGER PRIMARY KEY, number)")
+        _ = try self.rows("CREATE TABLE account(id PRIMARY KEY, balance, filler) WITHOUT ROWID")
+        for id in 0..<Self.accounts {
+            _ = try self.rows(
+                "INSERT INTO account VALUES (\(id), 0, NULL), (\(id).3, NULL, zeroblob(900)), (\(id).6, NULL, zeroblob(900))"
+            )
         }
+        // The database grows, and has pages to spare. By a trigger, so that the rows that are kept fit into the smallest logs.
+        _ = try self.rows("CREATE TABLE remark(text)")
+        _ = try self.rows(
+            """
+            CREATE TRIGGER remarks AFTER INSERT ON entry BEGIN DELETE FROM remark WHERE new.number % 16 = 8;
+            INSERT INTO remark SELECT printf('%.6000c', char(65 + new.number % 26)) WHERE new.number % 16 = 0; END
+            """)
+        try self.session.commit()
+    }
+
+    /// Of a transaction that was cut off.
+    static func number(of transaction: KeptTransaction) -> Int? {
+        guard let change = transaction.changes?.last, change.table == "entry", case .integer(let number) = change.new[1]
+        else { return nil }
+        return Int(number)
+    }
+
+    private func append(_ number: Int) throws {
         let (from, to) = Self.transfer(number)
         _ = try self.rows("UPDATE account SET balance = balance - \(number) WHERE id = \(from)")
         if self.bug == .sealsHalves, number % 16 == 0 {
@@ -127,10 +152,7 @@ struct BankClient {
             try self.session.beginWriting()
         }
         _ = try self.rows("UPDATE account SET balance = balance + \(number) WHERE id = \(to)")
-        // The database grows, and has pages to spare.
-        if number % 16 == 8 { _ = try self.rows("UPDATE entry SET remark = NULL WHERE remark NOTNULL") }
-        let remark = number % 16 == 0 ? "printf('%.6000c', char(\(65 + number % 26)))" : "NULL"
-        _ = try self.rows("INSERT INTO entry VALUES (NULL, \(number), \(remark))")
+        _ = try self.rows("INSERT INTO entry VALUES (NULL, \(number))")
     }
 
     private func rows(_ text: String) throws -> [Int] { try Self.rows(of: self.session.statement(text)!) }
@@ -151,7 +173,7 @@ struct BankClient {
             expected[Self.transfer(number).from] -= number
             expected[Self.transfer(number).to] += number
         }
-        let balances = try rows("SELECT balance FROM account ORDER BY id")
+        let balances = try rows("SELECT balance FROM account WHERE filler ISNULL ORDER BY id")
         guard balances == expected else {
             throw Violation(
                 .transactionsAreWhole, "after \(list.count) transfers the accounts have \(balances), not \(expected)")
@@ -174,15 +196,16 @@ struct BankClient {
     }
 }
 
-/// What the clients of a database were told. It is strictly serializable where each list that one of them saw begins all longer ones,
-/// and is no shorter than any that was seen before its transaction began.
+/// What the clients of a database were told. It is strictly serializable where each list that one of them saw begins the final one,
+/// and is no shorter than any that was seen before its transaction began. Where commits may be cut off, a list may end with such.
 struct BankHistory {
     private var lastNumber = 0
-    private var seen: [Int] = []
+    /// `after`: so many of those before it were seen when its transaction began.
+    private var seen: [(list: [Int], after: Int, node: UInt32)] = []
     /// Transactions that never took effect, as their clients were told.
     var refused: Set<Int> = []
 
-    var longest: Int { self.seen.count }
+    var count: Int { self.seen.count }
 
     mutating func begin() -> Int {
         self.lastNumber += 1
@@ -190,30 +213,33 @@ struct BankHistory {
     }
 
     /// By a transaction that has ended well; with its own number, where it wrote.
-    mutating func saw(_ list: [Int], atLeast least: Int, at node: UInt32) throws {
-        if let place = zip(list, self.seen).enumerated().first(where: { $0.element.0 != $0.element.1 })?.offset {
-            throw Violation(
-                .linearizability,
-                "a client of node \(node) has transaction \(list[place]) at place \(place), another one had \(self.seen[place])"
-            )
-        }
-        guard list.count >= least else {
-            throw Violation(
-                .linearizability, "a client of node \(node) sees \(list.count) transactions, after \(least) were seen")
-        }
-        if list.count > self.seen.count { self.seen = list }
-    }
+    mutating func saw(_ list: [Int], after: Int, at node: UInt32) { self.seen.append((list, after, node)) }
 
-    func check(final list: [Int]) throws {
-        guard list.starts(with: self.seen) else {
-            throw Violation(
-                .noAcknowledgedWriteLost,
-                "the database ends with \(list.count) transactions, and not with the \(self.seen.count) that were seen")
-        }
-        if let number = list.first(where: self.refused.contains) {
+    /// - Parameters:
+    ///   - kept: transactions in the quarantine. One that had no answer may have been sent again, and be in the final list too.
+    ///   - isAllKept: else any may be lost.
+    func check(final: [Int], kept: Set<Int>, isAllKept: Bool) throws {
+        if let number = final.first(where: self.refused.contains) {
             throw Violation(
                 .refusedNeverApplied, "transaction \(number) took effect, and its client was told that it did not")
         }
-        guard Set(list).count == list.count else { throw Violation(.exactlyOnce, "a transaction took effect twice") }
+        guard Set(final).count == final.count else { throw Violation(.exactlyOnce, "a transaction took effect twice") }
+        // For each count of lists, how long all later ones have to be.
+        var least = [0]
+        for (list, after, node) in self.seen {
+            let common = zip(list, final).prefix(while: ==).count
+            if isAllKept, let lost = list[common...].first(where: { !kept.contains($0) }) {
+                throw Violation(
+                    .noAcknowledgedWriteLost,
+                    "a client of node \(node) saw transaction \(lost) at place \(list.firstIndex(of: lost)!): it is not there, and nobody keeps it"
+                )
+            }
+            guard common >= least[after] || !isAllKept else {
+                throw Violation(
+                    .linearizability,
+                    "a client of node \(node) sees \(common) transactions, after \(least[after]) were seen")
+            }
+            least.append(max(least.last!, (list[..<common].lastIndex { !kept.contains($0) } ?? -1) + 1))
+        }
     }
 }

@@ -120,7 +120,7 @@ extension TraceEvent: CustomStringConvertible {
         case .twin: "a second process comes with its number for \(self.b / 1_000_000) ms, as run \(self.a)"
         case .heldLog: "its log reaches nobody for \(self.a / 1_000_000) ms"
         case .tailCutOff:
-            "group \(GroupID(rawValue: self.a >> 32)): \(self.a & 0xffff_ffff) entries after \(self.b) are cut off and kept"
+            "group \(GroupID(rawValue: self.a & ~0xffff_ffff)): \(self.a & 0xffff_ffff) entries after \(self.b) are cut off and kept"
         case .writesLost: "group \(GroupID(rawValue: self.a)): \(self.b) acknowledged writes of its clients are lost"
         case .snapshotErrors: "its disk takes no snapshots for \(self.a / 1_000_000) ms"
         case .snapshotsTaken: "its disk takes snapshots again"

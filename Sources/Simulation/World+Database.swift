@@ -1,5 +1,6 @@
 import Catalog
 import Database
+import Formats
 import NodeCore
 import Pages
 import Replication
@@ -92,10 +93,11 @@ extension World {
             if let group = load.group {
                 let process = DatabaseProcess(self, on: node, group)
                 load.processes[node.index] = process
+                self.followStrategy(at: node)
                 for _ in 0..<(self.options.seed % 2 == 0 || node.index > 0 ? 2 : 5) { BankClient.start(in: process) }
             } else if core.nodes.count == self.voting.count, core.inspect(.system)?.role == .leader {
                 var wish = SpaceTable.Wish(name: DatabaseLoad.name, kind: .database, members: core.nodes)
-                wish.strategy = self.mayLoseTails ? .inSync : self.options.strategy
+                (wish.strategy, wish.maxLag) = (self.options.strategy, Self.maxLag)
                 self.begin(node)
                 load.lastClient += 1
                 CatalogCommand.create(wish).encoded().withUnsafeBytes {
@@ -114,6 +116,11 @@ extension World {
         if self.options.bug == .takesSilenceForNo, case .unknown = answer { answer = .notDone }
         load.processes[node.index]?.questions.removeValue(forKey: reply.client)?(answer)
         return true
+    }
+
+    func followStrategy(at node: SimulatedNode) {
+        guard let group = self.database?.group else { return }
+        self.database!.processes[node.index]?.database.expectLosses(node.core!.mayLoseWrites(group))
     }
 
     func endDatabase(at node: SimulatedNode) { self.database?.processes.removeValue(forKey: node.index)?.kill() }
@@ -138,6 +145,13 @@ extension World {
                 throw Violation(.equalStates, "node \(node.number) has another page \(other) of the database")
             }
         }
-        try load.history.check(final: BankClient.finalList(in: pages))
+        let kept = self.cutOff(group).flatMap { CommandList.commands(of: $0.payload, $0.kind) }.flatMap {
+            KeptTransaction.all(in: $0.bytes)
+        }
+        self.counts.entriesLost += kept.count
+        try load.history.check(
+            final: BankClient.finalList(in: pages), kept: Set(kept.compactMap(BankClient.number)),
+            // A disk may be gone, and what it alone had.
+            isAllKept: !self.mayLoseTails || self.counts.disksLost + self.counts.holesFound == 0)
     }
 }

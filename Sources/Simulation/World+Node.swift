@@ -18,9 +18,10 @@ extension World {
         let isFirst = node.life == 0
         if !isFirst { self.counts.restarts += 1 }
         invariant(isFirst || self.options.bug != .breaksInvariant, "planted, at \(self.now) ns")
-        // A third of the first nodes have the program of before, until they are started again.
+        // A third of the first nodes have the program of before, until they are started again. It has no primary-backup for databases.
         node.version =
             isFirst && self.placed == nil && self.founders.contains(node.member)
+                && !(self.database != nil && self.mayLoseTails)
                 && (self.options.seed &+ UInt64(node.index)) % 3 == 0
             ? CatalogMachine.firstVersion : WireCodec.highestVersion
         let wasOff = node.power == .off
@@ -466,10 +467,11 @@ extension World {
         case .tailCutOff(let group, let index, let entries, _):
             self.counts.tailsCutOff += 1
             self.noteGoingBack(node, group)
-            self.note(.tailCutOff, node, raw(group) << 32 | UInt64(entries), index)
+            self.note(.tailCutOff, node, raw(group) | UInt64(entries), index)
         case .writesLost(let group, let count):
             self.counts.writesLost += count
             self.note(.writesLost, node, raw(group), UInt64(count))
+        case .catalogChanged: self.followStrategy(at: node)
         case .groupOpened(let group): try self.checkOpened(group, node)
         case .groupClosed: break
         case .copyDeleted: self.counts.copiesDeleted += 1

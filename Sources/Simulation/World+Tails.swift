@@ -148,10 +148,14 @@ extension World {
 
     // MARK: The fault
 
+    /// Whose log is held.
+    var loadedGroup: GroupID { self.database?.group ?? .default }
+
     /// A primary's log does not reach the others, while its confirmations do; then its power goes. So more is cut off than what
     /// rests with a primary anyway.
     func injectHeldLog(_ draw: inout Random) {
-        guard let node = self.nodes.first(where: { $0.isRunning && $0.core?.inspect(.default)?.role == .leader }),
+        guard
+            let node = self.nodes.first(where: { $0.isRunning && $0.core?.inspect(self.loadedGroup)?.role == .leader }),
             !node.isPaused, node.heldLog == nil
         else { return }
         let length = 2_000_000 + draw.below(60_000_000)

@@ -242,7 +242,7 @@ package final class World {
             tailsCutOff: self.counts.tailsCutOff, entriesLost: self.counts.entriesLost,
             writesLost: self.counts.writesLost, strategyChanges: self.strategyChanges,
             recovery: self.recoveredAt - self.healedAt)
-        report.transactions = self.database?.history.longest ?? 0
+        report.transactions = self.database?.history.count ?? 0
         report.copiesDeleted = self.counts.copiesDeleted
         report.answeredWithoutCopy = self.counts.answeredWithoutCopy
         for operation in self.clients.operations {

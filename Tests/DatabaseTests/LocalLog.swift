@@ -9,6 +9,7 @@ import Synchronization
 final class LocalCluster: Sendable {
     private struct State {
         var machines: [DatabaseMachine] = []
+        var log: [[UInt8]] = []
         var random: Random
         /// Of a hundred commands, how many have no clear answer.
         var faults: UInt64 = 0
@@ -62,12 +63,37 @@ final class LocalCluster: Sendable {
     }
     func cutOff(_ node: Int) { self.state.withLock { _ = $0.cutOff.insert(node) } }
 
+    var logLength: Int { self.state.withLock { $0.log.count } }
+
+    /// As a crash under primary-backup: each machine is made anew.
+    /// - Returns: what is cut off.
+    func cut(after length: Int) -> [[UInt8]] {
+        self.state.withLock { state in
+            let log = state.log
+            (state.log, state.machines) = ([], state.machines.map { _ in DatabaseMachine(self.views) })
+            for command in log[..<length] { _ = Self.apply(command, &state) }
+            return Array(log[length...])
+        }
+    }
+
+    func handLane(to node: Int) {
+        self.state.withLock { state in
+            let (writer, tenure) = (Self.writer(node), state.machines[0].state.lane.lastTenure)
+            for action in [DatabaseCommand.Action.ask, .seize] {
+                _ = Self.apply(DatabaseCommand.encode(action, by: writer, tenure: tenure), &state)
+            }
+        }
+    }
+
+    private static func writer(_ node: Int) -> Lane.Writer {
+        Lane.Writer(node: NodeID(UInt32(node + 1)), instance: UInt64(node + 70))
+    }
+
     /// One more node, with its clients' side.
     func addNode() -> Database {
         let index = self.state.withLock { $0.machines.count }
-        let me = Lane.Writer(node: NodeID(UInt32(index + 1)), instance: UInt64(index + 70))
         self.state.withLock { $0.machines.append(DatabaseMachine(self.views)) }
-        return Database(self.views, log: Link(cluster: self, node: index), me: me)
+        return Database(self.views, log: Link(cluster: self, node: index), me: Self.writer(index))
     }
 
     private struct Link: DatabaseLog {
@@ -103,7 +129,7 @@ final class LocalCluster: Sendable {
                 return .unknown
             }
             if !state.nextAnswers.isEmpty, let answer = state.nextAnswers.removeFirst() { return answer }
-            if !state.cuts.isEmpty, command[0] == DatabaseCommand.Action.commit.rawValue {
+            if !state.cuts.isEmpty, command[0] & ~DatabaseCommand.hasStamp == DatabaseCommand.Action.commit.rawValue {
                 state.cutCount += 1
                 if state.cuts.removeFirst() { _ = Self.apply(command, &state) }
                 return .unknown
@@ -122,8 +148,10 @@ final class LocalCluster: Sendable {
     }
 
     private static func apply(_ command: [UInt8], _ state: inout State) -> [UInt8] {
+        state.log.append(command)
         let replies = state.machines.enumerated().filter { !state.isolated.contains($0.offset) }.map { _, machine in
             var call = Call(index: 0, time: WallTime(nanoseconds: 0), random: 0)
+            call.version = 5
             _ = command.withUnsafeBytes { machine.apply($0, &call) }
             return call.reply
         }

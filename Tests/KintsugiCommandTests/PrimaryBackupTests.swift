@@ -149,7 +149,7 @@ struct PrimaryBackupTests {
         }
         for (words, sentence) in [
             (["--max-lag", "0,1mb,1s"], "max-lag of 0"), (["--min-copies", "4"], "min-copies"),
-            (["--kind", "database"], "caches alone"),
+            (["--kind", "files"], "is for caches"),
         ] {
             let outcome = try Program.run(
                 Program.kintsugi,

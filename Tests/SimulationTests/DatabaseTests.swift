@@ -4,7 +4,7 @@ import Testing
 
 /// SQL at every node: `World+Database` has the load, `BankClient` its checks.
 @Suite struct SimulatedDatabaseTests {
-    @Test(arguments: [Strategy.consensus, .inSync], ["default", "full-logs", "nodes", "strategies", "rot"])
+    @Test(arguments: Strategy.allCases, ["default", "full-logs", "nodes", "strategies", "rot"])
     func transactionsAreSerializableAmongFaults(strategy: Strategy, faults: String) throws {
         var transactions = 0
         for seed in 1...12 {
@@ -13,6 +13,13 @@ import Testing
             transactions += try World.run(SimulationOptions(token: token)).transactions
         }
         #expect(transactions > 12 * 20)
+    }
+
+    @Test func whatIsCutOffIsKeptAsRows() throws {
+        let reports = try (1...20).map {
+            try World.run(SimulationOptions(token: "\($0)+workload=database+strategy=primary-backup+faults=tails"))
+        }
+        #expect(reports.reduce(0) { $0 + $1.entriesLost } > 20, "the faults are there")
     }
 
     @Test func theOrderOfThreadsFollowsFromTheSeed() throws {

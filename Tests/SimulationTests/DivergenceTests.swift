@@ -177,6 +177,31 @@ import Testing
         for node: UInt32 in 1...3 { #expect(cluster.disks[node]!.groups[.default]!.standing == .confirmed) }
     }
 
+    /// 1. The leader's log does not reach back to a snapshot that was confirmed: it cannot prove its state.
+    /// 2. Of five voters one differs, and two say nothing.
+    /// 3. The last has the leader's state, and has applied the log again for it. That is proof for both.
+    @Test func aLeaderInDoubtTakesAnothersProof() throws {
+        let cluster = self.cluster(5)
+        let leader = try #require(cluster.leaders().first)
+        cluster.onTheWay = { if case .stateDigest = $1 { nil } else { $1 } }
+        for _ in 0..<80 where self.unconfirmed(cluster, leader) == 0 {
+            self.write(cluster, leader)
+            cluster.run(.milliseconds(1200))
+        }
+        let (odd, sure) = (leader % 5 + 1, (leader + 1) % 5 + 1)
+        cluster.onTheWay = { node, message in
+            guard case .stateDigest(var said) = message, said.group == .default else { return message }
+            guard node == odd || node == sure else { return nil }
+            if node == odd { said.digest.low ^= 1 }
+            said.standing = node == odd ? .computed : .reproduced
+            return .stateDigest(said)
+        }
+        cluster.submit(leader, set: "a", "news", client: 77)
+        #expect(cluster.run(.seconds(10)) { !cluster.isReady(leader) })
+        #expect(cluster.run(.seconds(20)) { cluster.isReady(leader) })
+        #expect(self.found(cluster, leader) == 0)
+    }
+
     private func unconfirmed(_ cluster: CoreCluster, _ node: UInt32) -> Int {
         self.count(cluster, node) { if case .snapshotUnconfirmed(.default, _) = $0 { true } else { false } }
     }

@@ -1,3 +1,5 @@
+import Formats
+import NodeCore
 import Replication
 import Simulation
 import Testing
@@ -20,6 +22,48 @@ import Testing
     @Test(arguments: 0..<4) func primariesThatDieWithWhatNobodyElseHas(chunk: Int) throws {
         let sum = try self.run(UInt64(chunk) * 20..<UInt64(chunk + 1) * 20, .tails)
         #expect(sum.cut > 10 && sum.lost > 10, "the faults are there: \(sum)")
+    }
+
+    /// 1. Two snapshots of the primary wait for the others' word. It applies a write that nobody else gets, and is cut off.
+    /// 2. It goes back, and passes those checkpoints again.
+    /// 3. The others' word on the first comes: it counts, and has its file.
+    @Test func whoGoesBackKeepsTheSnapshotsThatWait() throws {
+        let cluster = CoreCluster(3)
+        (cluster.strategy, cluster.checkpointInterval) = (.primaryBackup, .seconds(5))
+        cluster.start(1, 2, 3)
+        #expect(cluster.run(.seconds(20)) { cluster.isReady(1, 2, 3) && cluster.leaders().count == 1 })
+        let primary = cluster.leaders()[0]
+        var isHeld = false
+        cluster.onTheWay = { from, message in
+            if case .stateDigest = message { return nil }
+            if isHeld, from == primary, case .replica(let said) = message, said.group == .default { return nil }
+            return message
+        }
+        for client: ClientID in 1...3 {
+            isHeld = client == 3
+            cluster.submit(primary, set: "k", "\(client)", client: client)
+            #expect(cluster.run(.seconds(1)) { cluster.replies[client] == ["+OK\r\n"] })
+            if !isHeld { cluster.run(.milliseconds(5500)) }
+        }
+        let waiting = cluster.disks[primary]!.files[.default]!.map(\.mark.index)
+        try #require(waiting.count == 2)
+        let reach = cluster.reach
+        cluster.reach = [[primary], Set([1, 2, 3]).subtracting([primary])]
+        cluster.run(.seconds(1))
+        (cluster.reach, isHeld) = (reach, false)
+        #expect(
+            cluster.run(.seconds(2)) {
+                cluster.events.contains { if case .tailCutOff = $0.event { true } else { false } }
+            })
+        cluster.run(.milliseconds(100))
+        cluster.onTheWay = { if case .stateDigest(let said) = $1, said.index != waiting[0] { nil } else { $1 } }
+        // They say it again to who connects.
+        cluster.reach = [[1], [2], [3]]
+        cluster.run(.milliseconds(20))
+        cluster.reach = reach
+        #expect(cluster.run(.seconds(10)) { cluster.disks[primary]!.groups[.default]?.snapshot != nil })
+        let disk = cluster.disks[primary]!
+        #expect(disk.files[.default]!.contains { $0.mark == disk.groups[.default]!.snapshot })
     }
 
     @Test(arguments: 0..<4) func allFaults(chunk: Int) throws {

@@ -1,0 +1,112 @@
+import CSQLite
+
+/// Writes down which rows the transactions of a connection change: see `KeptTransaction`.
+final class RowWatcher {
+    private let connection: SQLiteConnection
+    /// With the values of all columns, and their bytes together with those of all before.
+    private var changes: [(table: String, old: [SQLValue], new: [SQLValue], bytes: Int)] = []
+    /// How many changes there were at each open savepoint.
+    private var savepoints: [Int] = []
+    /// SQLite's number for the schema that `columns` are of.
+    private var schema: Int32?
+    private var columns: [String: [TableColumn]] = [:]
+
+    /// Before any statement is compiled: one that empties a table would do so without a look at its rows.
+    init(_ connection: SQLiteConnection) {
+        self.connection = connection
+        sqlite3_preupdate_hook(
+            connection.handle,
+            { context, handle, action, database, table, _, _ in
+                // Nobody else has the session's own tables, and SQLite keeps its own by itself.
+                guard sqlite3_preupdate_depth(handle) == 0, sqlite3_stricmp(database, "main") == 0,
+                    sqlite3_strnicmp(table, "sqlite_", 7) != 0
+                else { return }
+                Unmanaged<RowWatcher>.fromOpaque(context!).takeUnretainedValue().note(action, of: table!)
+            }, Unmanaged.passUnretained(self).toOpaque())
+    }
+
+    deinit { sqlite3_preupdate_hook(self.connection.handle, nil, nil) }
+
+    private var bytes: Int { self.changes.last?.bytes ?? 0 }
+
+    private func note(_ action: Int32, of table: UnsafePointer<CChar>) {
+        var bytes = self.bytes
+        guard bytes <= KeptTransaction.maxBytes else { return }
+        let handle = self.connection.handle
+        func row(_ get: (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Int32) -> [SQLValue] {
+            (0..<sqlite3_preupdate_count(handle)).map { column in
+                var value: OpaquePointer?
+                guard get(handle, column, &value) == SQLITE_OK, let value else {
+                    bytes += KeptTransaction.maxBytes + 1
+                    return .null
+                }
+                let isLong = [SQLITE_TEXT, SQLITE_BLOB].contains(sqlite3_value_type(value))
+                bytes += 9 + (isLong ? Int(sqlite3_value_bytes(value)) : 0)
+                return bytes > KeptTransaction.maxBytes ? .null : SQLValue(value)
+            }
+        }
+        let old = action == SQLITE_INSERT ? [] : row(sqlite3_preupdate_old)
+        let new = action == SQLITE_DELETE ? [] : row(sqlite3_preupdate_new)
+        self.changes.append((String(cString: table), old, new, bytes))
+    }
+
+    /// A transaction begins to write, within so many savepoints.
+    func begin(savepoints: Int) {
+        self.changes = []
+        self.savepoints = Array(repeating: 0, count: savepoints)
+        let schema = self.connection.file.schema
+        if schema != self.schema { (self.schema, self.columns) = (schema, [:]) }
+    }
+
+    func savepoint() { self.savepoints.append(self.changes.count) }
+    func release(_ savepoint: Int) { self.savepoints.removeSubrange(savepoint...) }
+
+    func rollback(to savepoint: Int) {
+        self.changes.removeSubrange(self.savepoints[savepoint]...)
+        self.release(savepoint + 1)
+    }
+
+    /// After SQLite's COMMIT. O(bytes).
+    func end() -> KeptTransaction {
+        defer { self.changes = [] }
+        let unknown = KeptTransaction(changes: nil)
+        guard self.bytes <= KeptTransaction.maxBytes, self.connection.file.schema == self.schema else { return unknown }
+        var kept: [KeptTransaction.Change] = []
+        for (table, old, new, _) in self.changes {
+            // SQLite does not tell in which order it hands out columns where some are in no row.
+            guard let columns = self.columns[table] ?? (try? self.connection.columns(of: table)),
+                columns.count == max(old.count, new.count), !columns.contains(where: \.isVirtual)
+            else { return unknown }
+            self.columns[table] = columns
+            func given<Value>(_ all: [Value]) -> [Value] { zip(all, columns).filter { !$1.isComputed }.map(\.0) }
+            kept.append(.init(table: table, columns: given(columns).map(\.name), old: given(old), new: given(new)))
+        }
+        return KeptTransaction(changes: kept)
+    }
+}
+
+struct TableColumn {
+    var name: String
+    /// As SQL.
+    var defaultValue: String?
+    var isComputed: Bool
+    /// Computed whenever it is read.
+    var isVirtual: Bool
+}
+
+extension SQLiteConnection {
+    /// None where there is no such table.
+    func columns(of table: String) throws -> [TableColumn] {
+        let query = try self.prepare("PRAGMA main.table_xinfo(\(literal(table)))")
+        var columns: [TableColumn] = []
+        while let query, try query.step(), case .text(let name) = query[column: 1] {
+            let value: String? = if case .text(let value) = query[column: 4] { value } else { nil }
+            let hidden = query[column: 6]
+            columns.append(
+                TableColumn(
+                    name: name, defaultValue: value, isComputed: hidden != .integer(0), isVirtual: hidden == .integer(2)
+                ))
+        }
+        return columns
+    }
+}
