@@ -75,7 +75,7 @@ struct QuarantineCommand: ParsableCommand {
 
     struct Replay: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Do the writes again, but for keys that were written since: those are left alone.")
+            abstract: "Do the writes again, but for keys and rows that were written since: those are left alone.")
         @Argument(help: "As `list` has it, like q-12.") var id: String
         @Flag(help: "Only say what would be done.") var dryRun = false
         @OptionGroup var target: Target

@@ -65,6 +65,8 @@ final class LocalCluster: Sendable {
 
     var logLength: Int { self.state.withLock { $0.log.count } }
 
+    var logBytes: Int { self.state.withLock { $0.log.reduce(0) { $0 + $1.count } } }
+
     /// As a crash under primary-backup: each machine is made anew.
     /// - Returns: what is cut off.
     func cut(after length: Int) -> [[UInt8]] {

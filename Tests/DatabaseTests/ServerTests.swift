@@ -2,6 +2,7 @@ import Database
 import Logging
 import NIOCore
 import PostgresServer
+import Replication
 import Testing
 
 /// Clients of nodes with one database, over the wire.
@@ -52,6 +53,37 @@ import Testing
             #expect(try other.query("select nix from account; select 1").errors == ["42703"])
             #expect(try other.query("update account set balance = balance + 1 where id = 2").tags == ["UPDATE 1"])
             #expect(try client.query("select sum(balance), count(*) from account").rows == [["111", "2"]])
+        }
+    }
+
+    /// pgbench's tables and script. Each transaction has a command of its own here, where many clients share one. No row grows,
+    /// as after a while of it: the first that does splits its page.
+    @Test func aTransferTakesLittleOfTheLog() async throws {
+        try await Self.withServer { cluster, ports in
+            let client = try Self.connect(ports[0])
+            var random = Random(seed: 1)
+            for (table, rows) in [("accounts", 20_000), ("tellers", 100), ("branches", 10)] {
+                let made = try client.query(
+                    """
+                    create table \(table)(id int primary key, branch int, balance int, filler char(84));
+                    insert into \(table) select i, 1, 1000000, \(rows > 100 ? "''" : "null") from generate_series(0, \(rows - 1)) i
+                    """)
+                #expect(made.errors == [])
+            }
+            _ = try client.query("create table history(t int, b int, a int, delta int, at timestamp, filler char(22))")
+            let before = cluster.logBytes
+            for _ in 0..<1000 {
+                let (a, t, b, delta) = (
+                    random.below(20_000), random.below(100), random.below(10), Int(random.below(10_000)) - 5000
+                )
+                let changes = [("accounts", a), ("tellers", t), ("branches", b)].map {
+                    "update \($0) set balance = balance + \(delta) where id = \($1);"
+                }
+                let answer = try client.query(
+                    changes.joined() + "insert into history values (\(t), \(b), \(a), \(delta), now())")
+                try #require(answer.errors == [])
+            }
+            #expect((cluster.logBytes - before) / 1000 <= 400)
         }
     }
 

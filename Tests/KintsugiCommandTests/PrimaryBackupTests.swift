@@ -85,6 +85,60 @@ struct PrimaryBackupTests {
         #expect(try self.quarantine("show", "q-99", in: cluster).code == 1)
     }
 
+    /// 1. The backups stand still while a commit goes to the primary's disk. All three are killed.
+    /// 2. The backups go on without it. Then the former primary comes back.
+    @Test("a transaction that a crash cuts off is shown as rows, and replayed")
+    func losesATransaction() throws {
+        let cluster = try TestCluster()
+        let made = try Program.kintsugi(
+            "space", "create", "shop", "--kind", "database", "--strategy", "primary-backup", "--dir", cluster.path)
+        try #require(made.code == 0, "\(made)")
+        func psql(_ node: Int, _ texts: String...) throws -> Outcome {
+            let port = try #require(cluster.serverPorts[node]?["postgres"])
+            return try Program.run(
+                "psql", ["postgresql://me@127.0.0.1:\(port)/shop", "-Atq"] + texts.flatMap { ["-c", $0] })
+        }
+        let primary = try cluster.leader(of: "shop")
+        let backups = (1...3).filter { $0 != primary }
+        #expect(
+            try psql(backups[0], "create table t(id int primary key, v text); insert into t values (1, 'old')").code
+                == 0)
+        let pids = try (backups + [primary]).map { "\(try #require(cluster.pids[$0]))" }
+        _ = try psql(
+            primary, "begin", "update t set v = 'new'", "insert into t values (2, 'more')",
+            "\\! kill -STOP \(pids[0]) \(pids[1]); (sleep 1; kill -KILL \(pids[0]) \(pids[1]); sleep 1; kill -KILL \(pids[2])) &",
+            "commit")
+        // By hand, as `cluster restart` waits until its node serves, which takes two.
+        let second = Process()
+        second.executableURL = URL(fileURLWithPath: Program.kintsugi)
+        second.arguments = ["serve", "--dir", "\(cluster.path)/\(backups[1])"]
+        (second.standardOutput, second.standardError) = (FileHandle.nullDevice, FileHandle.nullDevice)
+        try second.run()
+        defer {
+            Glibc.kill(second.processIdentifier, SIGKILL)
+            second.waitUntilExit()
+        }
+        try cluster.restart(backups[0])
+        _ = try cluster.leader(of: "shop", up: backups)
+        #expect(try psql(backups[0], "select v from t").output == "old\n")
+        try cluster.restart(primary)
+        var shown: [[String: Any]] = []
+        // It tells the catalog a moment after it is back.
+        for _ in 0..<200 where shown.isEmpty {
+            shown = try self.quarantine("show", "q-1", in: cluster).json()["writes"] as? [[String: Any]] ?? []
+            usleep(50_000)
+        }
+        #expect(
+            shown.map { $0["command"] as? [String] } == [
+                [
+                    #"UPDATE "t" SET "v" = 'new' WHERE "id" = 1 AND "v" = 'old';"#,
+                    #"INSERT INTO "t" ("id", "v") VALUES (2, 'more');"#,
+                ]
+            ])
+        #expect(try self.quarantine("replay", "q-1", in: cluster).json()["replayed"] as? Int == 1)
+        for node in 1...3 { #expect(try psql(node, "select v from t").output == "new\nmore\n") }
+    }
+
     /// Counts on for some seconds through a node of its own; prints for each key how often it was asked and answered.
     private static let counters = """
         import socket, sys, threading, time
