@@ -12,6 +12,11 @@ static inline int sqlite_guard_schema(sqlite3 *db, int is_guarded) {
   return sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, is_guarded, (int *)0);
 }
 
+/// 0, or an error.
+static inline int sqlite_stop_triggers(sqlite3 *db) {
+  return sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_TRIGGER, 0, (int *)0);
+}
+
 /// No double-quoted text, no schema that clients write: 0, or an error.
 static inline int sqlite_defend(sqlite3 *db) {
   int rc = sqlite3_db_config(db, SQLITE_DBCONFIG_DQS_DML, 0, (int *)0);

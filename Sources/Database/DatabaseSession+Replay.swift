@@ -3,9 +3,10 @@ import CSQLite
 /// Transactions that a crash cut off, done again.
 extension DatabaseSession {
     /// Has a row for each batch that was replayed, made in the same transaction: so none is done twice, whoever dies when.
-    private static let replayed = "kintsugi_replayed"
+    static let replayed = "kintsugi_replayed"
 
-    /// Does each transaction, whole, where its rows are as it found them and no constraint is in its way; the others are left alone.
+    /// Does each transaction, whole, where that changes the very rows that it changed, in the same way, and no constraint is broken at
+    /// its end. The others are left alone. For a session that does nothing else: its triggers do not fire from now on.
     /// - Parameters:
     ///   - name: tells this batch from all others.
     ///   - isDry: nothing takes effect.
@@ -13,10 +14,11 @@ extension DatabaseSession {
     ///   - check: after each; throws where a transaction may not end so.
     /// - Returns: how many were done, also where that was by an earlier call.
     package func replay(
-        _ transactions: [KeptTransaction], as name: String, isDry: Bool, prepare: () throws -> Void = {},
-        check: () throws -> Void = {}
+        _ transactions: [KeptTransaction], as name: String, isDry: Bool, prepare: () throws -> Void,
+        check: () throws -> Void
     ) throws -> Int {
         defer { self.abandon() }
+        self.watchesRows = true
         try self.beginWriting()
         try self.run("CREATE TABLE IF NOT EXISTS \(Self.replayed)(batch text PRIMARY KEY, transactions integer)")
         if !isDry {
@@ -30,41 +32,60 @@ extension DatabaseSession {
             try self.rollback()
             return Int(done)
         }
+        try self.connection!.beginReplay()
         try prepare()
-        var done = 0
-        for changes in transactions.compactMap(\.changes) {
+        let (schema, watcher) = (try self.connection!.schemaChecksum(), self.watcher!)
+        var done: [[KeptTransaction.Change]] = []
+        // Values were checked against types as they were then.
+        for changes in transactions.filter({ $0.schema == schema }).compactMap(\.changes) {
             try self.savepoint("replay")
-            if self.redo(changes), (try? check()) != nil { done += 1 } else { _ = try self.rollback(to: "replay") }
+            if self.redo(changes, watcher), (try? check()) != nil {
+                done.append(changes)
+            } else {
+                _ = try self.rollback(to: "replay")
+            }
             _ = try self.release("replay")
         }
-        try self.run("INSERT INTO \(Self.replayed) VALUES (?, ?)", [.text(name), .integer(Int64(done))])
-        if isDry { try self.rollback() } else { try self.commit() }
-        return done
+        try self.run("INSERT INTO \(Self.replayed) VALUES (?, ?)", [.text(name), .integer(Int64(done.count))])
+        let all = KeptTransaction(changes: watcher.take().map { done.joined() + $0 }, schema: schema)
+        if isDry { try self.rollback() } else { try self.commit(saying: all) }
+        return done.count
     }
 
-    private func redo(_ changes: [KeptTransaction.Change]) -> Bool {
-        let connection = self.connection!
+    /// Foreign keys act by themselves. What they do has to be among the changes that follow: a row that was written since would not be.
+    private func redo(_ changes: [KeptTransaction.Change], _ watcher: RowWatcher) -> Bool {
+        var cascaded: [KeptTransaction.Change: Int] = [:]
         for change in changes {
-            guard let columns = try? connection.columns(of: change.table) else { return false }
-            var values: [SQLValue] = []
-            func parameter(_ value: SQLValue) -> String {
-                values.append(value)
-                return "?"
+            if let count = cascaded[change] {
+                cascaded[change] = count > 1 ? count - 1 : nil
+                continue
             }
-            let text = change.statement(parameter) { name, value in
-                // Of a row that is older than a column SQLite tells NULL there, where queries find the default.
-                guard value == .null, let other = columns.first(where: { $0.name == name })?.defaultValue else {
-                    return "\(quoted(name)) IS \(parameter(value))"
-                }
-                return "coalesce(\(quoted(name)), \(other)) IS (\(other))"
+            guard (try? self.carryOut(change)) != nil, let did = watcher.take(), did.first == change else {
+                return false
             }
-            // A table without a key may have the same row twice.
-            guard (try? self.run(text + (change.old.isEmpty ? "" : " LIMIT 1"), values)) != nil, connection.changes == 1
-            else { return false }
+            for other in did.dropFirst() { cascaded[other, default: 0] += 1 }
         }
         var (broken, most): (Int32, Int32) = (0, 0)
-        sqlite3_db_status(connection.handle, SQLITE_DBSTATUS_DEFERRED_FKS, &broken, &most, 0)
-        return broken == 0
+        sqlite3_db_status(self.connection!.handle, SQLITE_DBSTATUS_DEFERRED_FKS, &broken, &most, 0)
+        return cascaded.isEmpty && broken == 0
+    }
+
+    private func carryOut(_ change: KeptTransaction.Change) throws {
+        let columns = try self.connection!.columns(of: change.table)
+        var values: [SQLValue] = []
+        func parameter(_ value: SQLValue) -> String {
+            values.append(value)
+            return "?"
+        }
+        let text = change.statement(parameter) { name, value in
+            // Of a row that is older than a column SQLite tells NULL there, where queries find the default.
+            guard value == .null, let other = columns.first(where: { $0.name == name })?.defaultValue else {
+                return "\(quoted(name)) IS \(parameter(value))"
+            }
+            return "coalesce(\(quoted(name)), \(other)) IS (\(other))"
+        }
+        // A table without a key may have the same row twice.
+        try self.run(text + (change.old.isEmpty ? "" : " LIMIT 1"), values)
     }
 
     /// - Returns: the first value, if there is one.

@@ -10,7 +10,9 @@ package final class DatabaseSession {
     let configure: (SQLiteConnection) throws -> Void
     private(set) var connection: SQLiteConnection?
     /// Of `connection`, where commits say which rows they change.
-    private var watcher: RowWatcher?
+    private(set) var watcher: RowWatcher?
+    /// Also where they do not.
+    var watchesRows = false
     /// The one before, until the next has its temporary tables.
     private var former: SQLiteConnection?
     /// Connections opened so far: what was learned on one says nothing of the next.
@@ -118,9 +120,9 @@ package final class DatabaseSession {
         if let pinned = self.pinned, !turn.isBased(on: pinned.state) { throw DatabaseError.undone }
         try self.open(for: turn.sight)
         self.wroteIn = turn.sight.generation
-        if turn.keepsRows != (self.watcher != nil) {
+        if (turn.keepsRows || self.watchesRows) != (self.watcher != nil) {
             self.statements = [:]
-            self.watcher = turn.keepsRows ? RowWatcher(self.connection!) : nil
+            self.watcher = self.watcher == nil ? RowWatcher(self.connection!) : nil
         }
         self.connection!.file.show(turn.pages, isWritable: true)
         self.watcher?.begin(savepoints: self.savepoints.count)
@@ -186,7 +188,10 @@ package final class DatabaseSession {
     // MARK: Ends
 
     /// Returns once all that the transaction did, and all that it built on, is committed.
-    package func commit() throws {
+    package func commit() throws { try self.commit(saying: nil) }
+
+    /// - Parameter rows: in the place of those that the watcher has.
+    func commit(saying rows: KeptTransaction?) throws {
         guard let turn = self.turn else { return self.forget() }
         do {
             try self.connection!.run("COMMIT")
@@ -197,7 +202,7 @@ package final class DatabaseSession {
         }
         let written = self.connection!.file.written
         self.forget()
-        try self.database.end(turn, written: written, rows: self.watcher?.end())
+        try self.database.end(turn, written: written, rows: rows ?? self.watcher?.end())
     }
 
     /// As `commit`, of pages that SQLite did not write: its connection has others in its cache.

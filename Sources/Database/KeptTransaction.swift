@@ -4,11 +4,9 @@ import Pages
 
 /// What one transaction did, as rows. Where a crash may cut commits off (`Strategy.fateOfTail`) this goes along with the pages, which
 /// mean nothing without those that they were made on: so people can see what was lost, and have it done again.
-///
-/// What triggers and foreign keys did is left out, as they do it again.
 package struct KeptTransaction: Equatable, Sendable {
     /// One row. An insert has no old values, a delete no new ones.
-    package struct Change: Equatable, Sendable {
+    package struct Change: Hashable, Sendable {
         package var table: String
         /// But for those that are computed.
         package var columns: [String]
@@ -16,8 +14,10 @@ package struct KeptTransaction: Equatable, Sendable {
         package var new: [SQLValue]
     }
 
-    /// In their order. Nil: they are not known, as there were too many, or the definitions of tables changed.
+    /// In their order, also those of triggers and foreign keys. Nil: they are not known, as there were too many, or the schema changed.
     package var changes: [Change]?
+    /// The checksum of the schema that it ran under.
+    var schema: UInt32 = 0
 
     /// Of one transaction's values, and of all that one entry has.
     static let maxBytes = 1 << 20
@@ -45,10 +45,11 @@ package struct KeptTransaction: Equatable, Sendable {
 // MARK: Bytes
 
 extension KeptTransaction {
-    /// u32 changes, all ones where they are not known. Of each change three lists of values: the table and its columns, none where they are
+    /// u32 schema; u32 changes, all ones where they are not known. Of each change three lists of values: the table and its columns, none where they are
     /// those of the change before; the old row; the new one.
     var bytes: [UInt8] {
         var out: [UInt8] = []
+        out.append(littleEndian: self.schema)
         out.append(littleEndian: self.changes.map { UInt32($0.count) } ?? .max)
         var table: String?
         for change in self.changes ?? [] {
@@ -63,6 +64,7 @@ extension KeptTransaction {
     }
 
     init(_ reader: inout ByteReader) throws {
+        self.schema = try reader.read(UInt32.self)
         let count = try reader.read(UInt32.self)
         guard count != .max else { return }
         func list() throws -> [SQLValue] { try (0..<reader.read(UInt16.self)).map { _ in try SQLValue(&reader) } }
@@ -121,7 +123,7 @@ extension KeptTransaction {
         self.changes?.map {
             $0.statement(\.written, isSame: { "\(quoted($0)) \($1 == .null ? "IS" : "=") \($1.written)" }) + ";"
         }
-            ?? ["-- not kept: it changed the definitions of tables, or more than \(Self.maxBytes >> 20) MiB of rows"]
+            ?? ["-- not kept: it changed the schema, or more than \(Self.maxBytes >> 20) MiB of rows"]
     }
 }
 
@@ -135,7 +137,7 @@ extension KeptTransaction.Change {
             let (names, values) = (self.columns.map(quoted), self.new.map(value))
             return "INSERT INTO \(table) (\(names.joined(separator: ", "))) VALUES (\(values.joined(separator: ", ")))"
         }
-        // An old NULL may stand for the column's default: see `DatabaseSession.redo`.
+        // An old NULL may stand for the column's default: see `DatabaseSession.carryOut`.
         let changed = self.new.indices.filter { self.new[$0] != self.old[$0] || self.old[$0] == .null }
         let settings = (changed.isEmpty ? Array(self.new.indices.prefix(1)) : changed).map {
             "\(quoted(self.columns[$0])) = \(value(self.new[$0]))"

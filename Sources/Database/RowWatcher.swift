@@ -1,4 +1,5 @@
 import CSQLite
+import Formats
 
 /// Writes down which rows the transactions of a connection change: see `KeptTransaction`.
 final class RowWatcher {
@@ -7,8 +8,9 @@ final class RowWatcher {
     private var changes: [(table: String, old: [SQLValue], new: [SQLValue], bytes: Int)] = []
     /// How many changes there were at each open savepoint.
     private var savepoints: [Int] = []
-    /// SQLite's number for the schema that `columns` are of.
+    /// SQLite's number for the schema that `checksum` and `columns` are of.
     private var schema: Int32?
+    private var checksum: UInt32?
     private var columns: [String: [TableColumn]] = [:]
 
     /// Before any statement is compiled: one that empties a table would do so without a look at its rows.
@@ -16,9 +18,9 @@ final class RowWatcher {
         self.connection = connection
         sqlite3_preupdate_hook(
             connection.handle,
-            { context, handle, action, database, table, _, _ in
+            { context, _, action, database, table, _, _ in
                 // Nobody else has the session's own tables, and SQLite keeps its own by itself.
-                guard sqlite3_preupdate_depth(handle) == 0, sqlite3_stricmp(database, "main") == 0,
+                guard sqlite3_stricmp(database, "main") == 0,
                     sqlite3_strnicmp(table, "sqlite_", 7) != 0
                 else { return }
                 Unmanaged<RowWatcher>.fromOpaque(context!).takeUnretainedValue().note(action, of: table!)
@@ -55,7 +57,7 @@ final class RowWatcher {
         self.changes = []
         self.savepoints = Array(repeating: 0, count: savepoints)
         let schema = self.connection.file.schema
-        if schema != self.schema { (self.schema, self.columns) = (schema, [:]) }
+        if schema != self.schema { (self.schema, self.checksum, self.columns) = (schema, nil, [:]) }
     }
 
     func savepoint() { self.savepoints.append(self.changes.count) }
@@ -66,22 +68,30 @@ final class RowWatcher {
         self.release(savepoint + 1)
     }
 
-    /// After SQLite's COMMIT. O(bytes).
+    /// After SQLite's COMMIT.
     func end() -> KeptTransaction {
+        guard let changes = self.take(), self.connection.file.schema == self.schema,
+            let checksum = self.checksum ?? (try? self.connection.schemaChecksum())
+        else { return KeptTransaction() }
+        self.checksum = checksum
+        return KeptTransaction(changes: changes, schema: checksum)
+    }
+
+    /// What was changed since the last call. Nil: it is not known. O(bytes).
+    func take() -> [KeptTransaction.Change]? {
         defer { self.changes = [] }
-        let unknown = KeptTransaction(changes: nil)
-        guard self.bytes <= KeptTransaction.maxBytes, self.connection.file.schema == self.schema else { return unknown }
+        guard self.bytes <= KeptTransaction.maxBytes else { return nil }
         var kept: [KeptTransaction.Change] = []
         for (table, old, new, _) in self.changes {
             // SQLite does not tell in which order it hands out columns where some are in no row.
             guard let columns = self.columns[table] ?? (try? self.connection.columns(of: table)),
                 columns.count == max(old.count, new.count), !columns.contains(where: \.isVirtual)
-            else { return unknown }
+            else { return nil }
             self.columns[table] = columns
             func given<Value>(_ all: [Value]) -> [Value] { zip(all, columns).filter { !$1.isComputed }.map(\.0) }
             kept.append(.init(table: table, columns: given(columns).map(\.name), old: given(old), new: given(new)))
         }
-        return KeptTransaction(changes: kept)
+        return kept
     }
 }
 
@@ -95,6 +105,16 @@ struct TableColumn {
 }
 
 extension SQLiteConnection {
+    /// Of all definitions, but that of the table of replays. O(their bytes).
+    func schemaChecksum() throws -> UInt32 {
+        let query = try self.prepare(
+            "SELECT sql FROM main.sqlite_schema WHERE sql NOTNULL AND name <> '\(DatabaseSession.replayed)' ORDER BY name"
+        )
+        var all: [UInt8] = []
+        while let query, try query.step(), case .text(let text) = query[column: 0] { all += text.utf8 }
+        return CRC32C.of(all[...])
+    }
+
     /// None where there is no such table.
     func columns(of table: String) throws -> [TableColumn] {
         let query = try self.prepare("PRAGMA main.table_xinfo(\(literal(table)))")

@@ -17,7 +17,7 @@ package struct SQLiteError: Error, CustomStringConvertible {
 }
 
 /// A value as SQLite keeps it.
-package enum SQLValue: Equatable, Sendable {
+package enum SQLValue: Hashable, Sendable {
     case null
     case integer(Int64)
     case real(Double)
@@ -119,6 +119,14 @@ package final class SQLiteConnection {
         self.isTrusted = true
         defer { self.isTrusted = false }
         try self.run("VACUUM")
+    }
+
+    /// No trigger fires from now on, and until the transaction's end broken foreign keys are only counted.
+    func beginReplay() throws(SQLiteError) {
+        self.isTrusted = true
+        defer { self.isTrusted = false }
+        guard sqlite_stop_triggers(self.handle) == SQLITE_OK else { throw self.error(SQLITE_ERROR) }
+        try self.run("PRAGMA defer_foreign_keys = ON")
     }
 
     /// Copies another connection's temporary tables; neither has a transaction open. O(their bytes).

@@ -83,7 +83,7 @@ struct QuarantineCommand: ParsableCommand {
         func run() throws {
             try QuarantineCommand.ask(["REPLAY", self.id] + (self.dryRun ? ["DRY-RUN"] : []), self.target) {
                 (outcome: Replayed) in
-                "\(outcome.replayed) writes \(self.dryRun ? "would be" : "are") done again, \(outcome.left_alone) left alone"
+                "\(outcome.replayed) \(self.dryRun ? "would be " : "")done again, \(outcome.left_alone) left alone"
             }
         }
     }

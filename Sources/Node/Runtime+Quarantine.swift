@@ -39,7 +39,7 @@ extension Runtime {
                 self.deliver(.success(Self.json(words[1], item, entries, isDatabase: isDatabase)), to: connection)
             }
         case "REPLAY":
-            if item.isReplayed, !isDry { return refuse("\(words[1]) was replayed already") }
+            if item.isReplayed, !isDry { return refuse("the writes of \(words[1]) were replayed already") }
             self.readTail(item, for: connection) { entries in
                 let commands = Self.commands(item, entries).map(\.command.bytes)
                 guard isDatabase else {

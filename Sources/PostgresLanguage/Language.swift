@@ -105,6 +105,7 @@ package enum PostgresLanguage {
         let translator = Translator(schema, in: zone)
         translator.parameters = types
         var statement = try translator.statement(first.pointee.stmt, text)
+        if translator.namesHidden { throw LanguageError.unsupported("a table that a temporary one hides") }
         statement.parameters = translator.parameters
         statement.isImpatient = translator.isImpatient
         statement.redefinitions += translator.repairs.redefinitions()

@@ -100,6 +100,9 @@ package struct Schema: Sendable {
         }
     }
 
+    /// Relations of "public" whose names the session's own have, too.
+    package var hidden: Set<String> = []
+
     /// A table of the session's own has this name now: what others refer to, or read, is another one.
     package mutating func hide(_ name: String) {
         for other in self.tables.keys { self.tables[other]!.forget(name) }

@@ -62,6 +62,7 @@ extension Translator {
     func name(_ path: [String]) -> String { self.name(path.dropLast().last ?? "", path.last ?? "") }
 
     func name(_ schema: String, _ name: String) -> String {
+        if schema == "public", self.schema.hidden.contains(name) { self.namesHidden = true }
         guard schema.isEmpty else { return QualifiedName.full(schema, name) }
         guard self.schema.path != ["public"], !self.schema.schemas.isEmpty else { return name }
         return self.schema.path.lazy.map { QualifiedName.full($0, name) }.first { self.kind(of: $0) != nil } ?? name

@@ -153,6 +153,8 @@ final class Translator {
     var subqueries = 0
     var locksRows = false
     var isImpatient = false
+    /// A relation of "public" was asked for by name, and SQLite would take the temporary one.
+    var namesHidden = false
     /// What the innermost query has outside its aggregates.
     var grouping = Grouping()
     /// Within one of GROUPING SETS: SQL of the keys that are in others alone, which are NULL.

@@ -53,7 +53,7 @@ extension PostgresSession {
             guard case .text(let name) = row[column: 0], case .text(let sql) = row[column: 1] else { return }
             var table = Schema.Table(columns: [])
             table.define(name, as: sql)
-            schema.tables[name] = table
+            if schema.tables.updateValue(table, forKey: name) != nil { schema.hidden.insert(name) }
             names.insert(name)
         }
         let columns = """

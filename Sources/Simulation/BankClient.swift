@@ -127,19 +127,21 @@ struct BankClient {
                 "INSERT INTO account VALUES (\(id), 0, NULL), (\(id).3, NULL, zeroblob(900)), (\(id).6, NULL, zeroblob(900))"
             )
         }
-        // The database grows, and has pages to spare. By a trigger, so that the rows that are kept fit into the smallest logs.
+        // The database grows, and has pages to spare. Rows that are kept have to fit into the smallest logs.
+        let length = self.process.world.mayLoseTails ? 400 : 6000
         _ = try self.rows("CREATE TABLE remark(text)")
         _ = try self.rows(
             """
             CREATE TRIGGER remarks AFTER INSERT ON entry BEGIN DELETE FROM remark WHERE new.number % 16 = 8;
-            INSERT INTO remark SELECT printf('%.6000c', char(65 + new.number % 26)) WHERE new.number % 16 = 0; END
+            INSERT INTO remark SELECT printf('%.\(length)c', char(65 + new.number % 26)) WHERE new.number % 16 = 0; END
             """)
         try self.session.commit()
     }
 
     /// Of a transaction that was cut off.
     static func number(of transaction: KeptTransaction) -> Int? {
-        guard let change = transaction.changes?.last, change.table == "entry", case .integer(let number) = change.new[1]
+        guard let change = transaction.changes?.first(where: { $0.table == "entry" }),
+            case .integer(let number) = change.new[1]
         else { return nil }
         return Int(number)
     }

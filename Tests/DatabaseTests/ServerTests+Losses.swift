@@ -104,7 +104,7 @@ extension ServerTests {
                     "update account set share = null where id = 2")
                 wanted = try all()
             }
-            #expect(lost.map(\.statements.count) == [2, 1, 1, 2, 2, 1])
+            #expect(lost.map(\.statements.count) == [2, 2, 1, 2, 2, 1])
             #expect(lost[0].statements[1] == #"INSERT INTO "note" ("about", "data") VALUES (2, '\x01ff');"#)
             #expect(
                 lost[0].statements[0].hasPrefix(
@@ -125,20 +125,48 @@ extension ServerTests {
             try shop.run(
                 "create table t(id int primary key, v int, seat int unique deferrable initially deferred)",
                 "create table u(t int references t deferrable initially deferred, v text)",
-                "insert into t values (1, 0, 1), (2, 0, 2), (3, 0, 3)")
+                "insert into t values (1, 0, 1), (2, 0, 2), (3, 0, 3)", "create table p(id int primary key)",
+                "create table child(p int references p on delete cascade)", "insert into p values (1)",
+                "create table word(v citext)", "insert into word values ('abc')")
             let lost = try shop.lose {
                 try shop.run(
                     "update t set v = 1 where id < 3", "insert into t values (4, 1, 4)",
                     "insert into t values (5, 1, 5)",
                     "insert into u values (3, '')", "insert into u values (1, repeat('x', 2000000))",
-                    "create table w(v int)", "insert into w values (1)", "insert into t values (6, 1, 6)")
+                    "insert into t values (6, 1, 6)", "delete from p", "update word set v = 'new'",
+                    "alter table u add column w int", "insert into t values (7, 1, 7)")
             }
-            #expect(lost.map { $0.changes?.count } == [2, 1, 1, 1, nil, nil, 1, 1])
+            #expect(lost.map { $0.changes?.count } == [2, 1, 1, 1, nil, 1, 1, 1, nil, 1])
             try shop.run(
-                "update t set v = 2 where id = 2", "insert into t values (4, 2, 5)", "delete from t where id = 3")
+                "update t set v = 2 where id = 2", "insert into t values (4, 2, 5)", "delete from t where id = 3",
+                "insert into child values (1)", "update word set v = 'ABC'")
             #expect(try await shop.replay(lost) == 1)
             #expect(try shop.rows("select * from t order by id") == ["1 0 1", "2 2 2", "4 2 5", "6 1 6"])
             #expect(try shop.rows("select * from u") == [])
+            #expect(try shop.rows("select * from child, word") == ["1 ABC"])
+        }
+    }
+
+    /// Triggers would do something else the second time, or nothing; and foreign keys hold at a statement's end, not after each row.
+    @Test func aReplayMakesTheRowsThatWereLost() async throws {
+        try await Self.withShop { shop in
+            try shop.run(
+                "create table t(id int primary key, v int, parent int references t on update cascade)",
+                "create table audit(id int, chance text)", "create view w as select * from t",
+                "CREATE TRIGGER a INSTEAD OF UPDATE ON w BEGIN update t set v = new.v where id = old.id; END",
+                "CREATE TRIGGER b AFTER UPDATE ON t BEGIN insert into audit values (new.id, hex(randomblob(8))); END")
+            let all = { try ["t", "audit"].flatMap { try shop.rows("select * from \($0) order by 1, 2") } }
+            var wanted: [String] = []
+            let lost = try shop.lose {
+                try shop.run(
+                    "insert into t values (1, 1, 2), (2, 2, 1), (3, 3, 1), (4, 4, null), (5, 5, 4)",
+                    "update t set v = v - 1 where id = 1; update w set v = v + 1 where id = 2",
+                    "update t set id = 10 where id = 1", "update t set v = v", "delete from t where id in (4, 5)")
+                wanted = try all()
+            }
+            #expect(try all() == [])
+            #expect(try await shop.replay(lost) == 5)
+            #expect(try all() == wanted && wanted.count > 10)
         }
     }
 

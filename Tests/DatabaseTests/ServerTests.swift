@@ -87,6 +87,17 @@ import Testing
         }
     }
 
+    @Test func aHiddenTableIsNotMistakenForTheTemporaryOne() async throws {
+        try await Self.withServer { _, ports in
+            let client = try Self.connect(ports[0])
+            #expect(
+                try client.query("create table t(a int); create temp table t(a int); insert into t values (1)").errors
+                    == [])
+            #expect(try client.query("insert into public.t values (8)").errors == ["0A000"])
+            #expect(try client.query("drop table t; insert into public.t values (8); select * from t").rows == [["8"]])
+        }
+    }
+
     @Test func parametersAndPieces() async throws {
         try await Self.withServer { _, ports in
             let client = try Self.connect(ports[0])
