@@ -24,6 +24,8 @@ extension Database {
         /// Commits of the tenure before it.
         fileprivate var before: UInt64
         fileprivate var stamp: UInt64
+        /// See `Database.generation`.
+        fileprivate var generation: UInt64
         fileprivate var number: UInt64
         fileprivate var seal: Draft.Seal
         fileprivate var rows: [UInt8]
@@ -161,6 +163,7 @@ extension Database {
         defer { self.unsentRows = [] }
         return Commit(
             tenure: tenure, before: self.published.lane.holder?.commits ?? 0, stamp: self.published.stamp,
+            generation: self.generation,
             number: self.lastCommit,
             seal: self.draft.seal(), rows: self.unsentRows, releases: releases)
     }
@@ -221,12 +224,17 @@ extension Database {
         self.settle(commit, self.result(of: answer, in: commit.tenure, after: commit.before))
     }
 
+    /// What was executed since a discard is not on top of this commit, which may take effect all the same:
+    ///
+    /// 1. A primary applies its commit, and is deposed before it answers. It goes back; a transaction begins on the pages of before.
+    /// 2. The commit is sent again, and takes effect.
+    /// 3. That transaction would name the stamp of pages that it has never seen, and break them at every node.
     private func settle(_ commit: Commit, _ result: Outcome.Result) {
         self.monitor.locked {
             for outcome in self.sent { outcome.end(result) }
             self.sent = []
             switch result {
-            case .committed: self.adopt(commit.seal)
+            case .committed where commit.generation == self.generation: self.adopt(commit.seal)
             // What was executed on top of it never was, either.
             case .unreachable, .refused: self.discard(result)
             default: self.discard(.undone)

@@ -255,34 +255,6 @@ package final class Turn: @unchecked Sendable {
     func isBased(on state: DatabaseState) -> Bool { self.basis.map { $0 == (state.version, state.stamp) } ?? false }
 }
 
-package enum DatabaseError: Error, Equatable {
-    /// Nothing of the transaction took effect: another node writes now, or what it built on never was.
-    case undone
-    /// Nothing took effect, and no majority answers.
-    case unreachable
-    /// Nothing took effect: the disks of a majority are full, or refuse.
-    case diskFull
-    /// Nothing took effect: this node's memory is past its limit.
-    case memoryFull
-    /// Nothing took effect: there are fewer copies than the space asks for.
-    case tooFewCopies
-    /// It may have taken effect.
-    case unknown
-    case tooLarge
-    /// The time to wait for the right to write is over.
-    case lockTimeout
-    case cancelled
-    /// Two sessions wait for each other: for the right to write, and for an advisory lock.
-    case deadlock
-    case stopped
-    /// The space is gone.
-    case dropped
-    /// This node's copy differs from what was written.
-    case damaged
-    /// Nothing is ever written to this database.
-    case readOnly
-}
-
 extension Database {
     /// The state now: all that was committed anywhere before this call is in it.
     package func current() throws(DatabaseError) -> View {

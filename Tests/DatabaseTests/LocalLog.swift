@@ -25,7 +25,7 @@ final class LocalCluster: Sendable {
         var cutCount = 0
         /// Commands are kept, with who waits for their answers.
         var isHolding = false
-        var held: [@Sendable (SpaceAnswer) -> Void] = []
+        var held: [(command: [UInt8], answer: @Sendable (SpaceAnswer) -> Void)] = []
     }
 
     private let state: Mutex<State>
@@ -37,15 +37,17 @@ final class LocalCluster: Sendable {
     func setFaults(_ faults: UInt64) { self.state.withLock { $0.faults = faults } }
     func hold() { self.state.withLock { $0.isHolding = true } }
     /// Once there is one: its sender hears that it never was.
-    func loseHeld() {
+    func loseHeld() { for (_, answer) in self.takeHeld() { answer(.notDone) } }
+    /// Once there is one.
+    func takeHeld() -> [(command: [UInt8], answer: @Sendable (SpaceAnswer) -> Void)] {
         self.holds.wait()
-        let held = self.state.withLock { state in
+        return self.state.withLock { state in
             state.isHolding = false
             defer { state.held = [] }
             return state.held
         }
-        for answer in held { answer(.notDone) }
     }
+    func apply(_ command: [UInt8]) -> SpaceAnswer { .reply(self.state.withLock { Self.apply(command, &$0) }) }
     func answerNext(_ answers: SpaceAnswer?...) { self.state.withLock { $0.nextAnswers = answers } }
     func cutCommits(_ cuts: [Bool]) { self.state.withLock { $0.cuts = cuts } }
     var cutCount: Int { self.state.withLock { $0.cutCount } }
@@ -104,7 +106,7 @@ final class LocalCluster: Sendable {
 
         func write(_ command: [UInt8], _ answer: @escaping @Sendable (SpaceAnswer) -> Void) {
             let isHeld = self.cluster.state.withLock { state in
-                if state.isHolding { state.held.append(answer) }
+                if state.isHolding { state.held.append((command, answer)) }
                 return state.isHolding
             }
             if isHeld { self.cluster.holds.raise() } else { answer(self.cluster.write(command, from: self.node)) }

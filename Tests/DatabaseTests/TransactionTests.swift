@@ -48,6 +48,31 @@ import Testing
         #expect(kept == nil)
     }
 
+    /// The schedule of `Database.settle`.
+    @Test func nothingBuildsOnPagesWithoutACommitThatComesAgain() throws {
+        let cluster = LocalCluster(seed: 1)
+        let database = cluster.addNode()
+        defer { database.stop() }
+        let session = DatabaseSession(database)
+        try Self.write(session, ["CREATE TABLE t(v)"])
+        let (length, done) = (cluster.logLength, Signal())
+        cluster.hold()
+        startThread(stackBytes: 1 << 20) {
+            try? Self.write(DatabaseSession(database), ["INSERT INTO t VALUES (1)"])
+            done.raise()
+        }
+        let (command, answer) = try #require(cluster.takeHeld().first)
+        _ = cluster.apply(command)
+        _ = cluster.cut(after: length)
+        #expect(try Self.number(session, "SELECT count(*) FROM t") == 0)
+        try session.beginWriting()
+        _ = try #require(try session.statement("INSERT INTO t VALUES (20), (300)")).run()
+        answer(cluster.apply(command))
+        done.wait()
+        #expect(throws: DatabaseError.undone) { try session.commit() }
+        #expect(try Self.number(session, "SELECT sum(v) FROM t") == 1)
+    }
+
     /// Clients of three nodes move money while answers are lost: the sum stays, and what was acknowledged is there once.
     @Test(arguments: [1, 2] as [UInt64]) func transfersTakeEffectOnce(seed: UInt64) throws {
         let cluster = LocalCluster(seed: seed)
