@@ -257,7 +257,7 @@ def drill(options, kintsugi, ports):
     check = psycopg.connect(f"host=127.0.0.1 port={ports[2]} dbname=bank user=bank", autocommit=True)
     total = check.execute("select sum(balance) from account").fetchone()[0]
     rows = set(check.execute("select client, number from entry").fetchall())
-    kept_rows, kept_appends = quarantined(kintsugi)
+    kept_rows, kept_appends = quarantined(kintsugi) if options.strategy == "primary-backup" else (set(), set())
     adders = [client for client in clients if isinstance(client, Adder)]
     missing = set().union(*(client.acknowledged for client in adders)) - rows
     lost = len(missing - kept_rows)
