@@ -35,7 +35,7 @@ extension Runtime: PeerTransportDelegate {
     func receivedBatchEnd() { self.scheduleTurn() }
 
     func isRetired(_ member: MemberID) -> Bool { self.core.isRetired(member) }
-    func numberUse(_ member: MemberID, _ run: RunMark) -> NumberUse { self.core.numberUse(member, run) }
+    func numberUse(_ member: MemberID, _ history: RunHistory) -> NumberUse { self.core.numberUse(member, history) }
 
     var agreedVersion: UInt16 { self.core.agreedVersion }
 

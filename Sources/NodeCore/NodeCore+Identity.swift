@@ -12,11 +12,21 @@ package import Replication
 /// while anyone who is heard says that another process has its number: it is refused in the handshake, and nothing of it is
 /// noted. Where the first one is gone, frozen or cut off from all, the newcomer is let in.
 extension NodeCore {
-    /// Whether a process may take part under its number.
-    package func numberUse(_ member: MemberID, _ run: RunMark) -> NumberUse {
+    /// Whether a process may take part under its number. One that was at work, and is refused for a process that its own disk had
+    /// before it, is not told that it was replaced:
+    ///
+    /// 1. Node 1 is started again, noted by node 2, and then out of touch for a second.
+    /// 2. Node 3 stood still meanwhile, and says in its heartbeats that the process answers that node 1 was before.
+    /// 3. Both refuse node 1, which would end.
+    package func numberUse(_ member: MemberID, _ history: RunHistory) -> NumberUse {
+        let run = history.last
         guard let at = self.peers.firstIndex(where: { $0.member.node == member.node }) else { return .free }
         if self.peers[at].run != 0, self.peers[at].history.last == run { return .free }
-        if self.peers[at].isThere(now: self.now) || self.isVouchedFor(member.node, otherThan: run) {
+        var rivals = self.vouchedFor(member.node).filter { $0 != run.token }
+        if self.peers[at].isThere(now: self.now) { rivals.append(self.peers[at].history.last.token) }
+        if !rivals.isEmpty {
+            let isNoted = self.memory.runs[member]?.marks.contains(run) ?? false
+            if isNoted, rivals.allSatisfy(history.marks.map(\.token).contains) { return .unclear }
             self.peers[at].rivalSeenAt = self.now
             return .taken
         }
@@ -24,14 +34,11 @@ extension NodeCore {
         return self.memory.runs[member]?.marks == [run] || self.hasHeardAround(member.node) ? .free : .unclear
     }
 
-    private func isVouchedFor(_ node: NodeID, otherThan run: RunMark) -> Bool {
-        self.peers.contains { peer in
-            peer.member.node != node && (peer.run == 0 || peer.isThere(now: self.now))
-                && peer.told.contains { told in
-                    self.now - told.at < Self.freshness
-                        && told.answering.contains { $0.node == node && $0.token != run.token }
-                }
-        }
+    /// Tokens of the processes under a number of which others say that they answer.
+    private func vouchedFor(_ node: NodeID) -> [UInt64] {
+        self.peers.filter { $0.member.node != node && ($0.run == 0 || $0.isThere(now: self.now)) }
+            .flatMap(\.told).filter { self.now - $0.at < Self.freshness }
+            .flatMap(\.answering).filter { $0.node == node }.map(\.token)
     }
 
     /// What a beat says of others counts for so long.

@@ -40,13 +40,13 @@ extension World {
             return self.now - since < .seconds(2) ? again() : end(after: 0, .unanswered)
         }
         let areAcquainted = peer.core!.isKnown(node.member.node) && node.core!.isKnown(peer.member.node)
-        let use = areAcquainted ? peer.core!.numberUse(node.member, node.run) : .free
+        let use = areAcquainted ? peer.core!.numberUse(node.member, node.identity.history) : .free
         if !areAcquainted || use != .free {
             if use == .taken { self.after(back) { $0.numberTaken(node, by: peer, number: number) } }
             return end(after: back, .declined)
         }
         // Another process answers where the peer did: that one is gone.
-        if node.core!.numberUse(peer.member, peer.run) == .taken { return end(after: back, .refused) }
+        if node.core!.numberUse(peer.member, peer.identity.history) == .taken { return end(after: back, .refused) }
         if purpose == .probe {
             self.dial(peer, node, peer.peers[node.index].dialling.wasProbed(now: peer.instant(at: self.now)))
             return end(after: back, .answered)
@@ -167,7 +167,7 @@ extension World {
     /// The handshake is done on this side.
     private func shaken(_ node: SimulatedNode, _ connection: SimulatedConnection, _ end: Int, _ hello: Hello) {
         let peer = self.nodes[hello.node]
-        let use = node.core!.numberUse(hello.member, hello.run)
+        let use = node.core!.numberUse(hello.member, hello.history)
         if use != .free || !node.core!.isKnown(hello.member.node) {
             self.sendEnd(connection, from: end)
             if end == 0 {

@@ -51,7 +51,7 @@ package protocol PeerTransportDelegate: AnyObject {
     /// Whether another disk has taken this one's place.
     func isRetired(_ member: MemberID) -> Bool
     /// Whether a process may take part under its number.
-    func numberUse(_ member: MemberID, _ run: RunMark) -> NumberUse
+    func numberUse(_ member: MemberID, _ history: RunHistory) -> NumberUse
     /// What a peer's program has to know at least.
     var agreedVersion: UInt16 { get }
     /// A peer does not let this process in, as another one has its number.
@@ -373,7 +373,7 @@ package final class PeerTransport {
         guard hello.lowestVersion <= WireCodec.highestVersion, hello.highestVersion >= least else {
             return .versionOutOfRange
         }
-        switch self.delegate?.numberUse(hello.member, hello.run) ?? .free {
+        switch self.delegate?.numberUse(hello.member, hello.history) ?? .free {
         case .free: break
         case .unclear: return .unclear
         case .taken: return .inUse

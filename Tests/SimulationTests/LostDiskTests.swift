@@ -200,12 +200,12 @@ import Testing
     @Test func aSecondProcessUnderANumberWaitsWhileTheFirstAnswersAnyone() {
         let cluster = self.led(3, by: 1)
         cluster.run(.milliseconds(500))
-        let twin = RunMark(run: 2, token: 77)
+        let twin = RunHistory(RunMark(run: 2, token: 77))
         let founder = cluster.founders[2]
         #expect(
             cluster.cores[1]!.numberUse(founder, twin) == .taken && cluster.cores[2]!.numberUse(founder, twin) == .taken
         )
-        #expect(cluster.cores[2]!.numberUse(founder, cluster.disks[3]!.history.last) == .free)
+        #expect(cluster.cores[2]!.numberUse(founder, cluster.disks[3]!.history) == .free)
         // 2 has just started, and has met nobody under 3's number.
         cluster.stop(2)
         cluster.reach = [[1, 2], [1, 3]]
@@ -273,7 +273,26 @@ import Testing
         for (age, use) in [(0, .taken), (.seconds(1), .free)] as [(Nanoseconds, NumberUse)] {
             beat.coreAge = age
             cluster.cores[2]!.heard(NodeID(1), beat, at: cluster.now)
-            #expect(cluster.cores[2]!.numberUse(cluster.founders[2], RunMark(run: 2, token: 77)) == use)
+            #expect(cluster.cores[2]!.numberUse(cluster.founders[2], RunHistory(RunMark(run: 2, token: 77))) == use)
+        }
+    }
+
+    /// 1. 3 is started again, and 2 notes that. 2 is started again. 2. 1 says that a process answers under 3's number: the one that
+    /// 3 was before, or one that 3 knows nothing of.
+    @Test func nobodyIsReplacedByWhatHeWasBefore() {
+        let cluster = self.led(3, by: 1)
+        let former = cluster.disks[3]!.history.last
+        cluster.stop(3)
+        cluster.start(3)
+        #expect(cluster.run(.seconds(5)) { cluster.isReady(3) })
+        cluster.run(.milliseconds(500))
+        cluster.stop(1, 2, 3)
+        cluster.start(2)
+        var beat = Beat(run: cluster.disks[1]!.history.last)
+        for (token, use) in [(former.token, .unclear), (77, .taken)] as [(UInt64, NumberUse)] {
+            beat.answering = [Beat.Process(node: NodeID(3), token: token)]
+            cluster.cores[2]!.heard(NodeID(1), beat, at: cluster.now)
+            #expect(cluster.cores[2]!.numberUse(cluster.founders[2], cluster.disks[3]!.history) == use)
         }
     }
 

@@ -30,8 +30,8 @@ private final class Recorder: PeerTransportDelegate {
     /// By node, the run of the process that has its number.
     var inUse: [NodeID: RunMark] = [:]
     var takenBy: [NodeID] = []
-    func numberUse(_ member: MemberID, _ run: RunMark) -> NumberUse {
-        self.inUse[member.node].map { $0 == run ? .free : .taken } ?? .free
+    func numberUse(_ member: MemberID, _ history: RunHistory) -> NumberUse {
+        self.inUse[member.node].map { $0 == history.last ? .free : .taken } ?? .free
     }
     var agreedVersion: UInt16 = 0
     func numberTaken(by node: NodeID) { self.takenBy.append(node) }
