@@ -55,15 +55,19 @@ let package = Package(
                 + collections),
         layer("Catalog", ["Replication"]),
         layer("Files", ["Replication", "Formats"]),
-        layer("NodeCore", ["Replication", "Formats", "Catalog"] + collections),
-        layer("Pages", ["Replication", "Formats", "CKintsugi"]),
+        layer("PageStore", ["Replication", "Formats"]),
+        layer("NodeCore", ["Replication", "Formats", "Catalog", "PageStore"] + collections),
+        layer("Pages", ["Replication", "Formats", "PageStore", "CKintsugi"]),
         .systemLibrary(name: "CPgQuery", providers: [.apt(["libpg-query-dev", "libprotobuf-c-dev"])]),
         .systemLibrary(name: "CPCRE", providers: [.apt(["libpcre2-dev"])]),
         layer("PostgresLanguage", ["CPgQuery"]),
         layer("Linearizability", ["Replication"]),
         layer(
             "Simulation",
-            ["NodeCore", "Formats", "Replication", "Cache", "Catalog", "Linearizability", "Pages", "Database"]
+            [
+                "NodeCore", "Formats", "Replication", "Cache", "Catalog", "Linearizability", "PageStore", "Pages",
+                "Database",
+            ]
                 + collections),
 
         // Shells: I/O.
@@ -71,7 +75,7 @@ let package = Package(
         layer("Digests", ["COpenSSL"]),
         layer("TLS", ["COpenSSL"]),
         layer("Listening", ["TLS"] + nio),
-        layer("Journal", ["Formats", "Replication", "CKintsugi"]),
+        layer("Journal", ["Formats", "PageStore", "Replication", "CKintsugi"]),
         layer(
             "Transport",
             [
@@ -129,7 +133,9 @@ let package = Package(
         tests(of: "Catalog", ["Replication"]),
         tests(of: "Files", ["Replication", "Formats"]),
         tests(of: "Chunks", ["Files", "Listening", "Replication", logging] + nio),
-        tests(of: "Database", ["Pages", "PostgresServer", "Journal", "Replication", logging] + nio),
+        tests(
+            of: "Database",
+            ["Formats", "PageStore", "Pages", "PostgresServer", "Journal", "Replication", logging] + nio),
         tests(of: "PostgresLanguage"),
         tests(of: "Journal", ["Formats", "Replication", "CKintsugi"]),
         tests(of: "TLS"),

@@ -6,7 +6,6 @@ Needs psycopg 3."""
 
 import os
 import random
-import shutil
 import sys
 import threading
 import time
@@ -57,11 +56,14 @@ def main(program=f"{ROOT}/.build/release/kintsugi", megabytes=1000):
         def checkpoint():
             before = checkpoints()
             wait_until(lambda: checkpoints() > before, 300, "a checkpoint")
+            # What it has made superfluous goes after it.
+            time.sleep(3)
 
         def lose_a_disk():
             victim = leader["id"] % 3 + 1
             nodes.signal(victim, "KILL")
-            shutil.rmtree(f"{nodes.path}/{victim}")
+            # To delete a gigabyte would hold up the others, which have the same disk here.
+            os.rename(f"{nodes.path}/{victim}", f"{nodes.path}/gone")
             wanted = first.execute("select sum(n) from counter").fetchone()[0]
             nodes.restart(victim)
 
@@ -75,7 +77,7 @@ def main(program=f"{ROOT}/.build/release/kintsugi", megabytes=1000):
             wait_until(has_caught_up, 300, "the node's copy")
 
         during("nothing", lambda: time.sleep(5))
-        during("until the next checkpoint is done", checkpoint)
+        during("until 3 s after the next checkpoint", checkpoint)
         during("a node with an empty disk, until it answers", lose_a_disk)
         time.sleep(10)
         stop.set()

@@ -71,13 +71,21 @@ void kintsugi_return_blocks(size_t size) { mallopt(M_MMAP_THRESHOLD, (int)size);
 
 void kintsugi_buffer_lines(void) { setvbuf(stdout, NULL, _IOLBF, 0); }
 
-void kintsugi_write_back(int fd, off_t offset, off_t length, off_t paced) {
-  sync_file_range(fd, offset, length, SYNC_FILE_RANGE_WRITE);
-  if (offset >= paced) {
-    sync_file_range(fd, offset - paced, length, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
-    posix_fadvise(fd, offset - paced, length, POSIX_FADV_DONTNEED);
-  }
+// Who waits is told of writes that were lost, and the next sync is not. That the system has no such call is no failure.
+static int write_range(int fd, off_t offset, off_t length, unsigned flags) {
+  if (sync_file_range(fd, offset, length, flags) == 0) return 0;
+  return errno == EIO || errno == ENOSPC || errno == EDQUOT ? errno : 0;
 }
+
+int kintsugi_write_back(int fd, off_t offset, off_t length, off_t paced) {
+  int code = write_range(fd, offset, length, SYNC_FILE_RANGE_WRITE);
+  if (code != 0 || offset < paced) return code;
+  code = write_range(fd, offset - paced, length, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
+  posix_fadvise(fd, offset - paced, length, POSIX_FADV_DONTNEED);
+  return code;
+}
+
+int kintsugi_flush(int fd) { return write_range(fd, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE); }
 
 int kintsugi_wait_semaphore(sem_t *semaphore, uint64_t nanoseconds) {
   struct timespec until;

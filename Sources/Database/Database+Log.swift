@@ -234,7 +234,7 @@ extension Database {
             for outcome in self.sent { outcome.end(result) }
             self.sent = []
             switch result {
-            case .committed where commit.generation == self.generation: self.adopt(commit.seal)
+            case .committed where commit.generation == self.generation: self.adopt()
             // What was executed on top of it never was, either.
             case .unreachable, .refused: self.discard(result)
             default: self.discard(.undone)
@@ -244,9 +244,9 @@ extension Database {
     }
 
     /// Under the lock.
-    private func adopt(_ seal: Draft.Seal) {
+    private func adopt() {
         guard let tenure = self.tenure, self.published.lane.holder?.tenure == tenure else { return }
-        self.draft.adopt(seal, as: self.published.pages)
+        self.draft.adopt(self.published.pages)
     }
 
     enum Answer {

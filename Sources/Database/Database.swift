@@ -79,6 +79,8 @@ package final class Database: @unchecked Sendable {
     private var currentAt: Deadline?
     /// Of others about locks, how many were answered.
     var answeredQuestions: UInt64 = 0
+    /// Since when somebody has waited for a page that is bad on the disk.
+    private var damagedSince: Deadline?
     /// Why nothing is done any more.
     var end: DatabaseError?
     var isStopped: Bool { self.end != nil }
@@ -116,13 +118,18 @@ package final class Database: @unchecked Sendable {
     package func stop() {
         self.finish(.stopped)
         self.monitor.locked { while self.isTalking { self.monitor.wait(for: self.work) } }
-        self.views.observe(self.query, nil)
     }
 
     /// Whoever waits, or comes later, is told why.
     package func finish(_ reason: DatabaseError) {
+        self.views.observe(self.query, nil)
         self.monitor.locked {
             self.end = self.end ?? reason
+            if reason == .dropped {
+                // Idle sessions may have this object for days.
+                (self.published, self.lineage) = (DatabaseState(), self.lineage + 1)
+                self.discard(.refused(reason))
+            }
             self.monitor.signalAll()
         }
     }
@@ -150,7 +157,13 @@ package final class Database: @unchecked Sendable {
             if state.locks.questions != self.answeredQuestions { self.work.signal() }
             if !self.locks.isEmpty { self.locksChanged.signal() }
             let isBreak = isFirst && state.stamp != self.published.stamp
+            if self.damagedSince != nil, !state.pages.isDamaged { self.damagedSince = nil }
+            let isSame = (state.version, state.stamp) == (self.published.version, self.published.stamp)
             self.published = state
+            // Else it would keep an old snapshot's pages on the disk.
+            if self.sent.isEmpty, self.unsent.isEmpty, isSame || self.tenure == nil {
+                self.draft = Draft(on: state.pages)
+            }
             if isBreak {
                 self.lineage += 1
                 self.discard(.undone)
@@ -275,7 +288,7 @@ extension Database {
                 self.monitor.wait(for: round.came)
             }
             guard let view = round.view else { throw self.end ?? .unreachable }
-            guard view.state.differing.isEmpty else { throw .damaged }
+            guard view.state.pages.differing == nil else { throw .damaged }
             return view
         }
     }
@@ -344,6 +357,36 @@ extension Database {
         // A machine that was made anew has forgotten whom to show its states.
         if isDue { self.catchUp { _ in } }
         return view
+    }
+
+    /// Milliseconds that statements wait for a page which is bad on the disk: since the first of them, and each at least. One that
+    /// writes holds up all others meanwhile.
+    private static let patienceForRepair = (all: 10_000, each: 500)
+
+    /// One that is bad is fetched from a peer meanwhile, and written where it lay.
+    /// - Throws: `undone` where the state was replaced in the end, and that version of the page is no more.
+    func page(_ number: UInt32, of pages: PageTable, isCancelled: () -> Bool) throws(DatabaseError) -> Page {
+        var deadline: Deadline?
+        var isWaitedFor = true
+        while true {
+            do { return try pages.page(number) } catch .differs { throw .damaged } catch {}
+            guard isWaitedFor else { throw .undone }
+            guard !isCancelled() else { throw .cancelled }
+            deadline =
+                deadline
+                ?? self.monitor.locked {
+                    let now = self.monitor.now
+                    self.damagedSince = self.damagedSince ?? now
+                    return max(
+                        self.damagedSince!.advanced(milliseconds: Self.patienceForRepair.all),
+                        now.advanced(milliseconds: Self.patienceForRepair.each))
+                }
+            guard self.monitor.now < deadline! else { throw .unreadable }
+            self.monitor.locked {
+                self.monitor.wait(for: Monitor.Condition(), until: self.monitor.now.advanced(milliseconds: 10))
+            }
+            isWaitedFor = try self.current().state.pages.isDamaged
+        }
     }
 
     /// The state that this object was shown last.

@@ -23,6 +23,8 @@ package enum DatabaseError: Error, Equatable {
     case dropped
     /// This node's copy differs from what was written.
     case damaged
+    /// A page is bad on this node's disk, and was not repaired in time.
+    case unreadable
     /// Nothing is ever written to this database.
     case readOnly
 }

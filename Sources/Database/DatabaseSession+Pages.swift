@@ -12,10 +12,15 @@ extension DatabaseSession {
 
     package struct HasTables: Error {}
 
-    /// All that was committed before this call.
-    package func committedPages() throws -> PageTable {
+    /// All that was committed before this call, page by page.
+    /// - Returns: how many they are.
+    package func readPages(_ body: (Page) throws -> Void) throws -> Int {
         try self.beginReading()
-        return self.pages
+        let pages = self.pages
+        for number in 1..<pages.count + 1 {
+            try body(self.database.page(number, of: pages, isCancelled: self.isCancelled))
+        }
+        return Int(pages.count)
     }
 
     /// Makes the database another one, in a transaction of its own.
@@ -30,7 +35,7 @@ extension DatabaseSession {
         tables.reset()
         guard count == .integer(0) else { throw HasTables() }
         // Connections tell by these counters that their cache and their statements are old.
-        let old = self.pages[1]
+        let old = self.pages.first
         Self.advance(first, past: old, at: [24, 92])
         Self.advance(first, past: old, at: [40])
         try self.commit(pages)
@@ -39,7 +44,7 @@ extension DatabaseSession {
     /// As SQLite finds it: what is not well would be refused to each client, for good. O(bytes).
     private func isWell(_ pages: [Page]) -> Bool {
         var table = PageTable()
-        for (index, page) in pages.enumerated() { table[UInt32(index + 1)] = page }
+        for (index, page) in pages.enumerated() { table.set(UInt32(index + 1), to: page) }
         let file = PageFile()
         file.show(table, isWritable: false)
         do {

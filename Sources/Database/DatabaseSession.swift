@@ -82,6 +82,13 @@ package final class DatabaseSession {
         return statement
     }
 
+    /// What each transaction runs while others wait for their turn is compiled once.
+    private func run(_ text: String) throws {
+        let statement = try self.statement(text)!
+        defer { statement.reset() }
+        _ = try statement.step()
+    }
+
     /// Where tables have changed: SQLite compiles a statement anew only when it runs, and until then it tells the old columns.
     package func forgetStatements() { self.statements = [:] }
 
@@ -107,6 +114,13 @@ package final class DatabaseSession {
         try self.show(isRecent ? self.database.latest : self.database.current())
     }
 
+    /// For a session whose client is silent between two transactions: the state that it has seen last would keep its pages, in memory
+    /// and on the disk, however old it is. The same holds as for `beginReading`.
+    package func letGo() throws {
+        guard let connection, connection.isAtRest, self.turn == nil, self.pinned == nil else { return }
+        try self.show(self.database.latest)
+    }
+
     /// Waits for this transaction's turn to write, if it does not have it. The same holds as for `beginReading`.
     /// - Parameter deadline: an earlier one than `lockDeadline`.
     package func beginWriting(until deadline: Deadline = .never) throws {
@@ -126,7 +140,7 @@ package final class DatabaseSession {
         }
         self.connection!.file.show(turn.pages, isWritable: true)
         self.watcher?.begin(savepoints: self.savepoints.count)
-        try self.connection!.run("BEGIN IMMEDIATE")
+        try self.run("BEGIN IMMEDIATE")
         for name in self.savepoints { try self.connection!.run("SAVEPOINT \(quoted(name))") }
     }
 
@@ -140,12 +154,18 @@ package final class DatabaseSession {
     package func reads(of view: String) -> [SQLiteConnection.Read] { self.connection?.reads(of: view) ?? [] }
 
     /// Runs VACUUM, which takes a turn of its own.
-    package func vacuum() throws {
+    /// - Returns: false, and nothing is done, where the database holds too much for that.
+    package func vacuum() throws -> Bool {
         try self.beginWriting()
+        guard self.connection!.file.usedBytes <= SQLiteConnection.maxVacuumedBytes else {
+            try self.rollback()
+            return false
+        }
         try self.connection!.run("COMMIT")
         try self.connection!.vacuum()
         try self.connection!.run("BEGIN IMMEDIATE")
         try self.commit()
+        return true
     }
 
     private func show(_ view: Database.View) throws {
@@ -160,7 +180,10 @@ package final class DatabaseSession {
         if isStale, self.connection != nil { self.close() }
         self.lineage = sight.lineage
         guard self.connection == nil else { return }
-        let connection = try SQLiteConnection(PageFile())
+        let file = PageFile { [unowned self] number, pages in
+            try self.database.page(number, of: pages, isCancelled: self.isCancelled)
+        }
+        let connection = try SQLiteConnection(file)
         try self.configure(connection)
         if let former { try connection.takeTemporary(of: former) }
         self.former = nil
@@ -194,7 +217,7 @@ package final class DatabaseSession {
     func commit(saying rows: KeptTransaction?) throws {
         guard let turn = self.turn else { return self.forget() }
         do {
-            try self.connection!.run("COMMIT")
+            try self.run("COMMIT")
         } catch {
             // A deferred constraint: the transaction would stay open.
             try self.rollback()

@@ -18,7 +18,15 @@ package final class PageFile {
     /// SQLITE_IOERR_SHORT_READ: what is beyond the end reads as zeros.
     private static let shortRead = SQLITE_IOERR | (2 << 8)
 
-    package init() {}
+    package typealias Source = (UInt32, PageTable) throws -> Page
+    private let source: Source
+    /// Pages that SQLite has by pointer: the cache may let go of them meanwhile.
+    private var lent: [Page] = []
+    /// Why SQLite was last told that a page cannot be read.
+    private(set) var failure: DatabaseError?
+
+    /// - Parameter source: gives a page of a table, and may wait for it.
+    package init(source: @escaping Source = { try $1.page($0) }) { self.source = source }
 
     /// Between two transactions only: no statement of the connection is under way.
     package func show(_ pages: PageTable, isWritable: Bool) {
@@ -29,20 +37,33 @@ package final class PageFile {
     }
 
     /// As the connection sees it, what it has written included.
-    func page(_ number: UInt32) -> Page? { self.written[number] ?? self.pages[number] }
+    private func page(_ number: UInt32) -> Page? {
+        if let page = self.written[number] ?? self.pages.pageInMemory(number) { return page }
+        do { return try self.source(number, self.pages) } catch {
+            self.failure = error as? DatabaseError
+            return nil
+        }
+    }
 
     /// SQLite's number for the schema, which grows with each change of it that is committed.
-    var schema: Int32? { self.page(1).map { Int32(bigEndian: $0.bytes.load(fromByteOffset: 40, as: Int32.self)) } }
+    var schema: Int32? {
+        (self.written[1] ?? self.pages.first).map {
+            Int32(bigEndian: $0.bytes.load(fromByteOffset: 40, as: Int32.self))
+        }
+    }
+
+    /// Of the pages that are not free, before the transaction.
+    var usedBytes: Int {
+        let free = self.pages.first.map { UInt32(bigEndian: $0.bytes.load(fromByteOffset: 36, as: UInt32.self)) } ?? 0
+        return (Int(self.pages.count) - Int(free)) * Page.size
+    }
 
     fileprivate func read(_ out: UnsafeMutableRawPointer, count: Int, at offset: Int) -> Int32 {
         let number = UInt32(offset / Page.size) + 1
         let start = offset % Page.size
         guard start + count <= Page.size else { return SQLITE_IOERR }
-        if let page = self.page(number) {
-            out.copyMemory(from: page.bytes + start, byteCount: count)
-            return SQLITE_OK
-        }
-        out.initializeMemory(as: UInt8.self, repeating: 0, count: count)
+        guard let page = self.page(number) else { return SQLITE_IOERR }
+        withExtendedLifetime(page) { out.copyMemory(from: page.bytes + start, byteCount: count) }
         return number <= self.count ? SQLITE_OK : Self.shortRead
     }
 
@@ -56,7 +77,8 @@ package final class PageFile {
             page = present
         } else {
             guard self.written.count < Self.maxWritten else { return SQLITE_FULL }
-            page = Page(copying: self.pages[number])
+            guard let old = count == Page.size ? Page.zeros : self.page(number) else { return SQLITE_IOERR }
+            page = Page(bytes: count == Page.size ? nil : old.bytes)
             self.written[number] = page
         }
         (page.bytes + start).copyMemory(from: bytes, byteCount: count)
@@ -66,9 +88,18 @@ package final class PageFile {
 
     fileprivate func truncate(to size: Int) { self.count = UInt32(clamping: size / Page.size) }
     fileprivate var size: Int { Int(self.count) * Page.size }
-    /// A reader gets committed pages by pointer: they never change, and `pages` keeps them. A writer's may.
-    fileprivate func borrow(_ number: UInt32) -> UnsafeMutableRawPointer? {
-        self.isWritable ? nil : self.pages[number]?.bytes
+
+    /// A reader gets committed pages by pointer: they never change. A writer's may.
+    fileprivate func borrow(_ number: UInt32, _ out: UnsafeMutablePointer<UnsafeMutableRawPointer?>) -> Int32 {
+        guard !self.isWritable, number <= self.count else { return SQLITE_OK }
+        guard let page = self.page(number) else { return SQLITE_IOERR }
+        self.lent.append(page)
+        out.pointee = page.bytes
+        return SQLITE_OK
+    }
+
+    fileprivate func takeBack(_ bytes: UnsafeMutableRawPointer?) {
+        if let at = self.lent.lastIndex(where: { $0.bytes == bytes }) { self.lent.remove(at: at) }
     }
 }
 
@@ -176,11 +207,14 @@ enum PageFileSystem {
             SQLITE_IOCAP_POWERSAFE_OVERWRITE | SQLITE_IOCAP_SAFE_APPEND
         }
         methods.pointee.xFetch = { file, offset, count, out in
-            let isPage = Int(count) == Page.size && Int(offset) % Page.size == 0
-            out?.pointee = isPage ? PageFileSystem.file(file).borrow(UInt32(Int(offset) / Page.size) + 1) : nil
+            out!.pointee = nil
+            guard Int(count) == Page.size, Int(offset) % Page.size == 0 else { return SQLITE_OK }
+            return PageFileSystem.file(file).borrow(UInt32(Int(offset) / Page.size) + 1, out!)
+        }
+        methods.pointee.xUnfetch = { file, _, bytes in
+            PageFileSystem.file(file).takeBack(bytes)
             return SQLITE_OK
         }
-        methods.pointee.xUnfetch = { _, _, _ in SQLITE_OK }
         return UnsafePointer(methods)
     }()
 }

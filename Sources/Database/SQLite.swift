@@ -1,4 +1,5 @@
 import CSQLite
+import Pages
 
 /// What SQLite refused, with its extended code.
 package struct SQLiteError: Error, CustomStringConvertible {
@@ -6,6 +7,8 @@ package struct SQLiteError: Error, CustomStringConvertible {
     package var message: String
     /// Of the place in the statement's text, in bytes; -1 where there is none.
     package var offset: Int32
+    /// Where a page could not be read: why.
+    package var cause: DatabaseError?
 
     package init(code: Int32, message: String, offset: Int32 = -1) {
         self.code = code
@@ -103,16 +106,24 @@ package final class SQLiteConnection {
     }
 
     package func error(_ code: Int32) -> SQLiteError {
-        SQLiteError(
+        var error = SQLiteError(
             code: self.handle == nil ? code : sqlite3_extended_errcode(self.handle),
             message: self.handle.map { String(cString: sqlite3_errmsg($0)) } ?? "no memory for a connection",
             offset: self.handle.map { sqlite3_error_offset($0) } ?? -1)
+        if error.code == SQLITE_IOERR { error.cause = self.file.failure }
+        return error
     }
 
     /// Runs statements whose rows nobody wants.
     package func run(_ text: String) throws(SQLiteError) {
         let result = sqlite3_exec(self.handle, text, nil, nil, nil)
         guard result == SQLITE_OK else { throw self.error(result) }
+    }
+
+    /// VACUUM has the database in memory twice, and writes it in one transaction.
+    package static var maxVacuumedBytes: Int {
+        let limit = Int(sqlite3_hard_heap_limit64(-1))
+        return min(limit > 0 ? limit / 3 : .max, PageFile.maxWritten * Page.size)
     }
 
     package func vacuum() throws(SQLiteError) {
@@ -200,6 +211,8 @@ package final class SQLiteConnection {
 
     /// False while a transaction is open.
     package var isIdle: Bool { sqlite3_get_autocommit(self.handle) != 0 }
+    /// No statement is under way either.
+    var isAtRest: Bool { self.isIdle && sqlite3_txn_state(self.handle, nil) == SQLITE_TXN_NONE }
     package var changes: Int { Int(sqlite3_changes64(self.handle)) }
     package var lastKey: Int64 {
         get { sqlite3_last_insert_rowid(self.handle) }

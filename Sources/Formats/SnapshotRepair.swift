@@ -27,6 +27,8 @@ package struct SnapshotRepair: Sendable {
     private var hasHeader = false
     /// Of them, those that the old file did not have.
     package private(set) var repaired = 0
+    /// An empty block came by: names of pages follow it.
+    package private(set) var namesPages = false
     private var isWhole = false
     /// Of a peer's file, from `lentOffset` on.
     private var lent: [UInt8] = []
@@ -94,6 +96,7 @@ package struct SnapshotRepair: Sendable {
         switch frame {
         case .block(let bytes, let checksum):
             self.framing.take(count: bytes.count - SnapshotFormat.frameHeaderBytes, checksum: checksum)
+            if bytes.count == SnapshotFormat.frameHeaderBytes { self.namesPages = true }
             return bytes
         case .end(let bytes):
             guard bytes == self.framing.footer else { return nil }

@@ -1,4 +1,5 @@
-package import Glibc
+import CKintsugi
+import Glibc
 
 /// A system call that failed, and on what.
 package struct FileError: Error, Sendable, CustomStringConvertible {
@@ -21,7 +22,7 @@ package struct FileError: Error, Sendable, CustomStringConvertible {
 /// The few file operations that the journal and the snapshots stand on. Blocking: never called on the core loop once a
 /// node serves.
 package enum Files {
-    package static func open(_ path: String, _ flags: Int32, mode: mode_t = 0o600) throws(FileError) -> Int32 {
+    package static func open(_ path: String, _ flags: Int32, mode: UInt32 = 0o600) throws(FileError) -> Int32 {
         let fd = Glibc.open(path, flags | O_CLOEXEC, mode)
         guard fd >= 0 else { throw FileError(call: "open", path: path, code: errno) }
         return fd
@@ -29,15 +30,18 @@ package enum Files {
 
     /// All of `bytes`, at `offset`.
     package static func write(_ fd: Int32, _ bytes: [UInt8], at offset: Int, path: String) throws(FileError) {
-        let code = bytes.withUnsafeBytes { buffer -> Int32 in
-            var done = 0
-            while done < buffer.count {
-                let count = pwrite(fd, buffer.baseAddress! + done, buffer.count - done, off_t(offset + done))
-                if count >= 0 { done += count } else if errno != EINTR { return errno }
-            }
-            return 0
+        try bytes.withUnsafeBufferPointer { bytes throws(FileError) in
+            try Self.write(fd, UnsafeRawBufferPointer(bytes), at: offset, path: path)
         }
-        guard code == 0 else { throw FileError(call: "write", path: path, code: code) }
+    }
+
+    static func write(_ fd: Int32, _ bytes: UnsafeRawBufferPointer, at offset: Int, path: String) throws(FileError) {
+        var done = 0
+        while done < bytes.count {
+            let count = pwrite(fd, bytes.baseAddress! + done, bytes.count - done, off_t(offset + done))
+            guard count >= 0 || errno == EINTR else { throw FileError(call: "write", path: path, code: errno) }
+            done += max(0, count)
+        }
     }
 
     /// Bytes of the file system that a directory is on. Nil where it does not say.
@@ -54,6 +58,12 @@ package enum Files {
 
     package static func sync(_ fd: Int32, path: String) throws(FileError) {
         guard fdatasync(fd) == 0 else { throw FileError(call: "fdatasync", path: path, code: errno) }
+    }
+
+    /// Sends a stretch to the disk, and waits for the one before.
+    static func writeBack(_ fd: Int32, from offset: Int, count: Int, path: String) throws(FileError) {
+        let code = kintsugi_write_back(fd, offset, count, count)
+        guard code == 0 else { throw FileError(call: "sync_file_range", path: path, code: code) }
     }
 
     /// All of a file, of at most a few hundred MiB.

@@ -203,9 +203,9 @@ package struct JournalReport: Sendable {
                 snapshot.bytes = Files.size(fd)
                 close(fd)
             }
-            let needed = missing.firstIndex { SnapshotStore.name($0.0, $0.1.index) == name }
+            let needed = missing.firstIndex { SnapshotFormat.name($0.0, $0.1.index) == name }
             do {
-                let mark = try SnapshotFile.verify(path + "/" + name)
+                let mark = try SnapshotFile.verifyWithPages(name, in: path)
                 snapshot.mark = mark
                 if let needed, missing[needed].1 != mark {
                     snapshot.failure = "it is not the one that the journal names"
@@ -229,7 +229,7 @@ package struct JournalReport: Sendable {
             self.snapshots.append(snapshot)
         }
         for (group, mark) in missing {
-            let name = SnapshotStore.name(group, mark.index)
+            let name = SnapshotFormat.name(group, mark.index)
             self.snapshots.append(Snapshot(name: name, bytes: 0, failure: "it is not there", isNeeded: true))
             self.damage.append(
                 Damage(

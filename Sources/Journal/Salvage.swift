@@ -1,6 +1,7 @@
 import CKintsugi
 package import Formats
 import Glibc
+import PageStore
 package import Replication
 
 /// What a stopped node's disk has, of a cluster whose majority is gone for good. Reading it changes nothing.
@@ -91,7 +92,9 @@ package enum Salvage {
             var (groups, sources): ([RecoveredGroup], [String]) = ([], [])
             for id in Set(all.flatMap { $0.groups.map(\.group) }).sorted() {
                 let source = all.filter { $0[id] != nil }.max { $0.end(of: id) < $1.end(of: id) }!
-                if let mark = source[id]!.snapshot { try Self.copySnapshot(id, mark, from: source.path, to: path) }
+                if let mark = source[id]!.snapshot {
+                    try Self.copySnapshot(id, mark, from: source.path, to: path, beside: all)
+                }
                 groups.append(source[id]!)
                 if !sources.contains(source.path) { sources.append(source.path) }
             }
@@ -155,13 +158,52 @@ package enum Salvage {
         return records
     }
 
-    private static func copySnapshot(_ group: GroupID, _ mark: SnapshotMark, from: String, to: String) throws {
-        let name = "/snapshots/" + SnapshotStore.name(group, mark.index)
-        try Self.copy(from + name, to: to + name)
-        try Files.syncDirectory(to + "/snapshots")
-        do { _ = try SnapshotFile.verify(to + name) } catch {
+    private static func copySnapshot(
+        _ group: GroupID, _ mark: SnapshotMark, from: String, to: String, beside all: [Survivor]
+    ) throws {
+        let (from, to, name) = (from + "/snapshots/", to + "/snapshots/", SnapshotFormat.name(group, mark.index))
+        let ofPages = [PageList.slotsName(group, mark.index), PageList.heapName(group)]
+        for name in [name] + ofPages.filter(Files.list(from).contains) { try Self.copy(from + name, to: to + name) }
+        try Files.syncDirectory(to)
+        do {
+            try Self.mendPages(of: group, mark.index, in: to, from: all)
+            _ = try SnapshotFile.verifyWithPages(name, in: to)
+        } catch {
+            // So that the directory may be named again.
+            for name in Files.list(to) { unlink(to + name) }
+            rmdir(to)
             throw DirectoryRefused("The snapshot \(from + name) is damaged (\(error)): try another survivor.")
         }
+    }
+
+    /// A bad page is taken from any survivor whose snapshot has that very one.
+    private static func mendPages(of group: GroupID, _ index: LogIndex, in directory: String, from all: [Survivor])
+        throws
+    {
+        guard Files.list(directory).contains(PageList.heapName(group)) else { return }
+        let list = try SnapshotFile.pageList(of: directory + SnapshotFormat.name(group, index))
+        guard !list.isEmpty else { return }
+        var bad = try SnapshotFile.badPages(of: list, group, index, in: directory) { _ in }
+        let path = directory + PageList.heapName(group)
+        let heap = try Files.open(path, O_WRONLY)
+        defer { close(heap) }
+        for survivor in all where !bad.isEmpty {
+            let other = survivor.path + "/snapshots/"
+            guard let index = survivor[group]?.snapshot?.index,
+                let list = try? SnapshotFile.pageList(of: other + SnapshotFormat.name(group, index)),
+                let slots = try? list.slots(in: Files.read(other + PageList.slotsName(group, index))),
+                let reader = try? DirectReader(other + PageList.heapName(group), pace: { _ in })
+            else { continue }
+            try bad.removeAll { place in
+                guard list.has(place) else { return false }
+                let page = try reader.read(
+                    at: Int(slots[place.position]) * PageName.pageBytes, count: PageName.pageBytes)
+                guard place.fits(page) else { return false }
+                try Files.write(heap, page, at: Int(place.slot) * PageName.pageBytes, path: path)
+                return true
+            }
+        }
+        try Files.sync(heap, path: path)
     }
 
     /// Large contents of files, of each disk that a log was taken from. Their segments tell by checksums of their own what is

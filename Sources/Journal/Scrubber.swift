@@ -1,6 +1,7 @@
 import CKintsugi
 package import Formats
 import Glibc
+package import PageStore
 package import Replication
 import Synchronization
 
@@ -58,6 +59,8 @@ package final class Scrubber: Sendable {
     private enum Target: Hashable {
         case file(NodeFile)
         case snapshot(GroupID, LogIndex)
+        /// Of the snapshot that is named when their turn comes.
+        case pages(GroupID)
         case segment(UInt32, generation: UInt64)
         case contents(UInt32)
     }
@@ -83,6 +86,7 @@ package final class Scrubber: Sendable {
     private let seed: ClusterSeed
     private let extents: @Sendable () -> [SegmentExtent]
     private let contents: (any ScrubbedFiles)?
+    private let doubt: @Sendable ([PagePlace], GroupID) -> Bool
     private let found: @Sendable (Rot) -> Void
     private let state: Mutex<State>
     private let pauseAfterFailure: Nanoseconds
@@ -92,11 +96,13 @@ package final class Scrubber: Sendable {
     /// - Parameters:
     ///   - interval: within which every byte is read once; 0: on demand only.
     ///   - contents: what lies beside the log.
+    ///   - doubt: `SnapshotStore.doubt`.
     ///   - extents: `Journal.extents`.
     ///   - found: called on the scrubber's thread.
     package init(
         directory: DataDirectory, interval: Nanoseconds, pauseAfterFailure: Nanoseconds = Scrubber.pauseAfterFailure,
         contents: (any ScrubbedFiles)? = nil,
+        doubt: @escaping @Sendable ([PagePlace], GroupID) -> Bool = { _, _ in false },
         extents: @escaping @Sendable () -> [SegmentExtent], found: @escaping @Sendable (Rot) -> Void
     ) {
         self.directory = directory.path
@@ -105,6 +111,7 @@ package final class Scrubber: Sendable {
         self.seed = directory.seed
         self.contents = contents
         self.extents = extents
+        self.doubt = doubt
         self.found = found
         self.state = Mutex(State(progress: Progress(interval: interval)))
         self.thread.start(name: "scrubber") { [self] in self.run() }
@@ -247,6 +254,10 @@ package final class Scrubber: Sendable {
         for (group, index) in snapshots {
             all.append((.snapshot(group, index), size(self.path(group, index)) ?? 0))
         }
+        for group in self.state.withLock({ $0.named.map(\.group) }) {
+            let bytes = size(self.directory + "/snapshots/" + PageList.heapName(group))
+            if let bytes = bytes ?? (self.hasSlots(group) ? 0 : nil) { all.append((.pages(group), bytes)) }
+        }
         for extent in self.extents() {
             all.append(
                 (
@@ -260,7 +271,16 @@ package final class Scrubber: Sendable {
 
     private func path(_ file: NodeFile) -> String { self.directory + "/" + file.rawValue }
     private func path(_ group: GroupID, _ index: LogIndex) -> String {
-        self.directory + "/snapshots/" + SnapshotStore.name(group, index)
+        self.directory + "/snapshots/" + SnapshotFormat.name(group, index)
+    }
+
+    private func named(_ group: GroupID) -> LogIndex? {
+        self.state.withLock { $0.named.first { $0.group == group }?.mark.index }
+    }
+
+    private func hasSlots(_ group: GroupID) -> Bool {
+        self.named(group).map { access(self.directory + "/snapshots/" + PageList.slotsName(group, $0), F_OK) == 0 }
+            ?? false
     }
 
     // MARK: Checks
@@ -269,6 +289,7 @@ package final class Scrubber: Sendable {
         switch target {
         case .file(let file): try self.check(file, rate)
         case .snapshot(let group, let index): try self.check(group, index, rate)
+        case .pages(let group): try self.checkPages(of: group, rate)
         case .segment(let file, let generation): try self.check(file, generation: generation, rate)
         case .contents(let file): try self.contents?.check(file) { try self.pace($0, rate) }
         }
@@ -336,6 +357,23 @@ package final class Scrubber: Sendable {
             throw Interrupted()
         } catch {
             return ("\(error)", inode)
+        }
+    }
+
+    /// Checkpoints come and go meanwhile, and slots are used again. A bad page counts where a snapshot of now still has it there.
+    private func checkPages(of group: GroupID, _ rate: Int) throws {
+        // What is wrong with the file itself was said before.
+        guard let index = self.named(group), let list = try? SnapshotFile.pageList(of: self.path(group, index)),
+            !list.isEmpty
+        else { return }
+        do {
+            let bad = try SnapshotFile.badPages(of: list, group, index, in: self.directory + "/snapshots") {
+                try self.pace($0, rate)
+            }
+            guard !bad.isEmpty, self.doubt(bad, group), let index = self.named(group) else { return }
+            self.found(.snapshot(group, index: index, reason: SnapshotFile.complaint(about: bad, of: group)))
+        } catch let error where error is MalformedBytes || (error as? FileError)?.isOfFile == true {
+            if self.named(group) == index { self.found(.snapshot(group, index: index, reason: "\(error)")) }
         }
     }
 

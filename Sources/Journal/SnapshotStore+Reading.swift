@@ -1,5 +1,6 @@
 import Formats
 import Glibc
+import PageStore
 import Replication
 
 /// Snapshots that are read back into a state, a few blocks ahead of it.
@@ -13,12 +14,13 @@ extension SnapshotStore {
         var fd: Int32
         var file: SnapshotFile.Reading
         var digest: SnapshotDigest
+        var list = PageList()
     }
 
     private static let readingWindow = 8
 
     func beginReading(
-        _ group: GroupID, _ mark: SnapshotMark, _ number: UInt64, _ readings: inout [Reading]
+        _ group: GroupID, _ mark: SnapshotMark, _ number: UInt64, _ readings: inout [Reading], _ shelves: PageShelves
     ) {
         Self.dropReading(group, &readings)
         let path = self.path(group, mark.index)
@@ -38,25 +40,32 @@ extension SnapshotStore {
         } catch {
             return self.completion(
                 .loaded(
-                    group, mark.index, number: number, block: [], isLast: true, digest: nil, failure: "\(error)"))
+                    group, mark.index, number: number, block: [], isLast: true, digest: nil, pages: nil,
+                    failure: "\(error)"))
         }
-        for _ in 0..<Self.readingWindow { self.readOn(group, number, &readings) }
+        for _ in 0..<Self.readingWindow { self.readOn(group, number, &readings, shelves) }
     }
 
     /// One block more.
-    func readOn(_ group: GroupID, _ number: UInt64, _ readings: inout [Reading]) {
+    func readOn(_ group: GroupID, _ number: UInt64, _ readings: inout [Reading], _ shelves: PageShelves) {
         guard let at = readings.firstIndex(where: { $0.group == group && $0.number == number }) else { return }
         let (index, fd, path) = (readings[at].mark.index, readings[at].fd, readings[at].file.path)
         var digest: Hash128?
+        var pages: StoredPages?
         var failure: String?
         do {
-            let block = try readings[at].file.next(
+            while let block = try readings[at].file.next(
                 size: { Files.size(fd) }, bytes: { try Files.read(fd, at: $0, count: $1, path: path) })
-            if let block {
+            {
                 readings[at].digest.add(block)
+                if try readings[at].list.take(block) { continue }
                 return self.completion(
                     .loaded(
-                        group, index, number: number, block: block, isLast: false, digest: nil, failure: nil))
+                        group, index, number: number, block: block, isLast: false, digest: nil, pages: nil, failure: nil
+                    ))
+            }
+            if !readings[at].list.isEmpty {
+                pages = try shelves.shelf(of: group).pages(of: readings[at].list, at: index)
             }
             digest = readings[at].digest.value
         } catch {
@@ -64,7 +73,8 @@ extension SnapshotStore {
         }
         Self.dropReading(group, &readings)
         self.completion(
-            .loaded(group, index, number: number, block: [], isLast: true, digest: digest, failure: failure))
+            .loaded(
+                group, index, number: number, block: [], isLast: true, digest: digest, pages: pages, failure: failure))
     }
 
     static func dropReading(_ group: GroupID, _ readings: inout [Reading]) {

@@ -1,6 +1,7 @@
 import CKintsugi
 package import Formats
 import Glibc
+package import PageStore
 package import Replication
 import Synchronization
 
@@ -9,21 +10,23 @@ import Synchronization
 /// A file is `KSNP`, u32 version, u32 length of the mark, the mark, u32 checksum of all that; then for each block u32 length,
 /// u32 CRC32C seeded with that of the header and of the block's own place, its bytes; then u32 0xffffffff, u32 checksum of
 /// the header's and the blocks' checksums, u64 count of blocks. Nothing in it is a node's own: equal states give equal files,
-/// so that a bad block may come from a peer.
+/// so that a bad block may come from a peer. Pages that a file names lie beside it (`PageShelf`).
 package final class SnapshotStore: Sendable {
     package enum Done: Sendable {
         case blockWritten(GroupID)
         /// `digest`: of the state in the file.
-        case durable(GroupID, LogIndex, digest: Hash128)
+        case durable(GroupID, LogIndex, digest: Hash128, pages: StoredPages?)
         case failed(GroupID, LogIndex, String)
         /// `bytes` nil: the file is gone or bad.
         case read(GroupID, LogIndex, offset: UInt64, size: UInt64, bytes: [UInt8]?, for: MemberID)
         case staged(GroupID, LogIndex, nextOffset: UInt64, isWhole: Bool, isDamaged: Bool)
         /// This disk did not take the piece: nothing is said of the bytes.
         case notStaged(GroupID, LogIndex, String)
-        /// Blocks come in order; after the last an empty one with `isLast` and the digest of them all. `failure`: the file
-        /// is bad from here.
-        case loaded(GroupID, LogIndex, number: UInt64, block: [UInt8], isLast: Bool, digest: Hash128?, failure: String?)
+        /// Blocks come in order; after the last an empty one with `isLast`, the digest of them all and the pages that
+        /// the file names. `failure`: it is bad from here.
+        case loaded(
+            GroupID, LogIndex, number: UInt64, block: [UInt8], isLast: Bool, digest: Hash128?, pages: StoredPages?,
+            failure: String?)
         /// Entries that were cut off are in their file, durably; or the disk refused it.
         case tailKept(GroupID, after: LogIndex, failure: String?)
         /// A file's rebuilding needs a peer's bytes from `offset` on, for the frame that begins at `frame`.
@@ -39,6 +42,8 @@ package final class SnapshotStore: Sendable {
     private enum Work: Sendable {
         case begin(GroupID, SnapshotMark)
         case block(GroupID, [UInt8])
+        case pages(GroupID, PageStretch)
+        case doubt(GroupID, [PagePlace], @Sendable (Bool) -> Void)
         case finish(GroupID)
         case abandon(GroupID)
         case read(GroupID, LogIndex, offset: UInt64, MemberID)
@@ -83,6 +88,19 @@ package final class SnapshotStore: Sendable {
 
     package func begin(_ group: GroupID, _ mark: SnapshotMark) { self.add(.begin(group, mark)) }
     package func block(_ group: GroupID, _ bytes: [UInt8]) { self.add(.block(group, bytes)) }
+    /// Answered as a block is.
+    package func pages(_ group: GroupID, _ stretch: PageStretch) { self.add(.pages(group, stretch)) }
+    /// See `PageShelves.doubt`. Waits for the store's thread, a few seconds at most.
+    package func doubt(_ places: [PagePlace], of group: GroupID) -> Bool {
+        let matters = Atomic(false)
+        let done = Signal()
+        self.add(
+            .doubt(group, places) {
+                matters.store($0, ordering: .relaxed)
+                done.raise()
+            })
+        return done.wait(atMost: .seconds(5)) && matters.load(ordering: .relaxed)
+    }
     package func finish(_ group: GroupID) { self.add(.finish(group)) }
     package func abandon(_ group: GroupID) { self.add(.abandon(group)) }
     package func read(_ group: GroupID, index: LogIndex, offset: UInt64, for member: MemberID) {
@@ -158,7 +176,7 @@ package final class SnapshotStore: Sendable {
     // MARK: On the thread
 
     /// Bytes that are handed to the disk together. A journal's sync waits behind what is in the disk's queue, so it is little.
-    private static let stretch = 256 << 10
+    static let stretch = 256 << 10
 
     /// The file of a snapshot that is not needed any more, kept for the next one to be written over it. To make a large file,
     /// and to remove one, are changes of the file system that other files' syncs wait for, the journal's among them: some 50 ms
@@ -188,13 +206,7 @@ package final class SnapshotStore: Sendable {
         var digest: SnapshotDigest
         /// As far as the system was told to write back.
         var flushed = 0
-    }
-
-    private struct Staging {
-        var group: GroupID
-        var index: LogIndex
-        var path: String
-        var fd: Int32
+        var pages: PageWriteBack?
     }
 
     private func run() {
@@ -203,6 +215,8 @@ package final class SnapshotStore: Sendable {
         var repairing: [Repairing] = []
         var readings: [Reading] = []
         var spare: Spare?
+        let directory = SnapshotDirectory(path: self.directory) { [self] fd in self.perform { Glibc.close(fd) } }
+        let shelves = PageShelves(in: directory, key: self.hashKey)
         while true {
             self.shrink(&spare)
             if let spare {
@@ -218,25 +232,34 @@ package final class SnapshotStore: Sendable {
                 switch item {
                 case .begin(let group, let mark): self.begin(group, mark, &writing, &spare)
                 case .block(let group, let bytes): self.block(group, bytes, &writing)
+                case .pages(let group, let stretch): self.write(stretch, of: group, &writing, shelves)
+                case .doubt(let group, let places, let answer): answer(shelves.doubt(places, of: group))
                 case .finish(let group): self.finish(group, &writing)
                 case .abandon(let group): Self.drop(group, &writing)
-                case .read(let group, let index, let offset, let member): self.read(group, index, offset, member)
+                case .read(let group, let index, let offset, let member):
+                    self.read(group, index, offset, member, shelves)
                 case .stage(let piece):
                     if spare.take() != nil { unlink(self.sparePath) }
-                    self.stage(piece, &staging)
-                case .load(let group, let mark, let number): self.beginReading(group, mark, number, &readings)
-                case .loadMore(let group, let number): self.readOn(group, number, &readings)
+                    self.stage(piece, &staging, shelves)
+                case .load(let group, let mark, let number): self.beginReading(group, mark, number, &readings, shelves)
+                case .loadMore(let group, let number): self.readOn(group, number, &readings, shelves)
                 case .repair(let group, let mark, let usesOld):
-                    self.beginRepair(group, mark, usesOld: usesOld, &repairing)
+                    self.beginRepair(group, mark, usesOld: usesOld, &repairing, shelves)
                 case .lent(let group, let index, let offset, let bytes):
-                    self.continueRepair(group, index, offset, bytes, &repairing)
-                case .lend(let group, let index, let offset, let member): self.lend(group, index, offset, member)
+                    self.continueRepair(group, index, offset, bytes, &repairing, shelves)
+                case .lend(let group, let index, let offset, let member):
+                    self.lend(group, index, offset, member, shelves)
                 case .abandonRepair(let group): Self.dropRepair(group, &repairing)
-                case .setAside(let group, let index): self.setAside(group, index)
-                case .drop(let group, let index): self.retire(self.path(group, index), of: group, &spare)
+                case .setAside(let group, let index):
+                    self.setAside(group, index)
+                    shelves.tidy(group)
+                case .drop(let group, let index):
+                    self.retire(self.path(group, index), of: group, &spare)
+                    shelves.tidy(group)
                 case .keepTail(let group, let index, let name, let bytes): self.keep(group, index, name, bytes)
                 case .remove(let group, let index, let kept):
                     self.removeOlder(group, than: index, keeping: kept, &spare)
+                    shelves.tidy(group, isDropped: index == .max)
                 case .other(let work): try? work()
                 case .close:
                     for file in writing { Glibc.close(file.fd) }
@@ -256,11 +279,7 @@ package final class SnapshotStore: Sendable {
     }
 
     func path(_ group: GroupID, _ index: LogIndex) -> String {
-        self.directory + "/" + Self.name(group, index)
-    }
-
-    static func name(_ group: GroupID, _ index: LogIndex) -> String {
-        "\(group.rawValue)-\(index).snapshot"
+        self.directory + "/" + SnapshotFormat.name(group, index)
     }
 
     /// What a finished file's name says; nil where it is no such name.
@@ -300,23 +319,37 @@ package final class SnapshotStore: Sendable {
     private func block(_ group: GroupID, _ bytes: [UInt8], _ writing: inout [Writing]) {
         defer { self.completion(.blockWritten(group)) }
         guard let at = writing.firstIndex(where: { $0.group == group }) else { return }
-        let offset = writing[at].framing.offset
-        let framed = writing[at].framing.frame(bytes)
-        writing[at].digest.add(bytes)
+        do { try Self.append(bytes, to: &writing[at]) } catch {
+            self.fail(group, writing[at].mark.index, error, &writing)
+        }
+    }
+
+    private static func append(_ block: [UInt8], to file: inout Writing) throws(FileError) {
+        let offset = file.framing.offset
+        file.digest.add(block)
+        try Files.write(file.fd, file.framing.frame(block), at: offset, path: file.path)
+        while file.framing.offset - file.flushed >= Self.stretch {
+            try Files.writeBack(file.fd, from: file.flushed, count: Self.stretch, path: file.path)
+            file.flushed += Self.stretch
+        }
+    }
+
+    private func write(_ stretch: PageStretch, of group: GroupID, _ writing: inout [Writing], _ shelves: PageShelves) {
+        defer { self.completion(.blockWritten(group)) }
+        guard let at = writing.firstIndex(where: { $0.group == group }) else { return }
         do {
-            try Files.write(writing[at].fd, framed, at: offset, path: writing[at].path)
-            while writing[at].framing.offset - writing[at].flushed >= Self.stretch {
-                kintsugi_write_back(writing[at].fd, writing[at].flushed, Self.stretch, Self.stretch)
-                writing[at].flushed += Self.stretch
-            }
+            if writing[at].pages == nil { writing[at].pages = PageWriteBack(on: try shelves.shelf(of: group)) }
+            try writing[at].pages!.write(stretch)
         } catch {
             self.fail(group, writing[at].mark.index, error, &writing)
         }
     }
 
     private func finish(_ group: GroupID, _ writing: inout [Writing]) {
-        guard let file = writing.first(where: { $0.group == group }) else { return }
+        guard var file = writing.first(where: { $0.group == group }) else { return }
         do {
+            let pages = try file.pages?.finish(at: file.mark.index)
+            if let pages { for block in pages.list.blocks { try Self.append(block, to: &file) } }
             try Files.write(file.fd, file.framing.footer, at: file.framing.offset, path: file.path)
             let size = file.framing.offset + file.framing.footer.count
             if Files.size(file.fd) > size, ftruncate(file.fd, off_t(size)) != 0 {
@@ -326,7 +359,7 @@ package final class SnapshotStore: Sendable {
             try Files.rename(file.path, self.path(group, file.mark.index), directory: self.directory)
             Glibc.close(file.fd)
             writing.removeAll { $0.group == group }
-            self.completion(.durable(group, file.mark.index, digest: file.digest.value))
+            self.completion(.durable(group, file.mark.index, digest: file.digest.value, pages: pages))
         } catch {
             self.fail(group, file.mark.index, error, &writing)
         }
@@ -411,63 +444,5 @@ package final class SnapshotStore: Sendable {
         }
         try? Files.rename(
             self.path(group, index), self.pathSetAside(of: group, index), directory: self.directory)
-    }
-
-    private func read(_ group: GroupID, _ index: LogIndex, _ offset: UInt64, _ member: MemberID) {
-        let path = self.path(group, index)
-        var bytes: [UInt8]?
-        var size = 0
-        do throws(FileError) {
-            let fd = try Files.open(path, O_RDONLY)
-            defer { Glibc.close(fd) }
-            size = Files.size(fd)
-            if offset < UInt64(size) { bytes = try Files.read(fd, at: Int(offset), count: 1 << 20, path: path) }
-        } catch {
-            // Not now: nothing is said of the file. The core asks again in a while, or gives the transfer up.
-            guard error.isOfFile else { return }
-        }
-        self.completion(.read(group, index, offset: offset, size: UInt64(size), bytes: bytes, for: member))
-    }
-
-    private func stage(_ piece: SnapshotPiece, _ staging: inout [Staging]) {
-        let index = piece.mark.index
-        let path = self.path(piece.group, index) + ".part"
-        do {
-            if piece.offset == 0 {
-                staging.removeAll { file in
-                    guard file.group == piece.group else { return false }
-                    Glibc.close(file.fd)
-                    if file.index != index { unlink(file.path) }
-                    return true
-                }
-                let fd = try Files.open(path, O_RDWR | O_CREAT | O_TRUNC)
-                staging.append(Staging(group: piece.group, index: index, path: path, fd: fd))
-            }
-            guard let at = staging.firstIndex(where: { $0.group == piece.group && $0.index == index }) else {
-                throw DirectoryRefused("a piece of no known snapshot")
-            }
-            let fd = staging[at].fd
-            try Files.write(fd, piece.bytes, at: Int(piece.offset), path: path)
-            for at in stride(from: 0, to: piece.bytes.count, by: Self.stretch) {
-                kintsugi_write_back(fd, Int(piece.offset) + at, Self.stretch, Self.stretch)
-            }
-            let next = piece.offset + UInt64(piece.bytes.count)
-            guard next >= piece.size else {
-                return self.completion(
-                    .staged(piece.group, index, nextOffset: next, isWhole: false, isDamaged: false))
-            }
-            try Files.sync(fd, path: path)
-            Glibc.close(fd)
-            staging.remove(at: at)
-            guard try SnapshotFile.verify(path) == piece.mark else { throw DirectoryRefused("its blocks do not check") }
-            try Files.rename(path, self.path(piece.group, index), directory: self.directory)
-            self.completion(.staged(piece.group, index, nextOffset: next, isWhole: true, isDamaged: false))
-        } catch {
-            unlink(path)
-            if let error = error as? FileError {
-                return self.completion(.notStaged(piece.group, index, error.description))
-            }
-            self.completion(.staged(piece.group, index, nextOffset: 0, isWhole: false, isDamaged: true))
-        }
     }
 }

@@ -10,10 +10,17 @@ extension Runtime {
         switch action {
         case .begin(let group, let mark): self.snapshots.begin(group, mark)
         case .block(let group, let bytes): self.snapshots.block(group, bytes)
+        case .pages(let group, let stretch): self.snapshots.pages(group, stretch)
         case .finish(let group): self.snapshots.finish(group)
         case .abandon(let group): self.snapshots.abandon(group)
         case .read(let group, let index, let offset, let member):
-            self.snapshots.read(group, index: index, offset: offset, for: member)
+            let snapshots = self.snapshots
+            guard self.givesWay(group, at: offset) else {
+                return snapshots.read(group, index: index, offset: offset, for: member)
+            }
+            self.loop.scheduleTask(in: Self.pauseBetweenPieces) {
+                snapshots.read(group, index: index, offset: offset, for: member)
+            }
         case .stage(let piece, _): self.snapshots.stage(piece)
         case .load(let group, let mark, let number): self.snapshots.load(group, mark, number: number)
         case .repair(let group, let mark, let usesOld): self.snapshots.repair(group, mark, usesOld: usesOld)
@@ -30,25 +37,39 @@ extension Runtime {
         }
     }
 
+    /// With pieces of 1 MiB that is 64 MiB a second at most.
+    private static let pauseBetweenPieces = TimeAmount.milliseconds(16)
+
+    /// A large snapshot on its way to a peer leaves processors and disks to those who write meanwhile: at full speed it took two thirds of
+    /// their rate. A small one is there before they feel much.
+    private func givesWay(_ group: GroupID, at offset: UInt64) -> Bool {
+        guard let (size, before) = self.sending[group], let applied = self.core.appliedIndex(of: group) else {
+            return false
+        }
+        self.sending[group] = (size, applied)
+        return offset > 0 && size > 256 << 20 && applied > before
+    }
+
     /// On the core loop: what the snapshot thread has done.
     func snapshotDone(_ done: SnapshotStore.Done) {
         self.begin()
         switch done {
         case .blockWritten(let group):
             self.core.snapshotBlockWritten(group)
-        case .durable(let group, let index, let digest):
-            self.core.snapshotDurable(group, index: index, digest: digest)
+        case .durable(let group, let index, let digest, let pages):
+            self.core.snapshotDurable(group, index: index, digest: digest, pages: pages)
         case .failed(let group, let index, let text):
             self.logger.error("a snapshot could not be written", metadata: ["group": "\(group)", "reason": "\(text)"])
             self.core.snapshotFailed(group, index: index)
         case .read(let group, let index, let offset, let size, let bytes, let member):
+            self.sending[group] = (size, self.sending[group]?.applied ?? 0)
             self.core.snapshotRead(group, index: index, offset: offset, size: size, bytes: bytes, for: member)
         case .staged(let group, let index, let next, let isWhole, let isDamaged):
             self.core.snapshotStaged(group, index: index, nextOffset: next, isWhole: isWhole, isDamaged: isDamaged)
         case .notStaged(let group, let index, let text):
             self.logger.error("a snapshot could not be taken in", metadata: ["group": "\(group)", "reason": "\(text)"])
             self.core.snapshotNotStaged(group, index: index)
-        case .loaded(let group, _, let number, let block, let isLast, let digest, let failure):
+        case .loaded(let group, _, let number, let block, let isLast, let digest, let pages, let failure):
             if !isLast { self.snapshots.loadMore(group, number: number) }
             if let failure {
                 self.core.snapshotUnreadable(group, number: number, reason: failure)
@@ -56,7 +77,8 @@ extension Runtime {
             }
             do {
                 try block.withUnsafeBytes {
-                    try self.core.snapshotLoaded(group, number: number, block: $0, isLast: isLast, digest: digest)
+                    try self.core.snapshotLoaded(
+                        group, number: number, block: $0, isLast: isLast, digest: digest, pages: pages)
                 }
             } catch {
                 self.core.snapshotUnreadable(group, number: number, reason: "\(error)")

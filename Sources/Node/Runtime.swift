@@ -62,6 +62,8 @@ final class Runtime {
     private var secondBegan = Clock.now
     /// `NodeCore.namedSnapshotsVersion` that the scrubber was told of.
     var expectedVersion: UInt64?
+    /// Of the snapshot that was last sent: its bytes, and how far its group had come with the piece before.
+    var sending: [GroupID: (size: UInt64, applied: LogIndex)] = [:]
     /// Peers that do not answer.
     var silentSince: [NodeID: Instant] = [:]
     /// The nodes' runs, and the terms in which this node has looked since for listeners that are gone.
@@ -101,7 +103,8 @@ final class Runtime {
             cluster: parts.identity.cluster, me: parts.identity.member, history: parts.identity.history,
             founders: parts.nodes.peers.map(\.member), seed: UInt64.random(in: 0...UInt64.max),
             makeMachine: Self.makeMachine(
-                HashKey(parts.identity.cluster), own: parts.configuration.makeMachine))
+                HashKey(parts.identity.cluster), maxMemory: parts.configuration.maxMemory,
+                own: parts.configuration.makeMachine))
         core.strategy = parts.nodes.strategy
         core.register = NodeRegister(parts.nodes)
         core.peerRuns = parts.peerRuns

@@ -199,7 +199,7 @@ package final class Server: Sendable {
         defer { chunks.close() }
         let scrubber = Scrubber(
             directory: directory, interval: .milliseconds(UInt64(configuration.scrubIntervalMilliseconds)),
-            contents: chunks, extents: { journal.extents }, found: { inbox.rot($0) })
+            contents: chunks, doubt: snapshots.doubt, extents: { journal.extents }, found: { inbox.rot($0) })
         defer { scrubber.close() }
         let openIncidents = OpenIncidentsFile.read(directory: directory.path)
         let incidents = OpenIncidentsFile(directory: directory.path) { inbox.openIncidents($0, $1) }

@@ -12,13 +12,14 @@ extension Runtime {
 
     /// The one place that knows which state machine serves which kind of space.
     static func makeMachine(
-        _ hashKey: HashKey, own: (@Sendable () -> any StateMachine)?
+        _ hashKey: HashKey, maxMemory: Int, own: (@Sendable () -> any StateMachine)?
     ) -> @Sendable (SpaceKind, GroupID) -> any StateMachine {
-        { kind, group in
+        let pages = PageCache(bytes: maxMemory / 4)
+        return { kind, group in
             switch kind {
             case .cache: own?() ?? Self.makeCache(group, hashKey)
             case .files: FilesMachine(hashKey: hashKey)
-            case .database: DatabaseMachine(self.databaseViews)
+            case .database: DatabaseMachine(self.databaseViews, cache: pages)
             }
         }
     }

@@ -1,4 +1,5 @@
 import DequeModule
+import PageStore
 import Replication
 
 /// Where the requests of this node's clients enter a group, and wait for their answers: at this node's member of it (`Group`), or,
@@ -10,8 +11,11 @@ class Entrance {
         didSet {
             self.stateVersion += 1
             self.isReadPaused = false
+            self.paged = self.machine as? any PagedState
         }
     }
+    /// The same, where it lies on the disk.
+    final private(set) var paged: (any PagedState)?
     /// Counts the states that took the place of one before.
     final private(set) var stateVersion: UInt64 = 0
     /// Has a part in the next turn.
@@ -36,6 +40,7 @@ class Entrance {
     init(id: GroupID, machine: any StateMachine, origin: OriginStream) {
         self.id = id
         self.machine = machine
+        self.paged = machine as? any PagedState
         self.origin = origin
     }
 

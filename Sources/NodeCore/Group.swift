@@ -1,6 +1,7 @@
 import Catalog
 import DequeModule
 import Formats
+import PageStore
 import Replication
 
 /// One node's member of a group: its replica, its state, and what waits on either.
@@ -131,7 +132,12 @@ final class Group: Entrance {
             && self.checkpoint.running == nil && self.checkpoint.pending.isEmpty && self.bound.failures == 0
             && self.incoming == nil && self.outgoing.isEmpty && self.withheld.isEmpty
             && self.healing == nil && self.holes == nil && self.divergence == nil && self.isPlacementSettled
+            && !self.hasBadPages
     }
+    /// Some pages of its state cannot be read from the disk. All else is served, and the log applied.
+    var hasBadPages: Bool { self.paged?.stored?.isDamaged ?? false }
+    /// Bytes of memory that a checkpoint would let go, beyond those of the last one.
+    var bytesSinceCheckpoint: Int { max(self.checkpoint.bytesSince, self.paged?.grownBytes ?? 0) }
     /// Of a placed space, and there is nobody to hand over to.
     var isOnlyCopy: Bool { self.host != nil && self.replica.membership.voters.count == 1 }
     /// A state, and a log without holes.
@@ -141,6 +147,7 @@ final class Group: Entrance {
 struct PendingSnapshot {
     var mark: SnapshotMark
     var size: Int
+    var pages: StoredPages?
     /// When the checkpoint began.
     var began: Instant
 }
@@ -158,11 +165,11 @@ struct Checkpoint {
     /// When the checkpoint of the first of them began, or of those before it that are gone.
     var waitsSince = Instant(nanoseconds: 0)
     /// The newest that counts: the journal names it.
-    var durable: SnapshotMark? { didSet { self.durableVersion += 1 } }
+    var durable: SnapshotMark?
     /// Of `durable`, and of what the log has made of it since. Before the first snapshot the state is made of nothing else.
     var standing = SnapshotStanding.confirmed
-    /// Counts changes of `durable`.
-    private(set) var durableVersion: UInt64 = 0
+    /// Of `durable`, where it names any.
+    var pages: StoredPages?
     /// Bytes of `running` so far, and of `durable`.
     var runningSize = 0
     var durableSize = 0
@@ -189,6 +196,8 @@ struct IncomingSnapshot {
     var term: Term
     var nextOffset: UInt64 = 0
     var size: UInt64
+    /// It is for a state with bad pages, which is served from until all of it is there.
+    var replacesState = false
     /// A stretch is with the disk.
     var isStaging = false
     /// All bytes are here; the state is being read into `machine`.

@@ -1,5 +1,6 @@
 import Catalog
 import Formats
+package import PageStore
 package import Replication
 
 /// Checkpoints. One is an entry of the log, so that every replica takes its snapshot of the same state; equal states give
@@ -12,7 +13,7 @@ extension NodeCore {
             group.checkpoint.running == nil, group.incoming == nil, group.hasState
         else { return }
         let isDue =
-            group.checkpoint.bytesSince >= self.logDistance(of: group)
+            group.bytesSinceCheckpoint >= self.logDistance(of: group)
             || self.now - group.checkpoint.lastAt >= self.configuration.checkpointInterval && self.isWorthWriting(group)
         let hasNews = group.lastEffectiveIndex > group.checkpoint.lastIndex
         // A quiet group's few entries, whatever they are, keep every segment since from being used again, as all groups
@@ -104,6 +105,11 @@ extension NodeCore {
     /// Serialises on, as far as the disk keeps up and no faster than need be: a block a turn.
     func pumpCheckpoint(_ group: Group) {
         guard group.checkpoint.running != nil, !group.checkpoint.isSerialised, self.mayPump(group) else { return }
+        if let stretch = group.paged?.nextPages(maxBytes: self.configuration.snapshotBlockBytes) {
+            self.hand(.pages(group.id, stretch), bytes: stretch.bytes, of: group)
+            if self.mayPump(group) { self.effects.wantsTurn = true }
+            return
+        }
         let block = group.machine.nextBlock(maxBytes: self.configuration.snapshotBlockBytes)
         if !block.bytes.isEmpty { self.hand(block.bytes, of: group) }
         if block.isLast {
@@ -117,7 +123,8 @@ extension NodeCore {
     private func mayPump(_ group: Group) -> Bool {
         group.checkpoint.blocksInFlight < self.configuration.maxSnapshotBlocksInFlight
             && group.checkpoint.runningSize
-                < self.checkpointAllowance(of: group, stateBytes: group.machine.usedMemory)
+                < self.checkpointAllowance(
+                    of: group, stateBytes: group.paged?.checkpointBytes ?? group.machine.usedMemory)
     }
 
     /// How much of the running checkpoint may be written by now. It shares disk and processor with the clients' writes, on
@@ -131,7 +138,7 @@ extension NodeCore {
         else { return .max }
         let time = max(1, self.configuration.checkpointInterval / 4, Nanoseconds(stateBytes) * Self.quietPace)
         let byTime = Double(self.now - group.checkpoint.lastAt) / Double(time)
-        let byLog = Double(group.checkpoint.bytesSince) / Double(max(1, self.logDistance(of: group) / 2))
+        let byLog = Double(group.bytesSinceCheckpoint) / Double(max(1, self.logDistance(of: group) / 2))
         let byJournal = Double(self.journalSince(group)) / Double(max(1, self.journalDistance(of: group) / 2))
         let share = max(byTime, byLog, byJournal)
         let awaited = group.checkpoint.isAwaited ? Int(self.now - group.checkpoint.lastAt) / Self.awaitedPace : 0
@@ -144,9 +151,13 @@ extension NodeCore {
     private static let quietPace: Nanoseconds = 60
 
     private func hand(_ block: [UInt8], of group: Group) {
+        self.hand(.block(group.id, block), bytes: block.count, of: group)
+    }
+
+    private func hand(_ action: SnapshotAction, bytes: Int, of group: Group) {
         group.checkpoint.blocksInFlight += 1
-        group.checkpoint.runningSize += block.count
-        self.effects.snapshots.append(.block(group.id, block))
+        group.checkpoint.runningSize += bytes
+        self.effects.snapshots.append(action)
     }
 
     // MARK: Inputs from the snapshot files
@@ -170,12 +181,12 @@ extension NodeCore {
 
     /// The file is durable: it counts when it is known to be what a majority has (`NodeCore+Divergence`).
     /// - Parameter digest: of the state in it.
-    package func snapshotDurable(_ id: GroupID, index: LogIndex, digest: Hash128) {
+    package func snapshotDurable(_ id: GroupID, index: LogIndex, digest: Hash128, pages: StoredPages? = nil) {
         guard let group = self.group(id), let mark = group.checkpoint.running, mark.index == index else { return }
         group.checkpoint.running = nil
         self.snapshotTried(group, isDurable: true)
         let pending = PendingSnapshot(
-            mark: mark, size: group.checkpoint.runningSize, began: group.checkpoint.lastAt)
+            mark: mark, size: group.checkpoint.runningSize, pages: pages, began: group.checkpoint.lastAt)
         guard group.checkpoint.isForced else { return self.noteSnapshot(pending, digest: digest, of: group) }
         // Doubts have come up meanwhile: then the log since the snapshot before is what tells.
         if group.divergence == nil { self.adoptUnconfirmed(pending, of: group) }
@@ -192,12 +203,31 @@ extension NodeCore {
 
     /// A snapshot is the newest that counts: the journal is told, and entries that nobody near needs go.
     func adopt(_ mark: SnapshotMark, _ standing: SnapshotStanding, of group: Group) {
-        group.checkpoint.durable = mark
-        group.checkpoint.standing = standing
+        self.name(mark, standing, of: group)
         self.effects.records.append(.snapshot(group.id, mark, standing))
         self.newMarks.append((group.id, mark.index))
         group.replica.compact(through: self.compactionIndex(of: group, mark), mark: mark)
         self.considerAttaching(group, after: mark)
+        self.restOnSnapshot(group)
+    }
+
+    /// A state on the disk rests on the snapshot that counts: that is the one which peers can repair. One that is being made anew
+    /// does so when it has come so far.
+    func restOnSnapshot(_ group: Group) {
+        guard let pages = group.checkpoint.pages, let state = group.paged, state.stored?.index ?? 0 < pages.index,
+            group.applyLimit != nil, group.appliedIndex >= pages.index
+        else { return }
+        state.rest(on: pages)
+        group.countedMemory = state.usedMemory
+    }
+
+    /// For a state that is made anew, and so passes its checkpoints again, or a log that ends at `index`. Did their snapshots still
+    /// wait, each would wait twice: the file would go with the older one, and the newer would come to count without it.
+    func dropPendingSnapshots(of group: Group, after index: LogIndex) {
+        for pending in group.checkpoint.pending where pending.mark.index > index {
+            self.effects.snapshots.append(.drop(group.id, index: pending.mark.index))
+        }
+        group.checkpoint.pending.removeAll { $0.mark.index > index }
     }
 
     /// How far the log may go, with a snapshot at `mark`. A peer that lags a little is served from the log: cheaper than a

@@ -149,6 +149,7 @@ extension NodeCore {
     private func adoptPending(_ pending: PendingSnapshot, _ standing: SnapshotStanding, of group: Group) {
         group.checkpoint.pending.removeAll { $0.mark.index <= pending.mark.index }
         group.checkpoint.durableSize = pending.size
+        group.checkpoint.pages = pending.pages
         self.adopt(pending.mark, standing, of: group)
         self.healedByCheckpoint(group, at: pending.mark.index)
         self.effects.events.append(.checkpointDone(group.id, pending.mark.index))
@@ -194,9 +195,10 @@ extension NodeCore {
         self.judge(group)
     }
 
-    /// Whether the newest snapshot may go to others: nobody is known to have come to another state there.
+    /// Whether the newest snapshot may go to others: nobody is known to have come to another state there. One with bad pages may: a
+    /// peer that lags asks only for those that have changed, and may then be the one who has the bad ones.
     func mayLend(_ index: LogIndex, of group: Group) -> Bool {
-        !(group.healing?.isOfRot ?? false) && self.mayLendBlocks(index, of: group)
+        (group.hasBadPages || !(group.healing?.isOfRot ?? false)) && self.mayLendBlocks(index, of: group)
     }
 
     // MARK: Judgement

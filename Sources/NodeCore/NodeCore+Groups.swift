@@ -112,8 +112,7 @@ extension NodeCore {
         group.confirmedAt = self.now
         if let mark = recovered?.snapshot, let standing = recovered?.standing {
             // The state at the mark comes block by block from its file: see `snapshotLoaded`.
-            group.checkpoint.durable = mark
-            group.checkpoint.standing = standing
+            self.name(mark, standing, of: group)
             group.namedIndex = mark.index
             group.checkpoint.lastIndex = mark.index
             group.incoming = IncomingSnapshot(
@@ -184,6 +183,7 @@ extension NodeCore {
     /// This node's copy goes. What still comes for it finds nobody.
     func close(_ group: Group) {
         self.groups.remove(at: self.groups.place(of: group.id))
+        self.namedSnapshotsVersion += 1
         for visitor in group.host?.visitors ?? [] { self.endVisit(of: visitor, to: group) }
         // What it wrote in this turn must not follow the record that it is gone: the journal would have it again.
         self.advanced.removeAll { $0 === group }

@@ -72,8 +72,11 @@ extension NodeCore {
         self.groups.compactMap { group in group.checkpoint.durable.map { (group.id, $0) } }
     }
 
-    /// Another one where `namedSnapshots` may be.
-    package var namedSnapshotsVersion: UInt64 { self.groups.reduce(0) { $0 + $1.checkpoint.durableVersion } }
+    /// The one place where that changes, but for a group's end.
+    func name(_ mark: SnapshotMark, _ standing: SnapshotStanding, of group: Group) {
+        (group.checkpoint.durable, group.checkpoint.standing) = (mark, standing)
+        self.namedSnapshotsVersion += 1
+    }
 
     /// The scrubber found something bad. `window`: since when it may have been so; 0 where that is not known.
     package func rotten(_ rot: Rot, window: Nanoseconds) {

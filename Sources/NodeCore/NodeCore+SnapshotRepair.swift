@@ -1,5 +1,6 @@
 import Catalog
 import Formats
+import PageStore
 package import Replication
 
 /// What a group does about a snapshot file of its own that is bad.
@@ -33,6 +34,8 @@ struct SnapshotHealing {
     /// When the leader was asked for a replacement last, and when that stage began.
     var leaderAsked: Instant?
     var stageBegan: Instant
+    /// With bad pages, as the leader: when it may ask another to lead, and the pause after that.
+    var handOver = (at: Instant(nanoseconds: 0), pause: Nanoseconds.seconds(5))
     /// The scrubber found it, and counts it.
     var isScrubbed = false
     /// It was said that nobody can help.
@@ -41,7 +44,8 @@ struct SnapshotHealing {
 
 /// Healing of snapshots. No wrong byte is ever loaded: a file is read back only if all its checksums are right and its
 /// mark is the one that the journal names. What is bad is first fetched from any peer with the same snapshot, as equal
-/// states give equal files; where nobody has it, the whole is replaced by a newer one of the leader's.
+/// states give equal files; where nobody has it, the whole is replaced by a newer one of the leader's. Pages that a file names
+/// count as its end. A state that rests on bad ones serves on with the others, until a replacement is there.
 ///
 /// A group without a state votes as ever, by its log, which is intact: who was promised what does not depend on what is
 /// applied. It lets others stand first (`Replica.isReluctant`); where it wins all the same, as its log may be the best,
@@ -229,17 +233,36 @@ extension NodeCore {
     private func askForReplacement(of group: Group) {
         guard let healing = group.healing, healing.stage == .replacing else { return }
         group.healing!.leaderAsked = self.now
-        if healing.lacksState {
+        if self.wantsReplacement(group) {
             // A snapshot before the base of our log would leave a gap: what lies between is gone here.
+            let least = healing.lacksState ? group.replica.log.baseIndex : group.checkpoint.durable?.index ?? 0
             if let leader = group.replica.leader, leader != self.configuration.me {
-                self.effects.messages.append(
-                    (leader.node, .snapshotWanted(group: group.id, atLeast: group.replica.log.baseIndex)))
+                self.effects.messages.append((leader.node, .snapshotWanted(group: group.id, atLeast: least)))
             }
         } else if group.isLeader {
             group.checkpoint.isWanted = true
         } else if let leader = group.replica.leader {
             self.effects.messages.append((leader.node, .checkpointWanted(group: group.id)))
         }
+    }
+
+    /// No checkpoint of its own state would help.
+    func wantsReplacement(_ group: Group) -> Bool {
+        guard let healing = group.healing else { return false }
+        return healing.lacksState || healing.stage == .replacing && group.hasBadPages
+    }
+
+    /// A snapshot is on the disk, with all its pages, that takes the place of a state with bad ones, and may be older. Not before:
+    ///
+    /// 1. One page is bad on all nodes. A follower gives its state up with the first piece of the leader's snapshot.
+    /// 2. That page never comes, and the follower serves nothing any more.
+    func giveUpState(of group: Group, for mark: SnapshotMark) {
+        group.healing!.lacksState = true
+        group.replica.isReluctant = true
+        self.abandonCheckpoint(of: group)
+        // That one's file is the one that has come.
+        group.checkpoint.pending.removeAll { $0.mark.index == mark.index }
+        self.dropPendingSnapshots(of: group, after: 0)
     }
 
     /// A replica has lost its state, or entries that nobody has in its log any more.
@@ -264,6 +287,9 @@ extension NodeCore {
     // MARK: Time
 
     func superviseHealing(of group: Group) {
+        if group.healing == nil, group.hasBadPages, group.divergence == nil, let index = group.paged?.stored?.index {
+            self.rotten(.snapshot(group.id, index: index, reason: "a page cannot be read"), window: 0)
+        }
         guard let healing = group.healing else { return }
         if healing.lacksState, group.isLeader, !self.peers.isEmpty,
             !group.replica.isTransferring
@@ -293,6 +319,12 @@ extension NodeCore {
             self.askForBlocks(of: group)
         case .replacing:
             if let incoming = group.incoming, incoming.from != self.configuration.me { return }
+            if group.hasBadPages, group.isLeader, !self.peers.isEmpty, self.now >= healing.handOver.at {
+                // Ever more seldom: the next leader may have the same trouble.
+                let pause = healing.handOver.pause
+                group.healing!.handOver = (self.now + pause, min(2 * pause, .seconds(300)))
+                _ = group.replica.transfer(to: nil, now: self.now, into: &group.effects)
+            }
             if self.now - healing.stageBegan >= Self.roundOfStage, !self.peers.isEmpty {
                 group.healing!.usesOld = true
                 return self.beginStage(.rebuilding, of: group)
@@ -318,6 +350,12 @@ extension NodeCore {
     /// A newer snapshot of our own state is durable: the bad one is not needed any more.
     func healedByCheckpoint(_ group: Group, at index: LogIndex) {
         guard let healing = group.healing, !healing.lacksState, index > healing.mark.index else { return }
+        guard !group.hasBadPages else {
+            // It has taken them over, as they have not changed.
+            group.healing!.mark = group.checkpoint.durable!
+            group.healing!.usesOld = true
+            return self.beginStage(.rebuilding, of: group)
+        }
         self.incidents.repaired(
             .rot, bytes: 0,
             action: "snapshot of \(group.id) at \(healing.mark.index) replaced by one at \(index)")

@@ -1,4 +1,5 @@
 import Formats
+package import PageStore
 package import Replication
 
 /// Snapshots between nodes: the leader sends the newest file's bytes in pieces to a replica whose log ends before the
@@ -160,6 +161,11 @@ extension NodeCore {
             return
         }
         if let incoming = group.incoming, incoming.machine != nil { return }
+        // A state that lives on meanwhile may be writing a file of that very name, or be about to.
+        let replacesState = piece.mark.index <= group.replica.commitIndex && group.healing?.lacksState == false
+        if replacesState, group.appliedIndex < piece.mark.index || group.checkpoint.running?.index == piece.mark.index {
+            return
+        }
         if group.incoming?.mark != piece.mark || group.incoming?.size != piece.size || piece.offset == 0 {
             guard piece.offset == 0 else {
                 self.reply(.more, to: member, group: group.id, index: piece.mark.index, nextOffset: 0)
@@ -170,6 +176,7 @@ extension NodeCore {
                 mark: piece.mark, from: member, term: piece.term, size: piece.size, lastHeard: self.now,
                 standing: piece.standing == .confirmed ? .confirmed : .lent)
         }
+        if replacesState { group.incoming?.replacesState = true }
         group.incoming?.lastHeard = self.now
         group.incoming?.from = member
         guard group.incoming?.isStaging == false else { return }
@@ -193,7 +200,11 @@ extension NodeCore {
         if isDamaged {
             group.incoming = nil
             self.reply(.damaged, to: from, group: id, index: index, nextOffset: 0)
-        } else if isWhole {
+        } else if isWhole, let incoming = group.incoming {
+            if incoming.replacesState, group.healing?.lacksState != true {
+                guard self.restores(incoming.mark, group) else { return group.incoming = nil }
+                self.giveUpState(of: group, for: incoming.mark)
+            }
             self.load(group)
         } else {
             self.reply(.more, to: from, group: id, index: index, nextOffset: nextOffset)
@@ -216,7 +227,8 @@ extension NodeCore {
 
     /// Whether a snapshot within our own log gives a group its state back: it is the one of the log's entry there.
     private func restores(_ mark: SnapshotMark, _ group: Group) -> Bool {
-        guard group.healing?.lacksState ?? false, group.incoming?.machine == nil else { return false }
+        guard self.wantsReplacement(group), group.incoming?.machine == nil else { return false }
+        guard group.healing!.lacksState || mark.index >= group.checkpoint.durable?.index ?? 0 else { return false }
         return group.replica.log.hash(at: mark.index) == mark.hash
     }
 
@@ -267,8 +279,10 @@ extension NodeCore {
     /// - Parameters:
     ///   - number: of the reading: what an earlier one still brings goes nowhere.
     ///   - digest: of all blocks, with the last.
+    ///   - pages: that the file names, with the last.
     package func snapshotLoaded(
-        _ id: GroupID, number: UInt64, block: UnsafeRawBufferPointer, isLast: Bool, digest: Hash128?
+        _ id: GroupID, number: UInt64, block: UnsafeRawBufferPointer, isLast: Bool, digest: Hash128?,
+        pages: StoredPages? = nil
     ) throws(SnapshotUnreadable) {
         guard let group = self.group(id), let incoming = group.incoming, incoming.loadNumber == number,
             let machine = incoming.machine
@@ -294,6 +308,7 @@ extension NodeCore {
         guard let sessions = group.incoming?.sessions else {
             throw SnapshotUnreadable(group: id, index: incoming.mark.index, reason: "it is empty")
         }
+        if let pages { (machine as? any PagedState)?.rest(on: pages) }
         try self.restore(
             UnsafeRawBufferPointer(start: nil, count: 0), isLast: true, into: machine, incoming.mark, of: id)
         guard let digest else { return }
@@ -340,8 +355,7 @@ extension NodeCore {
                 // The log has it already, and goes on from there: only the state was lost.
                 group.replica.compact(through: incoming.mark.index, mark: incoming.mark)
             }
-            group.checkpoint.durable = incoming.mark
-            group.checkpoint.standing = incoming.standing
+            self.name(incoming.mark, incoming.standing, of: group)
             group.checkpoint.pending.removeAll { $0.mark.index <= incoming.mark.index }
             self.effects.records.append(.snapshot(group.id, incoming.mark, incoming.standing))
             self.newMarks.append((group.id, incoming.mark.index))
@@ -351,6 +365,7 @@ extension NodeCore {
             self.afterJournal.append((incoming.from.node, .snapshotReply(reply)))
             self.answerFromSession(of: group)
         }
+        if group.checkpoint.durable?.index == incoming.mark.index { group.checkpoint.pages = group.paged?.stored }
         self.healed(group, by: incoming.mark)
         self.restored(group, incoming.mark, incoming.standing, digest: digest)
         self.effects.events.append(.snapshotInstalled(group.id, incoming.mark.index))

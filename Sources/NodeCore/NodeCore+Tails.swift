@@ -89,13 +89,7 @@ extension NodeCore {
         group.proposedIndex = min(group.proposedIndex, index)
         if let running = group.checkpoint.running, running.index > index { self.abandonCheckpoint(of: group) }
         let isAnew = group.appliedIndex > index || (group.appliedIndex == index && group.isMidEntry)
-        // A state that is made anew passes its checkpoints again. Did their snapshots still wait, each would wait twice: the file
-        // would go with the older one, and the newer would come to count without it.
-        let last = isAnew ? 0 : index
-        for pending in group.checkpoint.pending where pending.mark.index > last {
-            self.effects.snapshots.append(.drop(group.id, index: pending.mark.index))
-        }
-        group.checkpoint.pending.removeAll { $0.mark.index > last }
+        self.dropPendingSnapshots(of: group, after: isAnew ? 0 : index)
         group.digests.forget(self.configuration.me, after: index)
         if let divergence = group.divergence, divergence.index > index { self.forgetDivergence(of: group) }
         group.settledIndex = min(group.settledIndex, index)

@@ -106,6 +106,8 @@ package final class NodeCore {
     let startedAt: Instant
     var hasSaidUnproven = false
     var rot = RotRepair()
+    /// Another one where `namedSnapshots` may be.
+    package internal(set) var namedSnapshotsVersion: UInt64 = 0
     /// Numbers the readings of snapshot files.
     var loads: UInt64 = 0
     var ledgerCheckedAt = Instant(nanoseconds: 0)
@@ -186,8 +188,8 @@ package final class NodeCore {
     /// The earliest instant at which there is something to do without further input.
     package var deadline: Instant? {
         var earliest: Instant?
-        for group in self.groups {
-            if let deadline = group.deadline { earliest = min(earliest ?? deadline, deadline) }
+        for at in self.groups.indices {
+            if let deadline = self.groups[at].deadline { earliest = min(earliest ?? deadline, deadline) }
         }
         return earliest
     }
@@ -211,6 +213,7 @@ package final class NodeCore {
             self.considerReplacements(in: group)
             self.considerLeavers(in: group)
             self.considerSettling(group)
+            self.restOnSnapshot(group)
             self.superviseHealing(of: group)
             self.superviseHoles(of: group)
             self.superviseTail(of: group)
@@ -279,7 +282,9 @@ package final class NodeCore {
 
     /// Moves everything on that the inputs since `begin` made possible.
     package func endTurn() {
-        for group in self.groups where group.isDue || group.id <= .default { self.advance(group) }
+        // By index, here and in `deadline`: to take hold of each of a hundred idle groups was a twentieth of a turn.
+        let groups = self.groups
+        for at in groups.indices where groups[at].isDue || groups[at].id <= .default { self.advance(groups[at]) }
         self.followCatalog()
         self.followRecords()
         self.superviseRecords(isTick: false)

@@ -1,5 +1,6 @@
 package import Catalog
 package import Formats
+package import PageStore
 package import Replication
 
 /// What the core wants done. The shell owns one, empties it after each turn and lends it again.
@@ -90,6 +91,8 @@ package enum SnapshotAction: Sendable {
     case begin(GroupID, SnapshotMark)
     /// Answered by `snapshotBlockWritten`.
     case block(GroupID, [UInt8])
+    /// Pages of the state, of which those are written that have changed: answered in the same way.
+    case pages(GroupID, PageStretch)
     /// Make it durable and the newest: answered by `snapshotDurable` or `snapshotFailed`.
     case finish(GroupID)
     /// What was begun is not wanted.

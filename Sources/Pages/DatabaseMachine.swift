@@ -1,9 +1,11 @@
 import Formats
+package import PageStore
 package import Replication
 
 /// The state of a `database` space. Only effects are replicated: SQL runs where the client is, in the lane.
-package final class DatabaseMachine: StateMachine {
-    package private(set) var state = DatabaseState()
+package final class DatabaseMachine: PagedState {
+    package private(set) var state: DatabaseState
+    package private(set) var grownBytes = 0
     private var checkpoint: Checkpoint?
     private let views: DatabaseViews
     /// Runs SQL at this node.
@@ -12,6 +14,8 @@ package final class DatabaseMachine: StateMachine {
     private struct Checkpoint {
         var state: DatabaseState
         var position = Position.header
+        /// Pages that were handed over.
+        var written = 0
     }
 
     private enum Position {
@@ -20,10 +24,14 @@ package final class DatabaseMachine: StateMachine {
         case page(UInt32)
     }
 
-    package init(_ views: DatabaseViews) { self.views = views }
+    package init(_ views: DatabaseViews, cache: PageCache) {
+        (self.views, self.state) = (views, DatabaseState(cache: cache))
+    }
 
     package func apply(_ command: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {
-        self.state.apply(command, version: call.version).encode(to: &call.reply)
+        let before = self.state.pages.changedBytes
+        self.state.apply(command, version: call.version, index: call.index).encode(to: &call.reply)
+        self.grownBytes += self.state.pages.changedBytes - before
         self.observer?(self.state, false)
         return .done
     }
@@ -38,15 +46,42 @@ package final class DatabaseMachine: StateMachine {
         return .done
     }
 
-    package var usedMemory: Int { Int(self.state.pages.count) * Page.size }
+    /// Without the cache, which has a limit of its own.
+    package var usedMemory: Int { self.state.pages.changedBytes + (self.stored?.usedMemory ?? 0) }
+    package var size: Int { Int(self.state.pages.count) * Page.size }
+
+    // MARK: Pages on the disk
+
+    package var stored: StoredPages? { self.state.pages.stored }
+
+    package func rest(on pages: StoredPages) {
+        self.state.pages.rest(on: pages)
+        self.observer?(self.state, false)
+    }
+
+    package var checkpointBytes: Int {
+        self.state.pages.changedPages * Page.size + Int(self.state.pages.count) * PageName.bytes
+    }
+
+    package func nextPages(maxBytes: Int) -> PageStretch? {
+        guard let checkpoint, checkpoint.state.isPaged, checkpoint.written < checkpoint.state.pages.count else {
+            return nil
+        }
+        let pages = checkpoint.state.pages
+        let stretch = PageStretch(of: pages, from: checkpoint.written, count: Int(pages.count), maxBytes: maxBytes)
+        self.checkpoint!.written = stretch.positions.upperBound
+        return stretch
+    }
 
     // MARK: Checkpoints
 
     private enum BlockKind: UInt8 {
-        case header, part, pages
+        case header, part
+        /// All of them, before the state `isPaged`; and from then on the first, which is always in memory.
+        case pages, firstPage
     }
 
-    package func beginCheckpoint() { self.checkpoint = Checkpoint(state: self.state) }
+    package func beginCheckpoint() { (self.checkpoint, self.grownBytes) = (Checkpoint(state: self.state), 0) }
     package func cancelCheckpoint() { self.checkpoint = nil }
 
     package func nextBlock(maxBytes: Int) -> CheckpointBlock {
@@ -76,6 +111,9 @@ package final class DatabaseMachine: StateMachine {
 
     private func pages(from first: UInt32, _ maxBytes: Int) -> CheckpointBlock {
         let pages = self.checkpoint!.state.pages
+        guard !self.checkpoint!.state.isPaged else {
+            return self.hand(over: [BlockKind.firstPage.rawValue] + (pages.first.map { Array($0.buffer) } ?? []), nil)
+        }
         let count = pages.count
         guard first <= count else { return self.hand(over: [], nil) }
         let last = min(count, first + UInt32(max(1, (maxBytes - 5) / Page.size)) - 1)
@@ -83,13 +121,7 @@ package final class DatabaseMachine: StateMachine {
         block.reserveCapacity(5 + Int(last - first + 1) * Page.size)
         block.append(BlockKind.pages.rawValue)
         block.append(littleEndian: first)
-        for number in first...last {
-            if let page = pages[number] {
-                block.append(contentsOf: page.buffer)
-            } else {
-                block.append(contentsOf: repeatElement(0, count: Page.size))
-            }
-        }
+        for number in first...last { block += pages.pageInMemory(number)!.buffer }
         return self.hand(over: block, last < count ? .page(last + 1) : nil)
     }
 
@@ -100,6 +132,9 @@ package final class DatabaseMachine: StateMachine {
     }
 
     package func restore(_ block: UnsafeRawBufferPointer, isLast: Bool) throws {
+        if isLast, self.state.isPaged, Int(self.state.pages.count) != self.stored?.count ?? 0 {
+            throw MalformedBytes("a database's checkpoint does not name its pages")
+        }
         guard block.count > 0 else { return }
         var reader = ByteReader(block)
         switch BlockKind(rawValue: try reader.read(UInt8.self)) {
@@ -117,9 +152,12 @@ package final class DatabaseMachine: StateMachine {
             var number = try reader.read(UInt32.self)
             while reader.remaining > 0 {
                 guard number > 0, number <= PageTable.maxCount else { throw MalformedBytes("page \(number)") }
-                self.state.pages[number] = Page(bytes: try reader.take(Page.size).baseAddress!)
+                self.state.pages.set(number, to: Page(bytes: try reader.take(Page.size).baseAddress))
                 number += 1
             }
+        case .firstPage:
+            self.state.isPaged = true
+            if reader.remaining > 0 { self.state.pages.set(1, to: Page(bytes: try reader.take(Page.size).baseAddress)) }
         case nil:
             throw MalformedBytes("a block of a database's checkpoint")
         }

@@ -1,12 +1,12 @@
 import Formats
-import Replication
+package import Replication
 
 /// What every replica of a database has: its pages, and who may write. A value, so who has one keeps it as it is.
 package struct DatabaseState: Sendable {
     /// Bytes that the parts of one commit may take.
     package static let maxPartBytes = 512 << 20
 
-    package var pages = PageTable()
+    package var pages: PageTable
     package var lane = Lane()
     package var locks = AdvisoryLocks()
     package private(set) var notices = Notices()
@@ -23,21 +23,23 @@ package struct DatabaseState: Sendable {
     /// Of a commit that is larger than a command, and its number.
     var parts: [[UInt8]] = []
     var partsID: UInt64 = 0
-    /// Pages that were found to differ here from what the writer had: this copy is not to be read from. Not part of what
-    /// replicas compare, as the pages themselves are.
-    package var differing: [UInt32] = []
+    /// Its checkpoints name the pages, and do not hold them: from the first command in version 6 of entries on.
+    var isPaged = false
 
-    package init() {}
+    package init(cache: PageCache? = nil) { self.pages = PageTable(cache: cache) }
 
     /// Total: the same bytes do the same on every replica, or nothing.
-    /// - Parameter version: of the entry.
-    package mutating func apply(_ bytes: UnsafeRawBufferPointer, version: UInt16 = 5) -> DatabaseReply {
+    /// - Parameters:
+    ///   - version: of the entry.
+    ///   - index: of the entry.
+    package mutating func apply(_ bytes: UnsafeRawBufferPointer, version: UInt16, index: LogIndex) -> DatabaseReply {
+        if version >= 6 { self.isPaged = true }
         let stamps = version >= 5 || self.stamp != 0
         guard let command = try? DatabaseCommand(bytes), stamps || bytes[0] < DatabaseCommand.hasStamp else {
             return DatabaseReply(status: .refused, record: nil)
         }
         let (tenure, commits) = (self.lane.holder?.tenure, self.version)
-        let status = self.carryOut(command)
+        let status = self.carryOut(command, index)
         if stamps, self.version != commits { self.stamp(with: command) }
         if self.lane.holder?.tenure != tenure { self.parts = [] }
         return DatabaseReply(status: status, record: self.lane.record(of: command.writer))
@@ -53,7 +55,7 @@ package struct DatabaseState: Sendable {
         }
     }
 
-    private mutating func carryOut(_ command: DatabaseCommand) -> DatabaseReply.Status {
+    private mutating func carryOut(_ command: DatabaseCommand, _ index: LogIndex) -> DatabaseReply.Status {
         if command.action == .ask {
             self.lane.ask(command.writer)
             return .done
@@ -90,7 +92,7 @@ package struct DatabaseState: Sendable {
         case .commit, .commitAndRelease:
             if command.basis.parts == 0 { self.parts = [] }
             guard self.fits(command.basis, holder) else { return .over }
-            guard self.change(command.changes) else { return .refused }
+            guard self.change(command.changes, index) else { return .refused }
             self.lane.committed()
             if command.action == .commitAndRelease { self.lane.end() }
         }
@@ -102,24 +104,22 @@ package struct DatabaseState: Sendable {
             && (basis.parts == 0 || basis.id == self.partsID)
     }
 
-    private mutating func change(_ changes: UnsafeRawBufferPointer) -> Bool {
-        defer { self.parts = [] }
-        // All or nothing: the table is taken over once everything is in it.
-        var pages = self.pages
-        var differing: [UInt32] = []
-        do {
-            for part in self.parts {
-                differing += try part.withUnsafeBytes { bytes throws(MalformedBytes) in
-                    try PageChanges.apply(bytes, to: &pages)
-                }
-            }
-            differing += try PageChanges.apply(changes, to: &pages)
-        } catch {
+    private mutating func change(_ changes: UnsafeRawBufferPointer, _ index: LogIndex) -> Bool {
+        let parts = self.parts
+        self.parts = []
+        // All or nothing.
+        guard parts.allSatisfy({ $0.withUnsafeBytes(PageChanges.parses) }), PageChanges.parses(changes) else {
             return false
         }
-        self.pages = pages
+        for part in parts { part.withUnsafeBytes { self.write($0, index) } }
+        self.write(changes, index)
         self.version += 1
-        self.differing += differing
         return true
+    }
+
+    private mutating func write(_ parsed: UnsafeRawBufferPointer, _ index: LogIndex) {
+        for number in try! PageChanges.apply(parsed, to: &self.pages, index: index) {
+            self.pages.noteDifference(in: number)
+        }
     }
 }

@@ -1,64 +1,58 @@
 /// What a writer has executed on top of committed pages, and what of it no entry has yet.
 package struct Draft: Sendable {
     package private(set) var pages: PageTable
-    /// Pages changed since the last entry was made, as they were then.
-    private var old: [UInt32: Page?] = [:]
+    /// As the last entry that was made leaves them, and which have changed since.
+    private var sealed: PageTable
+    private var changed: Set<UInt32> = []
 
-    package init(on pages: PageTable = PageTable()) { self.pages = pages }
+    package init(on pages: PageTable = PageTable()) { (self.pages, self.sealed) = (pages.forDraft, pages) }
 
     /// Nothing was executed since the last entry was made.
-    package var isEmpty: Bool { self.old.isEmpty }
+    package var isEmpty: Bool { self.changed.isEmpty }
 
     /// Takes what one transaction wrote. O(pages written).
     package mutating func add(_ written: [UInt32: Page]) {
         let last = self.pages.count
-        for (number, page) in written {
-            self.keepOld(number)
-            self.pages[number] = page
-        }
+        for (number, page) in written { self.pages.set(number, to: page) }
+        self.changed.formUnion(written.keys)
         let count = self.pages.count
-        if count < last { for number in count + 1...last { self.keepOld(number) } }
+        if count < last { self.changed.formUnion(count + 1...last) }
         self.pages.dropBeyondEnd(last: last)
-    }
-
-    private mutating func keepOld(_ number: UInt32) {
-        if self.old.index(forKey: number) == nil { self.old[number] = .some(self.pages[number]) }
     }
 
     /// What the next entry changes: all that was added since the last one.
     package mutating func seal() -> Seal {
-        defer { self.old = [:] }
-        return Seal(old: self.old, pages: self.pages)
+        defer { (self.sealed, self.changed) = (self.pages, []) }
+        return Seal(before: self.sealed, after: self.pages, changed: self.changed)
     }
 
-    /// The entry of `seal` is committed, and in `committed`. What did not change since is from now on kept once, not in two
-    /// copies.
-    package mutating func adopt(_ seal: Seal, as committed: PageTable) {
-        for number in seal.old.keys {
-            guard let page = self.pages[number], page === seal.pages[number] else { continue }
-            self.pages[number] = committed[number]
-            // The same bytes: what comes next may be told from either.
-            if case .some(.some(let old)) = self.old[number], old === page { self.old[number] = committed[number] }
-        }
+    /// The last entry that was made is committed, and has left these pages. What was added since goes on top of them, so that
+    /// nothing is kept twice.
+    package mutating func adopt(_ committed: PageTable) {
+        let executed = self.pages
+        (self.pages, self.sealed) = (committed.forDraft, committed)
+        for number in self.changed { self.pages.take(number, from: executed) }
     }
 
     /// All that transactions changed between two entries.
     package struct Seal: Sendable {
-        fileprivate let old: [UInt32: Page?]
-        fileprivate let pages: PageTable
+        fileprivate let before: PageTable
+        fileprivate let after: PageTable
+        fileprivate let changed: Set<UInt32>
 
         /// Hands the changes over in pieces of about `size` bytes, in the order of pages: the first page, which tells how
-        /// many there are, comes first. Stops where `body` returns false.
+        /// many there are, comes first. Stops where `body` returns false. May wait for the disk.
         /// - Returns: the last piece; nil if it was stopped.
         package func encode(size: Int, _ body: ([UInt8]) -> Bool) -> [UInt8]? {
             var changes: [UInt8] = []
-            let count = self.pages.count
-            for number in self.old.keys.sorted() where number <= count {
+            let count = self.after.count
+            for number in self.changed.sorted() where number <= count {
                 if changes.count > size {
                     guard body(changes) else { return nil }
                     changes.removeAll(keepingCapacity: true)
                 }
-                PageChanges.append(number, from: self.old[number]!, to: self.pages[number] ?? Page(), to: &changes)
+                PageChanges.append(
+                    number, from: try? self.before.page(number), to: self.after.pageInMemory(number)!, to: &changes)
             }
             return changes
         }

@@ -1,4 +1,5 @@
 package import Formats
+package import Replication
 
 /// What one entry changes: for each page its number, the checksum of the whole page afterwards, and the changed ranges.
 ///
@@ -9,41 +10,17 @@ package enum PageChanges {
     private static let maxGap = 4
 
     /// Adds a page that went from `old` to `new`; nothing where they are equal.
+    /// - Parameter old: nil: not known.
     package static func append(_ number: UInt32, from old: Page?, to new: Page, to out: inout [UInt8]) {
         let start = out.count
-        let before = old?.bytes.assumingMemoryBound(to: UInt8.self)
-        let after = new.bytes.assumingMemoryBound(to: UInt8.self)
         out.append(littleEndian: number)
         out.append(littleEndian: CRC32C.of(new.buffer))
         out.append(littleEndian: UInt16(0))
         var count: UInt16 = 0
-        var first = -1
-        var last = -1
-        func close() {
-            guard first >= 0 else { return }
-            out.append(littleEndian: UInt16(first))
-            out.append(littleEndian: UInt16(last - first + 1))
-            out.append(contentsOf: UnsafeRawBufferPointer(start: new.bytes + first, count: last - first + 1))
+        Self.differences(from: old, to: new) { range in
+            PageRanges.append(range, of: new, to: &out)
             count += 1
         }
-        var at = 0
-        while at < Page.size {
-            // Most of a page is as it was: eight bytes at a time.
-            let word = new.bytes.load(fromByteOffset: at, as: UInt64.self)
-            if word == old?.bytes.load(fromByteOffset: at, as: UInt64.self) ?? 0 {
-                at += 8
-                continue
-            }
-            for position in at..<at + 8 where after[position] != before?[position] ?? 0 {
-                if first < 0 || position - last > Self.maxGap {
-                    close()
-                    first = position
-                }
-                last = position
-            }
-            at += 8
-        }
-        close()
         guard count > 0 else { return out.removeSubrange(start...) }
         withUnsafeBytes(of: count.littleEndian) { bytes in
             out[start + 8] = bytes[0]
@@ -51,31 +28,53 @@ package enum PageChanges {
         }
     }
 
-    /// - Returns: pages whose bytes are not afterwards what they were where the change was made: this replica had another
-    ///   page before.
+    private static func differences(from old: Page?, to new: Page, _ body: (Range<Int>) -> Void) {
+        guard let before = old?.buffer else { return body(0..<Page.size) }
+        let after = new.buffer
+        var (first, last) = (-1, -1)
+        // Most of a page is as it was: eight bytes at a time.
+        for at in stride(from: 0, to: Page.size, by: 8)
+        where before.load(fromByteOffset: at, as: UInt64.self) != after.load(fromByteOffset: at, as: UInt64.self) {
+            for position in at..<at + 8 where after[position] != before[position] {
+                if first < 0 || position - last > Self.maxGap {
+                    if first >= 0 { body(first..<last + 1) }
+                    first = position
+                }
+                last = position
+            }
+        }
+        if first >= 0 { body(first..<last + 1) }
+        withExtendedLifetime(old) {}
+    }
+
+    /// - Parameter index: of the entry.
+    /// - Returns: pages in memory whose bytes are not afterwards what they were where the change was made: this replica had another
+    ///   page before. Of the others that shows when they are read.
     package static func apply(
-        _ changes: UnsafeRawBufferPointer, to table: inout PageTable
+        _ changes: UnsafeRawBufferPointer, to table: inout PageTable, index: LogIndex
     ) throws(MalformedBytes) -> [UInt32] {
-        var reader = ByteReader(changes)
         var different: [UInt32] = []
         let last = table.count
+        try Self.read(changes) { number, checksum, ranges in
+            // No snapshot would have it.
+            guard number == 1 || number <= table.count else { return }
+            if !table.write(ranges, over: number, checksum: checksum, index: index) { different.append(number) }
+        }
+        table.dropBeyondEnd(last: last, index: index)
+        return different
+    }
+
+    /// Whether `apply` would take all of it.
+    static func parses(_ changes: UnsafeRawBufferPointer) -> Bool { (try? Self.read(changes) { _, _, _ in }) != nil }
+
+    private static func read(
+        _ changes: UnsafeRawBufferPointer, _ body: (_ number: UInt32, _ checksum: UInt32, PageRanges) -> Void
+    ) throws(MalformedBytes) {
+        var reader = ByteReader(changes)
         while reader.remaining > 0 {
             let number = try reader.read(UInt32.self)
             guard number > 0, number <= PageTable.maxCount else { throw MalformedBytes("page \(number)") }
-            let checksum = try reader.read(UInt32.self)
-            let page = Page(copying: table[number])
-            for _ in 0..<(try reader.read(UInt16.self)) {
-                let offset = Int(try reader.read(UInt16.self))
-                let bytes = try reader.take(Int(try reader.read(UInt16.self)))
-                guard offset + bytes.count <= Page.size else { throw MalformedBytes("a range beyond its page") }
-                if let source = bytes.baseAddress {
-                    (page.bytes + offset).copyMemory(from: source, byteCount: bytes.count)
-                }
-            }
-            if CRC32C.of(page.buffer) != checksum { different.append(number) }
-            table[number] = page
+            body(number, try reader.read(UInt32.self), try PageRanges(&reader))
         }
-        table.dropBeyondEnd(last: last)
-        return different
     }
 }

@@ -1,6 +1,5 @@
 import CKintsugi
 import Glibc
-import Synchronization
 
 /// Memory for pages, of all databases of a process. The system's allocator grows by one page at a time, with a call and a fault for
 /// each: that was half of the time that a large database took to start.
@@ -17,14 +16,14 @@ enum PagePool {
         var free: UnsafeMutableRawPointer?
     }
 
-    private struct State: @unchecked Sendable {
-        // @unchecked: chunks' heads and free pages are touched under the lock alone.
+    /// Chunks' heads and free pages are touched under its lock alone.
+    private struct State {
         /// Chunks that are not full.
         var open: [UnsafeMutablePointer<Head>] = []
         var chunks = 0
     }
 
-    private static let state = Mutex(State())
+    private static let state = Locked(State())
 
     /// O(1).
     static func take() -> UnsafeMutableRawPointer {

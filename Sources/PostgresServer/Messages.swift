@@ -39,6 +39,10 @@ struct MessageReader {
             throw ProtocolViolation(message: "invalid string in message")
         }
         defer { self.place = end + 1 }
+        // As names of portals and statements are, in each message: validating is slow.
+        if self.body[self.place..<end].allSatisfy({ $0 < 0x80 }) {
+            return String(decoding: self.body[self.place..<end], as: UTF8.self)
+        }
         guard let text = String(validating: self.body[self.place..<end], as: UTF8.self) else {
             throw PostgresError("22021", "invalid byte sequence for encoding \"UTF8\"")
         }

@@ -58,8 +58,9 @@ struct PostgresError: Error {
                 hint: "Run it again.")
         case .unreachable:
             self.init(
-                "57P03", "nothing was written: no majority of the nodes could be reached in time",
-                hint: "`kintsugi status` tells which nodes are there.")
+                "57P03",
+                "nothing was written: no majority of the nodes could be reached in time, or this node's copy is behind",
+                hint: "`kintsugi status` tells which nodes are there, and which are sick or catching up.")
         case .diskFull:
             self.init(
                 "53100", "nothing was written: the disks of a majority of the nodes are full, or refuse; reads go on",
@@ -89,6 +90,10 @@ struct PostgresError: Error {
             self.init(
                 "25006", "the database \"postgres\" holds nothing of its own",
                 hint: "CREATE DATABASE makes one that does; connect to that.")
+        case .unreadable:
+            self.init(
+                "58030", "a page of the database is bad on this node's disk, and no other node has sent it in time",
+                hint: "Connect to another node. `kintsugi incidents` tells of the repair.")
         case .damaged:
             self.init(
                 "58030", "this node's copy of the database is damaged; it is being repaired",
@@ -135,6 +140,10 @@ struct PostgresError: Error {
 
     /// SQLite's words in PostgreSQL's.
     private init(_ error: SQLiteError) {
+        if let cause = error.cause {
+            self.init(cause)
+            return
+        }
         let text = error.message
         if let own = FunctionError(text) {
             self.init(own.code, own.message)

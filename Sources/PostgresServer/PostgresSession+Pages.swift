@@ -7,16 +7,13 @@ extension PostgresSession {
     /// One message a page, all of one moment. Writers go on.
     func copyPagesOut() throws {
         self.beginUnit()
-        let pages = try self.sql.committedPages()
         self.announcePages("H")
-        for number in 1..<pages.count + 1 {
-            self.out.message("d") { buffer in
-                if let page = pages[number] { buffer.raw(page.buffer) } else { buffer.raw(Page().buffer) }
-            }
+        let count = try self.sql.readPages { page in
+            self.out.message("d") { $0.raw(page.buffer) }
             try self.flushIfLong()
         }
         self.out.message("c")
-        self.complete("COPY \(pages.count)")
+        self.complete("COPY \(count)")
     }
 
     /// In one transaction, into a database without tables.

@@ -185,7 +185,12 @@ extension PostgresSession {
                 throw PostgresError("25001", "VACUUM cannot run inside a transaction block")
             }
             self.beginUnit()
-            try self.sql.vacuum()
+            if try !self.sql.vacuum() {
+                self.notice(
+                    "01000",
+                    "the database is not rewritten, as it holds more than \(SQLiteConnection.maxVacuumedBytes >> 20) MiB: its free pages are used again all the same"
+                )
+            }
             self.block = .idle
             self.complete("VACUUM")
         case .listen(let channel):

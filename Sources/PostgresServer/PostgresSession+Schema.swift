@@ -19,7 +19,7 @@ extension PostgresSession {
         var version = SchemaVersion(
             connection: self.sql.connections,
             cookie: try self.sql.committedSchema ?? self.value(of: "PRAGMA main.schema_version"),
-            zone: self.settings.zone.name, path: self.settings.value("search_path") ?? "")
+            zone: self.settings.zone.name, path: self.settings.searchPath)
         if !self.temporary.isEmpty { version.temporary = try self.value(of: "PRAGMA temp.schema_version") }
         return version
     }

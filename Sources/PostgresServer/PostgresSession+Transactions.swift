@@ -80,7 +80,7 @@ extension PostgresSession {
     /// - Returns: what the client is to hear: where what the transaction has read never was, its error means nothing.
     func fail(_ error: any Error) -> any Error {
         guard self.block != .failed else { return error }
-        var error = error
+        var error = (error as? SQLiteError)?.cause ?? error
         let keepsSavepoints = self.block == .open && self.sql.hasSavepoints && !(error is DatabaseError)
         if !keepsSavepoints {
             do { try self.sql.rollback() } catch let other { error = other }

@@ -93,6 +93,8 @@ final class PostgresSession {
     /// Bytes that are gathered before they are sent; and that may be, where nothing may be sent before its commit.
     static let flushBytes = 64 << 10
     static let maxHeldBytes = 64 << 20
+    /// The client was told that it may ask, and has said nothing since.
+    private var isBetweenQueries = false
     private static let maxMessageBytes = 128 << 20
     private static let maxStartupBytes = 10_000
 
@@ -168,13 +170,26 @@ final class PostgresSession {
 
     func read() throws -> ClientMessage {
         try self.endIdleness()
-        if self.block == .idle, let mailbox { mailbox.whileSilent { _ = self.stream.awaitBytes(milliseconds: 0) } }
+        if self.block == .idle {
+            if let mailbox { mailbox.whileSilent(self.awaitClient) } else { self.awaitClient() }
+        }
+        self.isBetweenQueries = false
         let head = try self.stream.read(5)
         let length = head[1...].reduce(0) { $0 << 8 | Int($1) }
         guard length >= 4, length <= Self.maxMessageBytes else {
             throw ProtocolViolation(message: "invalid message length")
         }
         return ClientMessage(kind: head[0], body: try self.stream.read(length - 4))
+    }
+
+    /// A pool's connection may be silent for days, and is not to keep the pages of before.
+    private func awaitClient() {
+        // As within transactions, so that the socket is not told another limit each time.
+        var pause = 500
+        while !self.stream.awaitBytes(milliseconds: pause) {
+            if self.isBetweenQueries { try? self.sql?.letGo() }
+            pause = 10_000
+        }
     }
 
     /// How long a client may be silent while it holds the right to write and others wait for it.
@@ -246,7 +261,7 @@ final class PostgresSession {
             self.block == .open
                 ? "idle in transaction" : self.block == .failed ? "idle in transaction (aborted)" : "idle")
         try self.flush()
-        self.isPastReturn = false
+        (self.isPastReturn, self.isBetweenQueries) = (false, true)
     }
 
     func notice(_ code: String, _ message: String) {

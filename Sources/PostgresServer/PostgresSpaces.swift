@@ -56,7 +56,7 @@ package final class PostgresSpaces: SpaceServer {
     }
 
     package func misses(_ node: NodeID) { self.running?.databases.misses(node) }
-    package func spacesChanged() { self.running?.databases.followStrategies() }
+    package func spacesChanged() { self.running?.databases.followCatalog() }
 
     // MARK: Quarantine
 

@@ -20,6 +20,7 @@ struct Settings {
         var lock = 0
         var isPinned = false
         var isReadOnly = false
+        var searchPath = Settings.defaults["search_path"]!
 
         init() {}
 
@@ -28,6 +29,7 @@ struct Settings {
             self.statement = limit("statement_timeout")
             self.idle = limit("idle_in_transaction_session_timeout")
             self.lock = limit("lock_timeout")
+            self.searchPath = settings.value("search_path") ?? ""
             self.isPinned = PostgresLanguage.isPinned(settings.value("transaction_isolation") ?? "")
             self.isReadOnly = ["on", "true", "yes", "1"].contains(
                 settings.value("transaction_read_only")?.lowercased() ?? "")
@@ -151,5 +153,6 @@ struct Settings {
     var advisoryDeadline: Deadline { Self.deadline(self.limits.lock) }
     var isPinned: Bool { self.limits.isPinned }
     var isReadOnly: Bool { self.limits.isReadOnly }
+    var searchPath: String { self.limits.searchPath }
     var readsStale: Bool { self.value("kintsugi.read") == "stale" }
 }

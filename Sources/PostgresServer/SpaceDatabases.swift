@@ -38,15 +38,18 @@ final class SpaceDatabases: DatabaseDirectory {
     }
 
     /// On the core loop.
-    func followStrategies() {
+    func followCatalog() {
         for (group, database) in self.opened.withLock({ $0 }) {
             database.expectLosses(self.spaces.value.mayLoseWrites(group))
+            guard self.spaces.value.isDropped(group) else { continue }
+            self.opened.withLock { $0[group] = nil }
+            database.finish(.dropped)
         }
     }
 
     func database(named name: String) throws(DatabaseError) -> Database? {
         guard let group = try self.group(of: name) else { return name == "postgres" ? self.lobby : nil }
-        defer { _ = self.onLoop { self.followStrategies() } }
+        defer { _ = self.onLoop { self.followCatalog() } }
         return self.opened.withLock { opened in
             if let database = opened[group] { return database }
             let database = Database(

@@ -64,10 +64,7 @@ struct BankClient {
         self.session.isPinned = kind == .serializable
         if self.bug == .keepsConnections { self.session.trustConnection() }
         do {
-            guard kind != .vacuum else {
-                try self.session.vacuum()
-                return true
-            }
+            guard kind != .vacuum else { return try self.session.vacuum() }
             var list: [Int]
             if kind == .write || kind == .lockedRead {
                 try self.session.beginWriting()
@@ -97,11 +94,16 @@ struct BankClient {
             guard !threads.isDead else { return false }
             load.history.saw(list, after: kind == .staleRead ? 0 : least, at: self.process.node.number)
             return true
-        } catch let error as DatabaseError {
+        } catch let thrown {
+            guard let error = thrown as? DatabaseError ?? (thrown as? SQLiteError)?.cause else { throw thrown }
             self.session.abandon()
             if let number, error != .unknown, !threads.isDead { load.history.refused.insert(number) }
             if error == .damaged {
                 throw Violation(.equalStates, "node \(self.process.node.number) has pages that no writer had")
+            }
+            if error == .unreadable, !self.process.node.hasPageRot {
+                throw Violation(
+                    .snapshotReadable, "node \(self.process.node.number) cannot read a page that never rotted")
             }
             return false
         }

@@ -53,6 +53,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case answersBeforePredecessors = "answers-before-predecessors"
     case sealsHalves = "seals-halves"
     case takesSilenceForNo = "takes-silence-for-no"
+    case namesUnsyncedPages = "names-unsynced-pages"
 
     var concernsSpaces: Bool { self == .forgetsDrops || self == .retiresByInference }
 
@@ -113,6 +114,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .overlooksOldPrograms: "Entries of a new version are written while a node has the program of before."
         case .keepsConnections: "A connection to SQLite, with its cache, outlives transactions that never were."
         case .answersBeforePredecessors: "A transaction ends well before those are committed whose rows it has read."
+        case .namesUnsyncedPages: "A snapshot counts before the pages that it names are durable."
         case .sealsHalves: "An entry is made in the middle of a transaction."
         case .takesSilenceForNo: "A commit whose answer is lost counts as one that never was."
         case .breaksInvariant: "After a restart an invariant of the code itself breaks: the process dies of it."
@@ -133,7 +135,9 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     var workload: Workload {
         if self == .followsOneClock { return .locks }
         if self == .confirmsByApplied { return .writes }
-        if [.keepsConnections, .answersBeforePredecessors, .sealsHalves, .takesSilenceForNo].contains(self) {
+        if [.keepsConnections, .answersBeforePredecessors, .sealsHalves, .takesSilenceForNo, .namesUnsyncedPages]
+            .contains(self)
+        {
             return .database
         }
         return self.isOfMachine || self == .publishesAtOnce ? .applications : .mixed

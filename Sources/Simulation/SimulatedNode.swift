@@ -117,6 +117,8 @@ final class SimulatedNode {
     /// Snapshots that the journal may name and whose files are gone: older marks name them again, since rot took the newest
     /// mark; or they were put aside, as a majority has another state there.
     var goneSnapshots: [GroupID: LogIndex] = [:]
+    /// Files of a database have rotted on this disk, at some time.
+    var hasPageRot = false
     /// Its journal was hit by one bad sector alone, since its journal was last without damage.
     var wasHitBySingleRot = false
     /// Small files that are what rot made of them, until they are written again.

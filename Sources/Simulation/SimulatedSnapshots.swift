@@ -1,18 +1,19 @@
 import Formats
 import NodeCore
+import PageStore
 import Replication
 
 /// A node's snapshot files on a simulated disk: what `SnapshotStore` does on its thread, one piece of work at a time.
 struct SimulatedSnapshots {
     enum Done {
         case blockWritten(GroupID)
-        case durable(GroupID, LogIndex, digest: Hash128)
+        case durable(GroupID, LogIndex, digest: Hash128, pages: StoredPages?)
         case failed(GroupID, LogIndex)
         case notStaged(GroupID, LogIndex)
         case read(GroupID, LogIndex, offset: UInt64, size: UInt64, bytes: [UInt8]?, for: MemberID)
         case staged(GroupID, LogIndex, nextOffset: UInt64, isWhole: Bool, isDamaged: Bool)
         /// All blocks in order; nil where the file is gone or bad.
-        case loaded(GroupID, LogIndex, number: UInt64, blocks: [[UInt8]]?, digest: Hash128)
+        case loaded(GroupID, LogIndex, number: UInt64, blocks: [[UInt8]]?, digest: Hash128, pages: StoredPages?)
         case peerRunsReplaced(UInt64, isDurable: Bool)
         case openIncidentsReplaced(UInt64, isDurable: Bool)
         case rewritten(NodeFile, bytes: Int?)
@@ -45,6 +46,16 @@ struct SimulatedSnapshots {
         var framing: SnapshotFraming
         var digest: SnapshotDigest
         var hasFailed: Bool
+        var pages: PageWriteBack?
+    }
+
+    private struct Staging {
+        var group: GroupID
+        var index: LogIndex
+        var name: String
+        var file: SimulatedDisk.File
+        var end: SnapshotEnd
+        var pages: PageGathering?
     }
 
     /// Bytes of a file sent at once. Small, so that transfers take several steps.
@@ -52,12 +63,15 @@ struct SimulatedSnapshots {
 
     let disk: SimulatedDisk
     let hashKey: HashKey
+    let shelves: PageShelves
     var repairing: [Repairing] = []
     private var work: [Work] = []
     private var writing: [Writing] = []
-    private var staging: [(group: GroupID, index: LogIndex, name: String, file: SimulatedDisk.File)] = []
+    private var staging: [Staging] = []
 
-    init(disk: SimulatedDisk, hashKey: HashKey) {
+    init(disk: SimulatedDisk, hashKey: HashKey, bug: PlantedBug?) {
+        self.shelves = PageShelves(
+            in: SimulatedPageDirectory(disk: disk, skipsSyncs: bug == .namesUnsyncedPages), key: hashKey)
         self.disk = disk
         self.hashKey = hashKey
         for name in disk.list("snapshots/") where name.hasSuffix(".part") { disk.remove(name) }
@@ -66,7 +80,9 @@ struct SimulatedSnapshots {
     mutating func add(_ work: Work) { self.work.append(work) }
     var hasWork: Bool { !self.work.isEmpty }
 
-    static func name(_ group: GroupID, _ index: LogIndex) -> String { "snapshots/\(group.rawValue)-\(index).snapshot" }
+    static func name(_ group: GroupID, _ index: LogIndex) -> String {
+        SimulatedPageDirectory.path + SnapshotFormat.name(group, index)
+    }
 
     /// Does the oldest piece of work.
     mutating func perform() -> Done? {
@@ -96,6 +112,7 @@ struct SimulatedSnapshots {
             return .rewritten(file, bytes: self.replace(file.rawValue, bytes) ? bytes.count : nil)
         case .removeOlder(let group, let index, let kept):
             self.removeOlder(group, than: index, keeping: kept)
+            self.shelves.tidy(group, isDropped: index == .max)
             return nil
         case .action(let action):
             return self.perform(action)
@@ -125,9 +142,18 @@ struct SimulatedSnapshots {
         case .block(let group, let bytes):
             if let at = self.writing.firstIndex(where: { $0.group == group }) {
                 if !self.disk.takesSnapshots { self.writing[at].hasFailed = true }
-                let framed = self.writing[at].framing.frame(bytes)
-                self.writing[at].digest.add(bytes)
-                self.disk.write(self.writing[at].file, framed, at: self.writing[at].file.bytes.count)
+                Self.append(bytes, to: &self.writing[at], on: self.disk)
+            }
+            return .blockWritten(group)
+        case .pages(let group, let stretch):
+            if let at = self.writing.firstIndex(where: { $0.group == group && !$0.hasFailed }) {
+                do {
+                    let pages = try self.writing[at].pages ?? PageWriteBack(on: self.shelves.shelf(of: group))
+                    self.writing[at].pages = pages
+                    try pages.write(stretch)
+                } catch {
+                    self.writing[at].hasFailed = true
+                }
             }
             return .blockWritten(group)
         case .finish(let group):
@@ -136,28 +162,17 @@ struct SimulatedSnapshots {
             self.drop(group)
             return nil
         case .read(let group, let index, let offset, let member):
-            guard let file = self.disk.file(Self.name(group, index)), offset < UInt64(file.bytes.count) else {
-                return .read(group, index, offset: offset, size: 0, bytes: nil, for: member)
-            }
-            let end = min(file.bytes.count, Int(offset) + Self.stretchBytes)
-            return .read(
-                group, index, offset: offset, size: UInt64(file.bytes.count),
-                bytes: Array(file.bytes[Int(offset)..<end]),
-                for: member)
+            let (bytes, size) = self.piece(group, index, at: offset)
+            return .read(group, index, offset: offset, size: UInt64(size), bytes: bytes, for: member)
         case .stage(let piece, _):
             return self.stage(piece)
         case .load(let group, let mark, let number):
-            guard let file = self.disk.file(Self.name(group, mark.index)),
-                let found = try? SnapshotFormat.read(file.bytes), found.mark == mark
-            else {
-                return .loaded(group, mark.index, number: number, blocks: nil, digest: .zero)
-            }
-            var digest = SnapshotDigest(key: self.hashKey)
-            for block in found.blocks { digest.add(block) }
-            return .loaded(group, mark.index, number: number, blocks: found.blocks, digest: digest.value)
+            return self.load(group, mark, number)
+                ?? .loaded(group, mark.index, number: number, blocks: nil, digest: .zero, pages: nil)
         case .setAside(let group, let index), .drop(let group, let index):
             self.disk.remove(Self.name(group, index))
             self.disk.syncDirectory()
+            self.shelves.tidy(group)
             return nil
         case .keepTail(let group, let index, let name, let bytes):
             return .tailKept(group, after: index, isDurable: self.replace("quarantine/" + name, bytes))
@@ -170,16 +185,38 @@ struct SimulatedSnapshots {
         }
     }
 
+    private func load(_ group: GroupID, _ mark: SnapshotMark, _ number: UInt64) -> Done? {
+        guard let file = self.disk.file(Self.name(group, mark.index)), let found = Self.contents(of: file.bytes),
+            found.mark == mark
+        else { return nil }
+        var digest = SnapshotDigest(key: self.hashKey)
+        for block in found.blocks { digest.add(block) }
+        var pages: StoredPages?
+        if !found.list.isEmpty {
+            for block in found.list.blocks { digest.add(block) }
+            pages = try? self.shelves.shelf(of: group).pages(of: found.list, at: mark.index)
+            if pages == nil { return nil }
+        }
+        return .loaded(group, mark.index, number: number, blocks: found.blocks, digest: digest.value, pages: pages)
+    }
+
+    private static func append(_ block: [UInt8], to file: inout Writing, on disk: SimulatedDisk) {
+        file.digest.add(block)
+        disk.write(file.file, file.framing.frame(block), at: file.file.bytes.count)
+    }
+
     private mutating func finish(_ group: GroupID) -> Done? {
         guard let at = self.writing.firstIndex(where: { $0.group == group }) else { return nil }
-        let done = self.writing.remove(at: at)
-        guard !done.hasFailed, self.disk.takesSnapshots else {
+        var done = self.writing.remove(at: at)
+        let pages = done.hasFailed ? nil : try? done.pages?.finish(at: done.mark.index)
+        guard !done.hasFailed, self.disk.takesSnapshots, pages != nil || done.pages == nil else {
             self.disk.remove(done.name)
             return .failed(group, done.mark.index)
         }
+        if let pages { for block in pages.list.blocks { Self.append(block, to: &done, on: self.disk) } }
         self.disk.write(done.file, done.framing.footer, at: done.file.bytes.count)
         self.publish(done.file, done.name, group, done.mark.index)
-        return .durable(group, done.mark.index, digest: done.digest.value)
+        return .durable(group, done.mark.index, digest: done.digest.value, pages: pages)
     }
 
     func publish(_ file: SimulatedDisk.File, _ part: String, _ group: GroupID, _ index: LogIndex) {
@@ -216,23 +253,58 @@ struct SimulatedSnapshots {
                 self.disk.remove(file.name)
             }
             self.staging.removeAll { $0.group == piece.group }
-            self.staging.append((piece.group, index, part, self.disk.create(part)))
+            self.staging.append(
+                Staging(
+                    group: piece.group, index: index, name: part, file: self.disk.create(part),
+                    end: SnapshotEnd(piece.mark)))
         }
         guard let at = self.staging.firstIndex(where: { $0.group == piece.group && $0.index == index }) else {
             return .staged(piece.group, index, nextOffset: 0, isWhole: false, isDamaged: true)
         }
-        let file = self.staging[at].file
-        self.disk.write(file, piece.bytes, at: Int(piece.offset))
-        let next = piece.offset + UInt64(piece.bytes.count)
-        guard next >= piece.size else {
-            return .staged(piece.group, index, nextOffset: next, isWhole: false, isDamaged: false)
-        }
-        self.staging.remove(at: at)
-        guard let found = try? SnapshotFormat.read(file.bytes), found.mark == piece.mark else {
-            self.disk.remove(part)
+        do {
+            if let next = try self.take(piece, at) {
+                return .staged(piece.group, index, nextOffset: next, isWhole: false, isDamaged: false)
+            }
+            try self.staging[at].pages?.finish()
+            self.publish(self.staging.remove(at: at).file, part, piece.group, index)
+            return .staged(piece.group, index, nextOffset: piece.size, isWhole: true, isDamaged: false)
+        } catch {
+            self.disk.remove(self.staging.remove(at: at).name)
+            guard error is MalformedBytes else { return .notStaged(piece.group, index) }
             return .staged(piece.group, index, nextOffset: 0, isWhole: false, isDamaged: true)
         }
-        self.publish(file, part, piece.group, index)
-        return .staged(piece.group, index, nextOffset: next, isWhole: true, isDamaged: false)
+    }
+
+    /// - Returns: where the next piece is to begin; nil: all is there.
+    private mutating func take(_ piece: SnapshotPiece, _ at: Int) throws -> UInt64? {
+        if let pages = self.staging[at].pages { return try pages.take(piece) }
+        let file = self.staging[at].file
+        self.disk.write(file, piece.bytes, at: Int(piece.offset))
+        let next = Int(piece.offset) + piece.bytes.count
+        guard next >= piece.size || self.staging[at].end.isAt(next, read: { Array(file.bytes[$0..<$0 + $1]) }) else {
+            return UInt64(next)
+        }
+        guard let found = Self.contents(of: file.bytes) else { throw MalformedBytes("its blocks do not check") }
+        self.staging[at].pages = try PageGathering(of: piece, found.mark, found.list, on: self.shelves)
+        return self.staging[at].pages?.wanted
+    }
+
+    /// Of the file, or of the pages that follow it. Bytes nil where they are bad, or beyond the end.
+    func piece(_ group: GroupID, _ index: LogIndex, at offset: UInt64) -> (bytes: [UInt8]?, size: Int) {
+        guard let file = self.disk.file(Self.name(group, index))?.bytes else { return (nil, 0) }
+        let pages = self.shelves.pages(of: group, at: index)
+        let bytes =
+            offset < UInt64(file.count)
+            ? Array(file[Int(offset)...].prefix(Self.stretchBytes))
+            : pages?.bytes(at: offset - UInt64(file.count), atMost: 2 * Self.stretchBytes)
+        return (bytes, file.count + (pages?.count ?? 0) * PageName.pageBytes)
+    }
+
+    /// Of a good file.
+    static func contents(of file: [UInt8]) -> (mark: SnapshotMark, blocks: [[UInt8]], list: PageList)? {
+        var list = PageList()
+        guard let found = try? SnapshotFormat.read(file), let blocks = try? found.blocks.filter({ try !list.take($0) })
+        else { return nil }
+        return (found.mark, blocks, list)
     }
 }

@@ -53,8 +53,10 @@ extension World {
         let hasApplications = self.options.workload == .applications
         let (bug, number) = (self.options.bug, UInt64(node.number))
         let views = self.database?.views
+        // In most runs too small for the database.
+        let pages = PageCache(bytes: [1, 5, 100][Int(self.options.seed % 3)] * Page.size)
         return { kind, _ in
-            if kind == .database { return DatabaseMachine(views!) }
+            if kind == .database { return DatabaseMachine(views!, cache: pages) }
             let cache = CacheMachine(shardCount: 16, hashKey: hashKey)
             cache.notifies = true
             guard hasApplications else { return cache }

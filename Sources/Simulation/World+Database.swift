@@ -137,9 +137,12 @@ extension World {
         for (node, state) in zip(self.present, states) {
             let numbers = stride(from: 1, through: max(pages.count, state.pages.count), by: 1)
             let other =
-                state.differing.first
+                state.pages.differing
                 ?? numbers.first { number in
-                    !(state.pages[number] ?? Page()).buffer.elementsEqual((pages[number] ?? Page()).buffer)
+                    guard let own = try? state.pages.page(number), let first = try? pages.page(number) else {
+                        return true
+                    }
+                    return !own.buffer.elementsEqual(first.buffer)
                 }
             if let other {
                 throw Violation(.equalStates, "node \(node.number) has another page \(other) of the database")

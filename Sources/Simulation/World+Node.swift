@@ -58,7 +58,7 @@ extension World {
         self.noteGoneSnapshots(node, found, expected: journal.durable)
         node.expected = [journal.durable]
         node.journal = journal
-        node.snapshots = SimulatedSnapshots(disk: node.disk, hashKey: HashKey(self.cluster))
+        node.snapshots = SimulatedSnapshots(disk: node.disk, hashKey: HashKey(self.cluster), bug: self.options.bug)
         node.isRetryArmed = false
         node.isSnapshotBusy = false
         node.isStopping = false
@@ -525,16 +525,16 @@ extension World {
             core.fileRewritten(file, bytes: bytes)
         case .blockWritten(let group):
             core.snapshotBlockWritten(group)
-        case .durable(let group, let index, let digest):
+        case .durable(let group, let index, let digest, let pages):
             self.note(.snapshotDone, node, group.rawValue, index)
-            core.snapshotDurable(group, index: index, digest: digest)
+            core.snapshotDurable(group, index: index, digest: digest, pages: pages)
         case .failed(let group, let index): core.snapshotFailed(group, index: index)
         case .notStaged(let group, let index): core.snapshotNotStaged(group, index: index)
         case .read(let group, let index, let offset, let size, let bytes, let member):
             core.snapshotRead(group, index: index, offset: offset, size: size, bytes: bytes, for: member)
         case .staged(let group, let index, let next, let isWhole, let isDamaged):
             core.snapshotStaged(group, index: index, nextOffset: next, isWhole: isWhole, isDamaged: isDamaged)
-        case .loaded(let group, let index, let number, let blocks, let digest):
+        case .loaded(let group, let index, let number, let blocks, let digest, let pages):
             guard let blocks else {
                 try self.checkUnreadable(node, group, index)
                 core.snapshotUnreadable(group, number: number, reason: "it is gone or bad")
@@ -548,7 +548,7 @@ extension World {
                 }
                 try core.snapshotLoaded(
                     group, number: number, block: UnsafeRawBufferPointer(start: nil, count: 0), isLast: true,
-                    digest: digest)
+                    digest: digest, pages: pages)
             } catch {
                 throw Violation(.snapshotReadable, "node \(node.number): \(error)")
             }

@@ -1,5 +1,6 @@
 import Formats
 import NodeCore
+import PageStore
 import Replication
 
 /// Scrubbers: each node reads everything it has at rest now and then, as `Scrubber` does on a thread of its own, and says
@@ -26,6 +27,9 @@ extension World {
         guard !found.isEmpty, self.options.bug != .blindScrubber else { return }
         for rot in found { try self.checkFound(rot, on: node) }
         self.begin(node)
+        for case .snapshot(let group, let index, _) in found {
+            _ = node.snapshots!.shelves.doubt(self.badPages(of: group, at: index, on: node) ?? [], of: group)
+        }
         for rot in found { node.core!.rotten(rot, window: 0) }
         self.scheduleTurn(node)
     }
@@ -35,7 +39,8 @@ extension World {
         var found: [Rot] = []
         for (group, mark) in node.core!.namedSnapshots {
             let file = node.disk.file(SimulatedSnapshots.name(group, mark.index))
-            guard file.flatMap({ try? SnapshotFormat.read($0.bytes) })?.mark != mark else { continue }
+            let pages = group == self.database?.group ? self.badPages(of: group, at: mark.index, on: node) : []
+            guard pages != [] || file.flatMap({ try? SnapshotFormat.read($0.bytes) })?.mark != mark else { continue }
             found.append(.snapshot(group, index: mark.index, reason: "it is gone or bad"))
         }
         for file in NodeFile.allCases {

@@ -23,6 +23,7 @@ extension World {
     private static let rotSector = 512
 
     func injectSnapshotRot(_ draw: inout Random) {
+        if let group = self.database?.group, draw.chance(3, in: 4) { return self.injectPageRot(of: group, &draw) }
         let kind = draw.below(6)
         self.rotSnapshot(&draw, kind)
     }
@@ -90,7 +91,7 @@ extension World {
     /// A file that could not be read must be one that rotted.
     func checkUnreadable(_ node: SimulatedNode, _ group: GroupID, _ index: LogIndex) throws {
         self.forgetOldRot()
-        guard node.goneSnapshots[group] != index else { return }
+        guard node.goneSnapshots[group] != index, !(node.hasPageRot && group == self.database?.group) else { return }
         guard self.snapshotRot.contains(where: { $0.node == node.index && $0.group == group && $0.index == index })
         else {
             throw Violation(
@@ -110,6 +111,7 @@ extension World {
     func forgetRot(of node: SimulatedNode) {
         self.snapshotRot.removeAll { $0.node == node.index }
         node.hasJournalRot = false
+        node.hasPageRot = false
         node.rottenBlocks = []
         node.goneSnapshots = [:]
         node.wrongFiles = [:]
@@ -122,6 +124,7 @@ extension World {
         self.forgetOldRot()
         self.forgetGoneSnapshots(of: node)
         return !node.goneSnapshots.isEmpty || self.snapshotRot.contains { $0.node == node.index }
+            || self.hasPageRot(node)
     }
 
     /// Files that took a bad one's place are good, and one that nobody names any more is no matter.
@@ -141,14 +144,20 @@ extension World {
         return states.map { state in state.groups.first { $0.id == group }?.state.snapshot ?? 0 }.min() ?? 0
     }
 
+    /// All that have a file.
+    func snapshots(of group: GroupID, on node: SimulatedNode) -> [LogIndex] {
+        let prefix = "snapshots/\(group.rawValue)-"
+        return node.disk.list(prefix).filter { $0.hasSuffix(".snapshot") }.compactMap {
+            LogIndex($0.dropFirst(prefix.count).dropLast(".snapshot".count))
+        }
+    }
+
     private func newestSnapshot(
         of group: GroupID, on node: SimulatedNode
     ) -> (index: LogIndex, file: SimulatedDisk.File)? {
-        let prefix = "snapshots/\(group.rawValue)-"
-        let indexes = node.disk.list(prefix).filter { $0.hasSuffix(".snapshot") }.compactMap {
-            LogIndex($0.dropFirst(prefix.count).dropLast(".snapshot".count))
-        }
-        guard let index = indexes.max(), let file = node.disk.file(SimulatedSnapshots.name(group, index)) else {
+        guard let index = self.snapshots(of: group, on: node).max(),
+            let file = node.disk.file(SimulatedSnapshots.name(group, index))
+        else {
             return nil
         }
         return (index, file)

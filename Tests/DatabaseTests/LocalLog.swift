@@ -74,7 +74,9 @@ final class LocalCluster: Sendable {
     func cut(after length: Int) -> [[UInt8]] {
         self.state.withLock { state in
             let log = state.log
-            (state.log, state.machines) = ([], state.machines.map { _ in DatabaseMachine(self.views) })
+            (state.log, state.machines) = (
+                [], state.machines.map { _ in DatabaseMachine(self.views, cache: PageCache(bytes: 0)) }
+            )
             for command in log[..<length] { _ = Self.apply(command, &state) }
             return Array(log[length...])
         }
@@ -96,7 +98,7 @@ final class LocalCluster: Sendable {
     /// One more node, with its clients' side.
     func addNode() -> Database {
         let index = self.state.withLock { $0.machines.count }
-        self.state.withLock { $0.machines.append(DatabaseMachine(self.views)) }
+        self.state.withLock { $0.machines.append(DatabaseMachine(self.views, cache: PageCache(bytes: 0))) }
         return Database(self.views, log: Link(cluster: self, node: index), me: Self.writer(index))
     }
 

@@ -1,5 +1,6 @@
 import Database
 import Glibc
+import PageStore
 import Pages
 import Replication
 import Testing
@@ -69,19 +70,29 @@ import Testing
         draft.add(connection.file.written)
     }
 
-    private static func areEqual(_ one: PageTable, _ other: PageTable) -> Bool {
-        guard one.count == other.count else { return false }
-        guard one.count > 0 else { return true }
-        let zeros = Page()
-        return (1...one.count).allSatisfy {
-            memcmp((one[$0] ?? zeros).bytes, (other[$0] ?? zeros).bytes, Page.size) == 0
-        }
+    private static func areEqual(_ one: PageTable, _ other: PageTable) throws -> Bool {
+        try one.count == other.count
+            && (1..<one.count + 1).allSatisfy { try memcmp(one.page($0).bytes, other.page($0).bytes, Page.size) == 0 }
     }
 
+    /// The writer's node and a second one write their pages back, each at its own times, and come to rest on them some entries
+    /// later. A third has all in memory.
     @Test(arguments: [1, 2, 3] as [UInt64]) func replicasHaveTheSamePages(seed: UInt64) throws {
         var random = Random(seed: seed)
-        var committed = PageTable()
+        var committed = PageTable(cache: PageCache(bytes: 30 * Page.size))
+        var unread = PageTable(cache: PageCache(bytes: 0))
         var replica = PageTable()
+        let disks = [MemoryDisk(), MemoryDisk()]
+        var pending: [StoredPages?] = [nil, nil]
+        var reader: (pages: PageTable, expected: PageTable)?
+        func writeBack(_ table: inout PageTable, on disk: Int, at index: LogIndex) throws {
+            guard Int.random(in: 0..<4, using: &random) == 0 else { return }
+            guard let pages = pending[disk].take() else {
+                return pending[disk] = try disks[disk].write(table, at: index)
+            }
+            table.rest(on: pages)
+            disks[disk].remove(below: pages.index)
+        }
         var draft = Draft()
         var connection = try SQLiteConnection(PageFile())
         connection.file.show(draft.pages, isWritable: true)
@@ -108,21 +119,32 @@ import Testing
                     entries.append($0)
                     return true
                 }!)
+            let index = LogIndex(step + 1)
             for entry in entries {
                 let differing = try entry.withUnsafeBytes {
-                    (try PageChanges.apply($0, to: &committed), try PageChanges.apply($0, to: &replica))
+                    try PageChanges.apply($0, to: &committed, index: index)
+                        + PageChanges.apply($0, to: &unread, index: index)
+                        + PageChanges.apply($0, to: &replica, index: index)
                 }
-                if entries.count == 1 { #expect(differing.0 == [] && differing.1 == [], "seed \(seed) step \(step)") }
+                #expect(differing == [], "seed \(seed) step \(step)")
             }
-            draft.adopt(seal, as: committed)
+            try writeBack(&committed, on: 0, at: index)
+            try writeBack(&unread, on: 1, at: index)
+            draft.adopt(committed)
             if draft.isEmpty {
-                try #require(Self.areEqual(draft.pages, committed), "seed \(seed) step \(step): the writer differs")
+                try #require(try Self.areEqual(draft.pages, committed), "seed \(seed) step \(step): the writer differs")
             }
-            try #require(Self.areEqual(committed, replica), "seed \(seed) step \(step): the replicas differ")
+            let areEqual = try [committed, unread].allSatisfy { try Self.areEqual($0, replica) }
+            try #require(
+                areEqual,
+                "seed \(seed) step \(step): the replicas differ")
+            if step == 30 { reader = (committed, replica) }
         }
-        let reader = try SQLiteConnection(PageFile())
-        reader.file.show(replica, isWritable: false)
-        let check = try #require(try reader.prepare("PRAGMA integrity_check"))
+        #expect(reader?.pages.stored != nil && committed.differing == nil && unread.differing == nil)
+        #expect(try Self.areEqual(reader!.pages, reader!.expected), "a reader keeps its pages while all of them change")
+        connection = try SQLiteConnection(PageFile())
+        connection.file.show(unread, isWritable: false)
+        let check = try #require(try connection.prepare("PRAGMA integrity_check"))
         #expect(try check.step())
         #expect(check[column: 0] == .text("ok"), "seed \(seed)")
         #expect(committed.count > 20)

@@ -69,7 +69,7 @@ extension ServerTests {
         let writer = Lane.Writer(node: NodeID(1), instance: 7)
         func say(_ command: AdvisoryLocks.Command) -> DatabaseReply.Status {
             DatabaseCommand.encode(.lock, by: writer, tenure: 0, changes: command.bytes).withUnsafeBytes {
-                state.apply($0).status
+                state.apply($0, version: 6, index: 0).status
             }
         }
         func hold(_ key: Int64) -> AdvisoryLocks.Hold { .init(.init(isPair: false, number: key), isShared: false) }

@@ -128,7 +128,7 @@ import Testing
         let checkpoints = cluster.checkpoints()
         #expect(checkpoints[0] == checkpoints[1] && checkpoints[1] == checkpoints[2])
         // A machine made of one is as good as those that made it.
-        let copy = DatabaseMachine(DatabaseViews())
+        let copy = DatabaseMachine(DatabaseViews(), cache: PageCache(bytes: 0))
         for block in checkpoints[0] { try block.withUnsafeBytes { try copy.restore($0, isLast: false) } }
         copy.beginCheckpoint()
         #expect(copy.nextBlock(maxBytes: 100_000).bytes == checkpoints[0][0])

@@ -29,7 +29,7 @@ import Testing
         for block in self.blocks(index) { store.block(.default, block) }
         store.finish(.default)
         let items = done.wait(for: count + 5)
-        guard case .durable(.default, index, _) = items[count + 4] else {
+        guard case .durable(.default, index, _, _) = items[count + 4] else {
             Issue.record("not durable: \(items[count + 4])")
             return items.count
         }
@@ -43,22 +43,23 @@ import Testing
         let store = try self.store(scratch, done)
         defer { store.close() }
         var count = self.write(7, store, done, from: 0)
-        guard case .durable(_, _, let written) = done.wait(for: count)[count - 1] else { return }
+        guard case .durable(_, _, let written, _) = done.wait(for: count)[count - 1] else { return }
         store.load(.default, self.mark(7), number: 5)
         guard
-            case .loaded(.default, 7, number: 5, _, isLast: true, let read, nil) = done.wait(for: count + 5)[count + 4]
+            case .loaded(.default, 7, number: 5, _, isLast: true, let read, _, nil) = done.wait(for: count + 5)[
+                count + 4]
         else {
             Issue.record("not loaded")
             return
         }
         #expect(read == written)
         count = self.write(8, store, done, from: count + 5)
-        guard case .durable(_, _, let second) = done.wait(for: count)[count - 1] else { return }
+        guard case .durable(_, _, let second, _) = done.wait(for: count)[count - 1] else { return }
         #expect(second != written)
         store.setAside(.default, index: 7)
         store.setAside(.default, index: 8)
         store.load(.default, self.mark(8), number: 5)
-        guard case .loaded(_, _, _, _, _, _, .some) = done.wait(for: count + 1)[count] else {
+        guard case .loaded(_, _, _, _, _, _, _, .some) = done.wait(for: count + 1)[count] else {
             Issue.record("it is still in use")
             return
         }
@@ -89,7 +90,7 @@ import Testing
             store.loadMore(.default, number: 4)
             store.loadMore(.default, number: 5)
             let item = done.wait(for: 40 + number)[39 + number]
-            guard case .loaded(_, _, number: 5, let block, let isLast, _, nil) = item else {
+            guard case .loaded(_, _, number: 5, let block, let isLast, _, _, nil) = item else {
                 Issue.record("not loaded")
                 return
             }
@@ -144,7 +145,7 @@ import Testing
         second.load(.default, self.mark(7), number: 5)
         let loaded = received.wait(for: pieces + 5)[pieces...]
         var found: [[UInt8]] = []
-        for case .loaded(.default, 7, _, let block, let isLast, _, let failure) in loaded {
+        for case .loaded(.default, 7, _, let block, let isLast, _, _, let failure) in loaded {
             #expect(failure == nil)
             if !isLast { found.append(block) }
         }
@@ -205,7 +206,7 @@ import Testing
         store.load(.default, self.mark(7), number: 5)
         let loaded = done.wait(for: count + 4)[count...]
         var failure: String?
-        for case .loaded(_, _, _, _, _, _, let text?) in loaded { failure = text }
+        for case .loaded(_, _, _, _, _, _, _, let text?) in loaded { failure = text }
         #expect(failure?.contains("block 3 is bad") == true)
     }
 
@@ -328,7 +329,7 @@ extension SnapshotStoreTests {
             directory: scratch.path + "/snapshots")
         store.load(.default, self.mark(8), number: 5)
         let items = done.wait(for: count + 1)
-        guard case .loaded(.default, 8, number: 5, _, isLast: true, _, .some) = items[count] else {
+        guard case .loaded(.default, 8, number: 5, _, isLast: true, _, _, .some) = items[count] else {
             Issue.record("read back: \(items[count])")
             return
         }

@@ -6,7 +6,7 @@ import Testing
 @Suite(.serialized)
 struct RotTests {
     /// Small segments and checkpoints, so that there is a snapshot, and what rots is in use.
-    private static let environment = [
+    static let environment = [
         "KINTSUGI_JOURNAL_SEGMENT_BYTES": "1mb", "KINTSUGI_CHECKPOINT_BYTES": "1mb", "KINTSUGI_SCRUB_INTERVAL": "0",
     ]
 
@@ -19,7 +19,7 @@ struct RotTests {
         return cluster
     }
 
-    private static func flip(_ path: String, at offset: Int) throws {
+    static func flip(_ path: String, at offset: Int) throws {
         let fd = open(path, O_RDWR)
         try #require(fd >= 0, "\(path)")
         defer { close(fd) }
@@ -30,14 +30,14 @@ struct RotTests {
     }
 
     /// Everything on all nodes is checked; the outcome by node.
-    private static func scrub(_ cluster: TestCluster, code: Int32 = 0) throws -> [Int: [String: Any]] {
+    static func scrub(_ cluster: TestCluster, code: Int32 = 0) throws -> [Int: [String: Any]] {
         let outcome = try Program.kintsugi("scrub", "--now", "--dir", cluster.path, "--json", seconds: 90)
         #expect(outcome.code == code, "\(outcome.output) \(outcome.errors)")
         let nodes = try #require(try outcome.json()["nodes"] as? [[String: Any]])
         return Dictionary(uniqueKeysWithValues: nodes.map { ($0["id"] as! Int, $0) })
     }
 
-    private static func incident(of node: Int, in cluster: TestCluster) throws -> [String: Any] {
+    static func incident(of node: Int, in cluster: TestCluster) throws -> [String: Any] {
         for _ in 0..<200 {
             let found = try cluster.incidents().last {
                 $0["node"] as? Int == node && $0["kind"] as? String == "data" && $0["state"] as? String == "closed"

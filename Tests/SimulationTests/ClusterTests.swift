@@ -186,6 +186,7 @@ import Testing
         case .keepsConnections, .answersBeforePredecessors:
             [.linearizability, .noAcknowledgedWriteLost, .transactionsAreWhole]
         case .sealsHalves: [.transactionsAreWhole]
+        case .namesUnsyncedPages: [.snapshotReadable]
         case .takesSilenceForNo: [.refusedNeverApplied]
         case .forgetsIncidents: [.liveness]
         case .takesTheLeadersWord: [.equalStates, .noAcknowledgedWriteLost, .exactlyOnce, .linearizability]

@@ -36,6 +36,7 @@ extension CoreCluster {
             let last = self.disks[node]!.files[group]!.count - 1
             self.disks[node]!.files[group]![last].blocks.append(bytes)
             core.snapshotBlockWritten(group)
+        case .pages: fatalError("no state here has pages")
         case .finish(let group):
             let last = self.disks[node]!.files[group]!.count - 1
             if self.failsSnapshots.contains(node) {

@@ -42,6 +42,10 @@ typedef struct {
 void kintsugi_buffer_lines(void);
 /// Starts writing a range of a file to the disk, and waits for the one that lies `paced` bytes before it: so that a large
 /// file does not pile up in memory until its sync, and hold up the syncs of others then. No promise of durability.
-void kintsugi_write_back(int fd, off_t offset, off_t length, off_t paced);
+/// Returns 0 or errno: writes were lost, and no later sync will say so.
+int kintsugi_write_back(int fd, off_t offset, off_t length, off_t paced);
+
+/// Waits for what of a file is on its way to the disk, and sends the rest. It stays in the page cache. Returns as above.
+int kintsugi_flush(int fd);
 /// Waits for a semaphore at most so long (CLOCK_MONOTONIC). 0, or ETIMEDOUT.
 int kintsugi_wait_semaphore(sem_t *semaphore, uint64_t nanoseconds);

@@ -1,4 +1,5 @@
 import Formats
+import PageStore
 import Replication
 
 /// What a guest and its host say during a visit.
@@ -56,7 +57,9 @@ package struct StateSize: Equatable, Sendable {
 
 extension StateSize {
     init(of machine: any StateMachine) {
-        self.init(keys: (machine as? any HostedState)?.count ?? 0, bytes: machine.usedMemory)
+        self.init(
+            keys: (machine as? any HostedState)?.count ?? 0,
+            bytes: (machine as? any PagedState)?.size ?? machine.usedMemory)
     }
 }
 
