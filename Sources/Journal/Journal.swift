@@ -1,4 +1,3 @@
-import CKintsugi
 public import Formats
 import Glibc
 import Replication
@@ -33,7 +32,7 @@ public final class Journal: Sendable {
 
     package let directory: String
     private let state = Mutex(State())
-    private let layout = Mutex<[SegmentExtent]>([])
+    private let layout = Mutex(JournalWriter.Layout())
     private let signal = Signal()
     private let thread: JoinableThread
     /// A segment file that is made before it is needed: 16 MiB take the disk some 50 ms, which no write should wait for.
@@ -85,7 +84,7 @@ public final class Journal: Sendable {
         let journal = Journal(directory: directory)
         let disk = files
         // The batch that was just planned is durable.
-        journal.layout.withLock { $0 = writer.extents(isWriting: false) }
+        journal.layout.withLock { $0 = writer.layout(isWriting: false) }
         let start = JournalPipeline(
             writer: writer, maxBatchBytes: min(JournalFormat.maxBatchBytes, segmentBytes / 4),
             hasReserve: files.ensureReserve())
@@ -132,7 +131,7 @@ public final class Journal: Sendable {
     ///    the file again, in generation 55.
     /// 4. The reader looks at the list again. The segment is there, with the generation that it had: nothing that was
     ///    read was written over. It is not: what was read counts for nothing.
-    package var extents: [SegmentExtent] { self.layout.withLock { $0 } }
+    package var extents: [SegmentExtent] { self.layout.withLock { $0 }.extents }
 
     /// Takes records for the next batch. `ticket` grows from call to call. Never blocks for the disk.
     ///
@@ -164,6 +163,7 @@ public final class Journal: Sendable {
         _ pipeline: inout JournalPipeline, _ disk: SegmentFiles, _ completion: (JournalCompletion) -> Void
     ) {
         var retryAt: UInt64 = 0
+        var shrinksIn: Nanoseconds?
         while true {
             if let pause = pipeline.retryPause {
                 let now = bootTime()
@@ -175,7 +175,7 @@ public final class Journal: Sendable {
                 }
             } else {
                 retryAt = 0
-                self.signal.wait()
+                if let shrinksIn { self.signal.wait(atMost: shrinksIn) } else { self.signal.wait() }
             }
             var isClosing = false
             var taken: [(records: [JournalRecord], ticket: UInt64, beginsSegment: Bool)] = []
@@ -188,8 +188,7 @@ public final class Journal: Sendable {
                     submission.records, ticket: submission.ticket, beginsSegment: submission.beginsSegment)
             }
             self.write(&pipeline, disk, completion)
-            // Nothing waits just now, or it finds this thread again after one file.
-            if disk.removeOneRetired() { self.signal.raise() }
+            shrinksIn = disk.giveRoomBack(isUrgent: pipeline.isFailing)
             if isClosing, pipeline.isIdle || pipeline.isFailing { return self.joinAhead() }
             if !pipeline.isFailing { self.makeAhead(&pipeline, disk) }
         }
@@ -205,7 +204,7 @@ public final class Journal: Sendable {
             let step = pipeline.next()
             hasMore = step != nil
             if let step {
-                self.layout.withLock { $0 = pipeline.extents }
+                self.layout.withLock { $0 = pipeline.layout }
                 _ = self.oldestUnfinishedSync.compareExchange(expected: 0, desired: bootTime(), ordering: .relaxed)
                 do throws(FileError) {
                     try Self.perform(step, &pipeline, disk)
@@ -213,7 +212,7 @@ public final class Journal: Sendable {
                     text = error.description
                     pipeline.failed(error.fault)
                 }
-                self.layout.withLock { $0 = pipeline.extents }
+                self.layout.withLock { $0 = pipeline.layout }
             }
             for event in pipeline.takeEvents() {
                 switch event {
@@ -234,7 +233,6 @@ public final class Journal: Sendable {
     ) throws(FileError) {
         switch step {
         case .write(let plan):
-            if plan.offset == 0 { disk.removeAllRetired() }
             try disk.perform(plan)
             pipeline.completed()
             disk.retire(pipeline.takeSurplus())
@@ -294,133 +292,5 @@ public final class Journal: Sendable {
             }
         }
         thread?.join()
-    }
-}
-
-/// The segment files of a directory, opened as they are used.
-final class SegmentFiles: @unchecked Sendable {
-    // @unchecked: handed from the opener to the journal's thread once, and used by one at a time; `make`, which others call
-    // too, touches nothing that changes.
-    let directory: String
-    let identity: JournalIdentity
-    let segmentBytes: Int
-    private var open: [(file: UInt32, fd: Int32)] = []
-    private var retired: [UInt32] = []
-
-    /// Ends the name of a file that is being made.
-    static let unfinished = ".segment.new"
-
-    init(directory: String, identity: JournalIdentity, segmentBytes: Int) {
-        self.directory = directory
-        self.identity = identity
-        self.segmentBytes = segmentBytes
-    }
-
-    deinit { for (_, fd) in self.open { close(fd) } }
-
-    static func name(of file: UInt32) -> String {
-        let digits = String(file)
-        return String(repeating: "0", count: max(0, 8 - digits.count)) + digits + ".segment"
-    }
-
-    static func number(of name: String) -> UInt32? {
-        guard name.hasSuffix(".segment") else { return nil }
-        return UInt32(name.dropLast(".segment".count))
-    }
-
-    /// Writes a batch and syncs it.
-    func perform(_ plan: JournalWriter.Plan) throws(FileError) {
-        let path = self.directory + "/" + Self.name(of: plan.file)
-        let fd = try self.descriptor(of: plan, path: path)
-        try Files.write(fd, plan.bytes, at: plan.offset, path: path)
-        try Files.sync(fd, path: path)
-    }
-
-    /// To be removed, in this order. One at a time between batches, as each takes the disk some milliseconds; all of them
-    /// before another file is written over, which none of them may outlive (`JournalWriter.takeSurplus`).
-    func retire(_ files: [UInt32]) { self.retired += files }
-
-    /// - Returns: there are more.
-    func removeOneRetired() -> Bool {
-        guard !self.retired.isEmpty else { return false }
-        self.remove(self.retired.removeFirst())
-        return !self.retired.isEmpty
-    }
-
-    func removeAllRetired() {
-        for file in self.retired { self.remove(file) }
-        self.retired.removeAll()
-    }
-
-    /// What cannot be removed stays, and is found free at the next start.
-    private func remove(_ file: UInt32) {
-        if let at = self.open.firstIndex(where: { $0.file == file }) { close(self.open.remove(at: at).fd) }
-        unlink(self.path(of: file))
-    }
-
-    private func descriptor(of plan: JournalWriter.Plan, path: String) throws(FileError) -> Int32 {
-        let file = plan.file
-        let bytes = plan.fileBlocks * JournalFormat.blockBytes
-        if let at = self.open.firstIndex(where: { $0.file == file }) {
-            guard plan.offset == 0, Files.size(self.open[at].fd) < bytes else { return self.open[at].fd }
-            close(self.open.remove(at: at).fd)
-        }
-        var fd: Int32
-        if plan.isNew {
-            guard access(path, F_OK) != 0 else { throw FileError(call: "create", path: path, code: EEXIST) }
-            fd = try self.make(path, bytes: bytes)
-        } else {
-            guard access(path, F_OK) == 0 else {
-                // Its making failed, and so it was never written.
-                let fd = try self.make(path, bytes: bytes)
-                self.open.append((file, fd))
-                return fd
-            }
-            fd = try Files.open(path, O_RDWR)
-            if plan.offset == 0, Files.size(fd) < bytes {
-                // Free, and made when segments were smaller, or for a smaller batch.
-                Glibc.close(fd)
-                fd = try self.make(path, bytes: bytes)
-            }
-        }
-        self.open.append((file, fd))
-        return fd
-    }
-
-    func path(of file: UInt32) -> String { self.directory + "/" + Self.name(of: file) }
-
-    /// Really written, not only reserved: later appends then change no metadata, which halves a sync's cost. The file gets
-    /// its name when all its blocks are durable, so that a segment is never seen half made.
-    ///
-    /// - Parameters:
-    ///   - bytes: nil: as much as a segment has.
-    ///   - isPaced: nobody waits for it: the disk gets it in stretches, so that others' syncs find room between.
-    func make(_ path: String, bytes: Int? = nil, isPaced: Bool = false) throws(FileError) -> Int32 {
-        let size = bytes ?? self.segmentBytes
-        let temporary = path + ".new"
-        let fd = try Files.open(temporary, O_RDWR | O_CREAT | O_TRUNC)
-        do throws(FileError) {
-            // A disk without room for all of it says so before any of it is written.
-            let code = posix_fallocate(fd, 0, off_t(size))
-            guard code == 0 || code == EOPNOTSUPP || code == EINVAL else {
-                throw FileError(call: "fallocate", path: temporary, code: code)
-            }
-            let blocks = size / JournalFormat.blockBytes
-            for first in stride(from: 0, to: blocks, by: 256) {
-                try Files.write(
-                    fd, JournalFormat.blank(blocks: first..<min(first + 256, blocks), identity: self.identity),
-                    at: first * JournalFormat.blockBytes, path: temporary)
-                guard isPaced else { continue }
-                let stretch = 256 * JournalFormat.blockBytes
-                kintsugi_write_back(fd, first * JournalFormat.blockBytes, stretch, stretch)
-            }
-            guard fsync(fd) == 0 else { throw FileError(call: "fsync", path: temporary, code: errno) }
-            try Files.rename(temporary, path, directory: self.directory)
-        } catch {
-            Glibc.close(fd)
-            unlink(temporary)
-            throw error
-        }
-        return fd
     }
 }

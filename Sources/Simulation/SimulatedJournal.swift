@@ -119,7 +119,7 @@ struct SimulatedJournal {
         self.pipeline.submit(records, ticket: ticket, beginsSegment: beginsSegment)
     }
 
-    var extents: [SegmentExtent] { self.pipeline.extents }
+    var extents: [SegmentExtent] { self.pipeline.layout.extents }
 
     var isIdle: Bool { self.underway == nil && self.pipeline.isIdle }
     var isFailing: Bool { self.pipeline.isFailing }

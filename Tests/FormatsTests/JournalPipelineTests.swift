@@ -81,7 +81,7 @@ import Testing
         pipeline.completed()
         let second = try self.plan(pipeline.next())
         #expect(second.file != first.file && second.offset == 0)
-        #expect(pipeline.extents.map(\.durableBlocks).last == 0, "not durable yet")
+        #expect(pipeline.layout.extents.map(\.durableBlocks).last == 0, "not durable yet")
         pipeline.completed()
         let durable: [JournalPipeline.Event] = [
             .durable(ticket: 1, bytes: first.bytes.count), .durable(ticket: 2, bytes: rest.bytes.count),

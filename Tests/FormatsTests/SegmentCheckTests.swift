@@ -29,14 +29,14 @@ import Testing
 
     @Test(arguments: 1...6) func nothingIsFoundWhereNothingIsBad(seed: UInt64) {
         var journal = self.journal(seed)
-        #expect(!journal.writer.extents(isWriting: false).isEmpty)
-        for extent in journal.writer.extents(isWriting: false) {
+        #expect(!journal.writer.layout(isWriting: false).extents.isEmpty)
+        for extent in journal.writer.layout(isWriting: false).extents {
             #expect(self.rot(journal, extent).isEmpty, "\(extent)")
         }
         // After a start too, torn or not, and again and again.
         for _ in 0..<3 {
             journal.reopen()
-            for extent in journal.writer.extents(isWriting: false) {
+            for extent in journal.writer.layout(isWriting: false).extents {
                 #expect(self.rot(journal, extent).isEmpty, "\(extent)")
             }
         }
@@ -45,10 +45,10 @@ import Testing
     /// What is being written counts for nothing yet, and what is behind it may be anything.
     @Test func onlyWhatIsDurableIsLookedAt() {
         var journal = self.journal(3)
-        let before = journal.writer.extents(isWriting: false)
+        let before = journal.writer.layout(isWriting: false).extents
         var source = RecordSource(seed: 4, identity: MemoryJournal.identity)
         journal.write(source.batch())
-        let writing = journal.writer.extents(isWriting: true)
+        let writing = journal.writer.layout(isWriting: true).extents
         for extent in writing {
             let known = before.first { $0.file == extent.file && $0.generation == extent.generation }
             #expect(extent.durableBlocks == known?.durableBlocks ?? 0)
@@ -60,7 +60,7 @@ import Testing
         let whole = self.journal(seed)
         var random = Random(seed: seed)
         var named = 0
-        for extent in whole.writer.extents(isWriting: false) {
+        for extent in whole.writer.layout(isWriting: false).extents {
             let bytes = whole.files[extent.file]!
             for sector in 0..<extent.durableBlocks * 8 {
                 let range = sector * 512..<(sector + 1) * 512
@@ -88,7 +88,7 @@ import Testing
     /// A file that was used again in the meantime is another segment: nothing of it is the one that was listed.
     @Test func anotherGenerationIsFound() {
         let journal = self.journal(2)
-        var extent = journal.writer.extents(isWriting: false)[0]
+        var extent = journal.writer.layout(isWriting: false).extents[0]
         extent.generation += 100
         #expect(!self.rot(journal, extent).isEmpty)
     }

@@ -11,6 +11,8 @@ package struct BatchEncoder {
     private var kept: [UInt8] = []
     private var copy: [UInt8] = []
 
+    private static let zeros = [UInt8](repeating: 0, count: JournalFormat.blockPayload)
+
     package init() {}
 
     /// Where a group's log ended before and after a batch, and which hard state it had after it.
@@ -79,7 +81,7 @@ package struct BatchEncoder {
         let copies = JournalFormat.blocks(headerBytes + self.kept.count)
 
         var area: [UInt8] = []
-        area.reserveCapacity(headerBytes)
+        area.reserveCapacity(headerBytes + self.payloads.count)
         area.append(littleEndian: UInt32(0))  // checksum, below
         area.append(littleEndian: JournalFormat.batchMagic)
         area.append(littleEndian: generation)
@@ -105,7 +107,8 @@ package struct BatchEncoder {
         area.replace(at: 0, littleEndian: CRC32C.of(area[4...], seed: seed))
         area.append(contentsOf: self.headers)
 
-        self.copy = area
+        self.copy.removeAll(keepingCapacity: true)
+        self.copy.append(contentsOf: area)
         self.copy.append(contentsOf: self.kept)
         area.append(contentsOf: self.payloads)
         Self.frame(
@@ -132,9 +135,7 @@ package struct BatchEncoder {
             ).encoded(seed: seed)
             out.append(contentsOf: frame)
             out.append(contentsOf: stream[offset..<offset + count])
-            if count < JournalFormat.blockPayload {
-                out.append(contentsOf: [UInt8](repeating: 0, count: JournalFormat.blockPayload - count))
-            }
+            out.append(contentsOf: Self.zeros[count...])
             out.append(contentsOf: frame)
             offset += count
             ordinal += 1

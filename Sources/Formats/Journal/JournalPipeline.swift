@@ -117,13 +117,13 @@ package struct JournalPipeline: Sendable {
     /// While it fails: how long after the last attempt `retry` is to be called.
     package var retryPause: Nanoseconds? { self.failure?.pause }
     /// Live segments as far as they are durable.
-    package var extents: [SegmentExtent] {
+    package var layout: JournalWriter.Layout {
         let isWriting =
             switch self.underway {
             case .batch, .promise, .rest: true
             case .makingReserve, .takingReserve, nil: false
             }
-        return self.writer.extents(isWriting: isWriting)
+        return self.writer.layout(isWriting: isWriting)
     }
     /// Records of the step under way.
     package var recordsUnderway: [JournalRecord] {

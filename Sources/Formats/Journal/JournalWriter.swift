@@ -46,7 +46,7 @@ package struct JournalWriter: Sendable {
         var free: [UInt32]
         var discarded: [UInt32]
         /// Only those that the batch has records of, as there may be a thousand others. Nil: it was not there.
-        var groups: [GroupID: GroupState?] = [:]
+        var groups: [(id: GroupID, state: GroupState?)] = []
     }
 
     private struct GroupState: Sendable {
@@ -58,6 +58,8 @@ package struct JournalWriter: Sendable {
         var hardState: HardState?
         var snapshot: SnapshotMark?
         var standing = SnapshotStanding.confirmed
+        /// While a batch is planned that has records of it: where it ended before.
+        var endBefore: LogEnd?
 
         mutating func append(_ index: LogIndex, _ term: Term) {
             while let last = self.terms.last, last.index >= index { self.terms.removeLast() }
@@ -218,19 +220,13 @@ package struct JournalWriter: Sendable {
 
     private mutating func plan(_ records: [JournalRecord], in file: UInt32, at block: Int, isNew: Bool) -> Plan {
         let segment = self.segments.count - 1
-        var before = [GroupID: GroupState?](minimumCapacity: min(records.count, self.groups.count))
-        defer { self.undo!.groups = before }
-        for record in records {
-            let (group, at) = (record.group, self.place(of: record.group))
-            if before.index(forKey: group) == nil { before[group] = .some(at.map { self.groups[$0] }) }
-            self.note(record, of: at, segment)
-        }
+        for record in records { self.note(record, of: self.touch(record.group), segment) }
         // Few groups are all named in each batch: then the next one after a lost batch settles where each stands.
         let namesAll = self.groups.count <= Self.groupsAlwaysNamed
         var ends: [BatchEncoder.GroupEnds] = []
         for at in self.groups.indices {
             let (group, end) = (self.groups[at].group, self.groups[at].end)
-            guard let old = before[group].map({ $0?.end ?? LogEnd(0, 0) }) ?? (namesAll ? end : nil) else { continue }
+            guard let old = self.groups[at].endBefore.take() ?? (namesAll ? end : nil) else { continue }
             ends.append(
                 BatchEncoder.GroupEnds(
                     group: group, before: old, after: end, stamp: HardStateStamp(self.groups[at].hardState ?? .initial))
@@ -255,17 +251,30 @@ package struct JournalWriter: Sendable {
     /// The next batch begins a segment, and so repeats what every group needs to be known by.
     package mutating func beginSegment() { self.block = nil }
 
-    /// Live segments, oldest first, as far as they are durable.
-    ///
-    /// - Parameter isWriting: the batch planned last is not durable yet.
-    package func extents(isWriting: Bool) -> [SegmentExtent] {
-        self.segments.map { segment in
-            let before = self.undo?.segments.first { $0 == segment }
-            return SegmentExtent(
-                file: segment.file, generation: segment.generation,
-                durableBlocks: isWriting ? before?.endBlock ?? 0 : segment.endBlock,
-                highest: segment.highest.map { JournalRot.Range(group: $0.group, first: 1, last: $0.index) })
+    /// Live segments at one moment. Taken twice for each batch and seldom looked at, so that costs nothing.
+    package struct Layout: Sendable {
+        fileprivate var segments: [JournalSegment] = []
+        /// As they are durable.
+        fileprivate var durable: [JournalSegment] = []
+
+        package init() {}
+
+        /// Oldest first, as far as they are durable.
+        package var extents: [SegmentExtent] {
+            self.segments.map { segment in
+                SegmentExtent(
+                    file: segment.file, generation: segment.generation,
+                    durableBlocks: self.durable.first { $0 == segment }?.endBlock ?? 0,
+                    highest: segment.highest.map { JournalRot.Range(group: $0.group, first: 1, last: $0.index) })
+            }
         }
+    }
+
+    /// - Parameter isWriting: the batch planned last is not durable yet.
+    package func layout(isWriting: Bool) -> Layout {
+        var layout = Layout()
+        (layout.segments, layout.durable) = (self.segments, isWriting ? self.undo?.segments ?? [] : self.segments)
+        return layout
     }
 
     /// Groups that a batch of these records may name, at most.
@@ -286,8 +295,8 @@ package struct JournalWriter: Sendable {
         let file = self.segments.last!.file
         let wasBegunByIt = undo.segments.last?.file != file
         self.nextSequence = undo.nextSequence
-        self.groups = self.groups.compactMap { undo.groups[$0.group, default: $0] }
-        let dropped = undo.groups.values.compactMap(\.self).filter { self.place(of: $0.group) == nil }
+        self.groups = self.groups.compactMap { now in undo.groups.first { $0.id == now.group }.map(\.state) ?? now }
+        let dropped = undo.groups.compactMap(\.state).filter { self.place(of: $0.group) == nil }
         self.groups += dropped.sorted { $0.group < $1.group }
         self.segments = undo.segments
         self.free = undo.free.filter { $0 != file }
@@ -300,11 +309,25 @@ package struct JournalWriter: Sendable {
     /// By index, as a closure that is handed each state copies it.
     private func place(of group: GroupID) -> Int? { self.groups.indices.first { self.groups[$0].group == group } }
 
-    /// - Parameter place: of its group; nil: a new one.
-    private mutating func note(_ record: JournalRecord, of place: Int?, _ segment: Int) {
-        if case .drop(let group) = record { return self.groups.removeAll { $0.group == group } }
-        let at = place ?? self.groups.count
-        if place == nil { self.groups.append(GroupState(group: record.group)) }
+    /// The batch that is planned has a record of this group, which may be new.
+    /// - Returns: its place.
+    private mutating func touch(_ group: GroupID) -> Int {
+        guard let at = self.place(of: group) else {
+            // It may have been dropped in this very batch.
+            let earlier = self.undo!.groups.first { $0.id == group }
+            if earlier == nil { self.undo!.groups.append((group, nil)) }
+            self.groups.append(GroupState(group: group, endBefore: earlier?.state?.end ?? LogEnd(0, 0)))
+            return self.groups.count - 1
+        }
+        if self.groups[at].endBefore == nil {
+            self.undo!.groups.append((group, self.groups[at]))
+            self.groups[at].endBefore = self.groups[at].end
+        }
+        return at
+    }
+
+    /// - Parameter at: the place of its group.
+    private mutating func note(_ record: JournalRecord, of at: Int, _ segment: Int) {
         switch record {
         case .entry(let entry):
             self.groups[at].append(entry.index, entry.term)
@@ -320,7 +343,9 @@ package struct JournalWriter: Sendable {
         case .hole(let group, let hole):
             self.segments[segment].note(group, hole.index)
             if hole.index > self.groups[at].end.index { self.groups[at].append(hole.index, hole.term ?? 0) }
-        case .end, .drop:
+        case .drop:
+            self.groups.remove(at: at)
+        case .end:
             break
         }
     }
