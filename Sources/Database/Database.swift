@@ -80,7 +80,7 @@ package final class Database: @unchecked Sendable {
     /// Of others about locks, how many were answered.
     var answeredQuestions: UInt64 = 0
     /// Since when somebody has waited for a page that is bad on the disk.
-    private var damagedSince: Deadline?
+    var damagedSince: Deadline?
     /// Why nothing is done any more.
     var end: DatabaseError?
     var isStopped: Bool { self.end != nil }
@@ -209,32 +209,6 @@ package final class Database: @unchecked Sendable {
     private var mayBegin: Bool { self.tenure != nil && self.turn == nil && self.allowance != 0 }
 }
 
-/// What becomes of a transaction that was executed.
-package final class Outcome: @unchecked Sendable {
-    // @unchecked: read and written under the database's lock.
-    enum Result {
-        case committed
-        /// It never took effect.
-        case undone
-        /// It never took effect, as no majority could be reached in time.
-        case unreachable
-        /// It never took effect, for this reason.
-        case refused(DatabaseError)
-        /// No answer came in time: it may have taken effect.
-        case unknown
-        /// It never took effect, and never will: it is larger than the log takes.
-        case tooLarge
-    }
-
-    private(set) var result: Result?
-    fileprivate let isOver = Monitor.Condition()
-
-    func end(_ result: Result) {
-        self.result = result
-        self.isOver.signal()
-    }
-}
-
 /// The right to run one transaction that writes.
 package final class Turn: @unchecked Sendable {
     // @unchecked: written under the database's lock, before its owner has it.
@@ -357,36 +331,6 @@ extension Database {
         // A machine that was made anew has forgotten whom to show its states.
         if isDue { self.catchUp { _ in } }
         return view
-    }
-
-    /// Milliseconds that statements wait for a page which is bad on the disk: since the first of them, and each at least. One that
-    /// writes holds up all others meanwhile.
-    private static let patienceForRepair = (all: 10_000, each: 500)
-
-    /// One that is bad is fetched from a peer meanwhile, and written where it lay.
-    /// - Throws: `undone` where the state was replaced in the end, and that version of the page is no more.
-    func page(_ number: UInt32, of pages: PageTable, isCancelled: () -> Bool) throws(DatabaseError) -> Page {
-        var deadline: Deadline?
-        var isWaitedFor = true
-        while true {
-            do { return try pages.page(number) } catch .differs { throw .damaged } catch {}
-            guard isWaitedFor else { throw .undone }
-            guard !isCancelled() else { throw .cancelled }
-            deadline =
-                deadline
-                ?? self.monitor.locked {
-                    let now = self.monitor.now
-                    self.damagedSince = self.damagedSince ?? now
-                    return max(
-                        self.damagedSince!.advanced(milliseconds: Self.patienceForRepair.all),
-                        now.advanced(milliseconds: Self.patienceForRepair.each))
-                }
-            guard self.monitor.now < deadline! else { throw .unreadable }
-            self.monitor.locked {
-                self.monitor.wait(for: Monitor.Condition(), until: self.monitor.now.advanced(milliseconds: 10))
-            }
-            isWaitedFor = try self.current().state.pages.isDamaged
-        }
     }
 
     /// The state that this object was shown last.

@@ -136,6 +136,8 @@ extension NodeCore {
         guard group.divergence == nil, !group.replica.isDetached,
             !(group.checkpoint.running.map { group.digests.isDisputed(at: $0.index) } ?? false)
         else { return .max }
+        // Nothing is written before it is done.
+        if group.paged != nil, self.countedMemory >= self.configuration.maxMemory { return .max }
         let time = max(1, self.configuration.checkpointInterval / 4, Nanoseconds(stateBytes) * Self.quietPace)
         let byTime = Double(self.now - group.checkpoint.lastAt) / Double(time)
         let byLog = Double(group.bytesSinceCheckpoint) / Double(max(1, self.logDistance(of: group) / 2))

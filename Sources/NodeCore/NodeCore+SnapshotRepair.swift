@@ -72,8 +72,12 @@ extension NodeCore {
             return self.reply(.damaged, to: incoming.from, group: id, index: index, nextOffset: 0)
         }
         if group.healing != nil {
-            // Rebuilt, and still no state: its frames check, and are not what they should be.
-            group.healing?.mark = incoming.mark
+            // Rebuilt, and still no state: its frames check, and are not what they should be. Or:
+            //
+            // 1. The file is bad, and being rebuilt beside a state that is served from.
+            // 2. The log is cut, and that state dropped: the file is wanted now. The empty state must not be taken for it.
+            (group.healing!.mark, group.healing!.lacksState) = (incoming.mark, true)
+            group.replica.isReluctant = true
             return self.startAgain(group)
         }
         self.beginHealing(group, incoming.mark, lacksState: true, reason: reason)
@@ -212,7 +216,11 @@ extension NodeCore {
             healing.isOfRot ? .rot : .diverged, bytes: bytes,
             action: "snapshot of \(id) at \(index): \(bytes) bytes fetched")
         self.effects.events.append(.snapshotRepaired(id, index, bytes: bytes))
-        guard healing.lacksState else { return self.finishHealing(of: group) }
+        // The snapshot has them all, and elsewhere than the state looks for them.
+        if !healing.lacksState, bytes == 0, group.hasBadPages, group.divergence == nil {
+            self.giveUpState(of: group, for: healing.mark)
+        }
+        guard group.healing!.lacksState else { return self.finishHealing(of: group) }
         group.healing!.isWithDisk = true
         group.incoming = IncomingSnapshot(
             mark: healing.mark, from: self.configuration.me, term: 0, size: 0, lastHeard: self.now,

@@ -66,6 +66,37 @@ import Testing
         #expect(disk.files[.default]!.contains { $0.mark == disk.groups[.default]!.snapshot })
     }
 
+    /// 1. The primary applies a write that nobody else gets, and is cut off. Its snapshot's file is found bad.
+    /// 2. It goes back, and cannot read that file: it has no state, rather than an empty one.
+    @Test func whoGoesBackToABadFileHasNoState() throws {
+        let cluster = CoreCluster(3)
+        (cluster.strategy, cluster.checkpointInterval) = (.primaryBackup, .seconds(5))
+        cluster.start(1, 2, 3)
+        #expect(cluster.run(.seconds(20)) { cluster.isReady(1, 2, 3) && cluster.leaders().count == 1 })
+        let primary = cluster.leaders()[0]
+        cluster.submit(primary, set: "k", "1", client: 1)
+        #expect(cluster.run(.seconds(10)) { cluster.disks[primary]!.groups[.default]?.snapshot != nil })
+        cluster.onTheWay = { from, message in
+            if from == primary, case .replica(let said) = message, said.group == .default { nil } else { message }
+        }
+        cluster.submit(primary, set: "other", "2", client: 2)
+        #expect(cluster.run(.seconds(1)) { cluster.replies[2] == ["+OK\r\n"] })
+        let reach = cluster.reach
+        cluster.reach = [[primary], Set([1, 2, 3]).subtracting([primary])]
+        cluster.run(.seconds(1))
+        cluster.disks[primary]!.files[.default] = []
+        let index = cluster.disks[primary]!.groups[.default]!.snapshot!.index
+        cluster.cores[primary]!.snapshotRotten(.default, index: index, reason: "it is gone")
+        (cluster.reach, cluster.onTheWay) = (reach, { $1 })
+        #expect(
+            cluster.run(.seconds(2)) {
+                cluster.events.contains { if case .tailCutOff = $0.event { true } else { false } }
+            })
+        cluster.submit(primary, get: "k", client: 3)
+        #expect(cluster.run(.seconds(20)) { cluster.replies[3] != nil })
+        #expect(cluster.replies[3] == ["$1\r\n1\r\n"])
+    }
+
     @Test(arguments: 0..<4) func allFaults(chunk: Int) throws {
         _ = try self.run(UInt64(chunk) * 20..<UInt64(chunk + 1) * 20, FaultModel())
     }
