@@ -47,7 +47,7 @@ extension Runtime {
             return false
         }
         self.sending[group] = (size, applied)
-        return offset > 0 && size > 256 << 20 && applied > before
+        return offset > 0 && size > 256 << 20 && applied > before && self.core.keepsLogForPeers(group)
     }
 
     /// On the core loop: what the snapshot thread has done.

@@ -232,6 +232,17 @@ extension NodeCore {
         group.checkpoint.pending.removeAll { $0.mark.index > index }
     }
 
+    /// Bytes of log before a snapshot that are kept for peers at most.
+    private func reach(of group: Group) -> Int {
+        min(self.configuration.checkpointBytes * 2, self.maxLogBytes(of: group) / 4)
+    }
+
+    /// Whether a snapshot on its way to a peer may take its time: the log that follows it is far from being too long to keep. Else the
+    /// peer would need the next one as soon as it had this, for ever.
+    package func keepsLogForPeers(_ id: GroupID) -> Bool {
+        self.groups[id].map { $0.replica.log.memoryBytes < self.reach(of: $0) / 2 } ?? false
+    }
+
     /// How far the log may go, with a snapshot at `mark`. A peer that lags a little is served from the log: cheaper than a
     /// snapshot for both. And one that is catching up finds what follows its snapshot, or under load it would need the
     /// next as soon as it had this one.
@@ -244,7 +255,7 @@ extension NodeCore {
                 wanted = min(wanted, snapshot ?? group.replica.matchIndex(of: peer.member))
             }
         }
-        let reach = min(self.configuration.checkpointBytes * 2, self.maxLogBytes(of: group) / 4)
+        let reach = self.reach(of: group)
         var index = mark.index
         var bytes = 0
         while index >= group.replica.log.firstIndex {
