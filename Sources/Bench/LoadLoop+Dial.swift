@@ -76,6 +76,22 @@ extension LoadLoop {
         self.nextRetry = min(self.nextRetry, connection.pointee.retryAt)
     }
 
+    /// Books the errors that were a connection's last replies when the run ended. The end of a node on its way out may
+    /// come a moment after its error, so it is awaited for a second: who is still there then has stayed.
+    mutating func settleLastErrors(now: UInt64) {
+        // `POLLRDHUP`, which Swift does not see: the other end has closed, whatever is still unread.
+        let closed: Int16 = 0x2000
+        for connection in self.connections where connection.unconfirmedErrors > 0 {
+            var watched = pollfd(fd: connection.socket, events: closed, revents: 0)
+            let left = 1000 - Int32(min((Self.now() - now) / 1_000_000, 1000))
+            if poll(&watched, 1, left) > 0 {
+                self.open += connection.unconfirmedErrors
+            } else {
+                self.errors += connection.unconfirmedErrors
+            }
+        }
+    }
+
     /// Dials for the connections that wait and whose time has come.
     mutating func retry(_ now: UInt64) {
         self.nextRetry = .max

@@ -224,7 +224,7 @@ struct LoadLoop: ~Copyable {
             }
         }
         let end = Self.now()
-        for connection in self.connections { self.errors += connection.unconfirmedErrors }
+        self.settleLastErrors(now: end)
         if self.measureFrom < end {
             // A count ends with its last reply; a time with itself, also where nothing was going on any more.
             let last = self.isOver ? self.lastReplyAt : min(end, self.endAt)

@@ -284,6 +284,15 @@ private func failure(_ body: () throws -> Void) -> BenchError? {
         #expect(result.open > 0 && result.acknowledgements + result.open == 500)
     }
 
+    @Test func norOneThatIsTheLastReplyOfTheRun() throws {
+        let server = ScriptedServer(.init(closeAt: 50, errorBeforeClose: true, closeDelay: 20_000))
+        defer { server.kill() }
+        var options = options(server, requests: 50)
+        options.connections = 1
+        let result = try Bench.failover(options)
+        #expect(result.errors == 0 && result.open == 1 && result.acknowledgements == 49)
+    }
+
     @Test func beginsWithOneThatAnswers() throws {
         let server = ScriptedServer()
         let dead = ScriptedServer()

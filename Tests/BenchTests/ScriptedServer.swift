@@ -13,6 +13,8 @@ final class ScriptedServer: Sendable {
         var closeAt = 0
         /// An error reply comes right before that end.
         var errorBeforeClose = false
+        /// Microseconds between the last reply and that end.
+        var closeDelay: UInt32 = 0
         /// Sent instead of every reply.
         var replaceReply: String?
         /// What WAIT replies.
@@ -71,9 +73,11 @@ final class ScriptedServer: Sendable {
                 }
                 Self.thread { [self] in self.serve(socket) }
             }
-            close(self.listener)
         }
     }
+
+    /// Not before: a second `kill` would end whatever socket of another test had got the number meanwhile.
+    deinit { close(self.listener) }
 
     /// Ends like a killed process: the port refuses, connections end.
     func kill() {
@@ -117,6 +121,7 @@ final class ScriptedServer: Sendable {
                 if commands == self.behaviour.closeAt {
                     if self.behaviour.errorBeforeClose { output += "-ERR going\r\n" }
                     self.send(socket, output)
+                    usleep(self.behaviour.closeDelay)
                     break connection
                 }
                 output += self.behaviour.replaceReply ?? self.reply(arguments, &isKnown)
