@@ -142,6 +142,7 @@ package final class DatabaseSession {
         self.watcher?.begin(savepoints: self.savepoints.count)
         try self.run("BEGIN IMMEDIATE")
         for name in self.savepoints { try self.connection!.run("SAVEPOINT \(quoted(name))") }
+        self.connection!.hasKeptSchema = true
     }
 
     /// Exchanges the text of a table's definition. The transaction has to be writing.
@@ -202,10 +203,11 @@ package final class DatabaseSession {
         (self.wroteIn, self.watcher) = (nil, nil)
     }
 
-    /// SQLite's number for the schema, which grows with each change. Nil within a transaction that writes, which may have
-    /// changed it: `PRAGMA schema_version` tells there, and costs more.
+    /// SQLite's number for the schema, which grows with each change. Nil within a transaction that may have changed it:
+    /// `PRAGMA schema_version` tells there, and costs more.
     package var committedSchema: SQLValue? {
-        self.turn == nil ? self.connection?.file.schema.map { .integer(Int64($0)) } : nil
+        guard let connection, self.turn == nil || connection.hasKeptSchema else { return nil }
+        return connection.file.schema.map { .integer(Int64($0)) }
     }
 
     // MARK: Ends

@@ -47,6 +47,8 @@ package final class SQLiteConnection {
     /// What is read, while `reads` asks.
     private var reads: [Read]?
     private var changed: (table: String, rows: Set<Int64>) = ("", [])
+    /// Since its owner said so, nothing has run that could change a table's definition.
+    var hasKeptSchema = false
     /// By table, the rows that the transaction has changed.
     package var watched: [String: Set<Int64>] = [:] {
         didSet { if oldValue.isEmpty != self.watched.isEmpty { self.listen() } }
@@ -116,6 +118,7 @@ package final class SQLiteConnection {
 
     /// Runs statements whose rows nobody wants.
     package func run(_ text: String) throws(SQLiteError) {
+        self.hasKeptSchema = false
         let result = sqlite3_exec(self.handle, text, nil, nil, nil)
         guard result == SQLITE_OK else { throw self.error(result) }
     }
@@ -252,10 +255,15 @@ package final class SQLiteStatement {
     package let handle: OpaquePointer
     // Its connection lives at least as long.
     private let connection: SQLiteConnection
+    /// It reads or changes rows, and nothing else. False where its first word does not tell.
+    private let isOfRows: Bool
 
     fileprivate init(_ handle: OpaquePointer, of connection: SQLiteConnection) {
         self.handle = handle
         self.connection = connection
+        self.isOfRows = ["SELECT", "INSERT", "UPDATE", "DELETE", "WITH"].contains { (word: String) in
+            sqlite3_strnicmp(sqlite3_sql(handle), word, Int32(word.utf8.count)) == 0
+        }
     }
 
     deinit { sqlite3_finalize(self.handle) }
@@ -300,6 +308,7 @@ package final class SQLiteStatement {
 
     /// - Returns: whether there is a row.
     package func step() throws(SQLiteError) -> Bool {
+        if !self.isOfRows { self.connection.hasKeptSchema = false }
         let result = sqlite3_step(self.handle)
         switch result {
         case SQLITE_ROW: return true

@@ -73,7 +73,10 @@ public struct PeerRuns: Sendable, Equatable {
 
     public subscript(member: MemberID) -> MemberRuns? { self.members.first { $0.member == member } }
 
-    public func isRetired(_ member: MemberID) -> Bool { self[member]?.isRetired ?? false }
+    public func isRetired(_ member: MemberID) -> Bool {
+        // Asked for each message: by index, as a closure that is handed each of them copies it.
+        self.members.indices.contains { self.members[$0].isRetired && self.members[$0].member == member }
+    }
 
     /// Of a node, over all its incarnations: numbers of runs go on from one to the next. 0: none is known.
     public func latestRun(of node: NodeID) -> Run {

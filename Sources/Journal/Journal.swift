@@ -203,11 +203,13 @@ public final class Journal: Sendable {
         while hasMore {
             let step = pipeline.next()
             hasMore = step != nil
+            var isWritten = false
             if let step {
                 self.layout.withLock { $0 = pipeline.layout }
                 _ = self.oldestUnfinishedSync.compareExchange(expected: 0, desired: bootTime(), ordering: .relaxed)
                 do throws(FileError) {
                     try Self.perform(step, &pipeline, disk)
+                    if case .write = step { isWritten = true }
                 } catch {
                     text = error.description
                     pipeline.failed(error.fault)
@@ -223,6 +225,8 @@ public final class Journal: Sendable {
                 case .recovered: completion(.recovered)
                 }
             }
+            // Only now: the batch's writers do not wait for it.
+            if isWritten { disk.retire(pipeline.takeSurplus()) }
         }
         // A call that came back with an error has come back: the fault is told by `failed`, not by its age.
         self.oldestUnfinishedSync.store(0, ordering: .relaxed)
@@ -235,7 +239,6 @@ public final class Journal: Sendable {
         case .write(let plan):
             try disk.perform(plan)
             pipeline.completed()
-            disk.retire(pipeline.takeSurplus())
         case .makeReserve:
             try disk.makeReserve()
             pipeline.reserveMade()

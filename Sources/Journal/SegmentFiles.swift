@@ -10,6 +10,8 @@ final class SegmentFiles: @unchecked Sendable {
     let identity: JournalIdentity
     let segmentBytes: Int
     private var open: [(file: UInt32, fd: Int32)] = []
+    /// That the last batch went to.
+    private var current: (file: UInt32, path: String)?
     /// Files that have no name any more.
     private var retired: [Int32] = []
     private var shrinksAt: UInt64 = 0
@@ -37,7 +39,8 @@ final class SegmentFiles: @unchecked Sendable {
 
     /// Writes a batch and syncs it.
     func perform(_ plan: JournalWriter.Plan) throws(FileError) {
-        let path = self.directory + "/" + Self.name(of: plan.file)
+        if self.current?.file != plan.file { self.current = (plan.file, self.path(of: plan.file)) }
+        let path = self.current!.path
         let fd = try self.descriptor(of: plan, path: path)
         try Files.write(fd, plan.bytes, at: plan.offset, path: path)
         try Files.sync(fd, path: path)

@@ -42,17 +42,17 @@ extension SnapshotStore {
         var pages: PageGathering?
     }
 
+    static func dropStaging(_ group: GroupID, _ staging: inout [Staging]) {
+        guard let at = staging.firstIndex(where: { $0.group == group }) else { return }
+        let file = staging.remove(at: at)
+        Glibc.close(file.fd)
+        unlink(file.path)
+    }
+
     func stage(_ piece: SnapshotPiece, _ staging: inout [Staging], _ shelves: PageShelves) {
         let index = piece.mark.index
         let path = self.path(piece.group, index) + ".part"
-        func end() {
-            staging.removeAll { file in
-                guard file.group == piece.group else { return false }
-                Glibc.close(file.fd)
-                unlink(file.path)
-                return true
-            }
-        }
+        func end() { Self.dropStaging(piece.group, &staging) }
         do {
             if piece.offset == 0 {
                 end()

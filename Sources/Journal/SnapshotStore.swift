@@ -54,6 +54,7 @@ package final class SnapshotStore: Sendable {
         case lent(GroupID, LogIndex, offset: UInt64, [UInt8])
         case lend(GroupID, LogIndex, offset: UInt64, MemberID)
         case abandonRepair(GroupID)
+        case abandonStaging(GroupID)
         case setAside(GroupID, LogIndex)
         case drop(GroupID, LogIndex)
         case keepTail(GroupID, after: LogIndex, name: String, [UInt8])
@@ -127,6 +128,7 @@ package final class SnapshotStore: Sendable {
         self.add(.lend(group, index, offset: offset, member))
     }
     package func abandonRepair(_ group: GroupID) { self.add(.abandonRepair(group)) }
+    package func abandonStaging(_ group: GroupID) { self.add(.abandonStaging(group)) }
     /// Takes a file out of use and keeps it for a person to look at, as `GROUP-INDEX.diverged`: one of a group.
     package func setAside(_ group: GroupID, index: LogIndex) { self.add(.setAside(group, index)) }
     /// Writes a file of `quarantine/`, beside the snapshots' directory.
@@ -250,6 +252,7 @@ package final class SnapshotStore: Sendable {
                 case .lend(let group, let index, let offset, let member):
                     self.lend(group, index, offset, member, shelves)
                 case .abandonRepair(let group): Self.dropRepair(group, &repairing)
+                case .abandonStaging(let group): Self.dropStaging(group, &staging)
                 case .setAside(let group, let index):
                     self.setAside(group, index)
                     shelves.tidy(group)

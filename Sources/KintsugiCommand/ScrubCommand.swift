@@ -97,9 +97,12 @@ struct ScrubCommand: ParsableCommand {
             }
             if isOver {
                 if isLive { print("\r\u{1b}[K", terminator: "") }
+                let isRepaired = found.allSatisfy { ($0.open ?? 0) == 0 }
+                if overAt == nil, !isRepaired, !isSilent {
+                    note("all is checked; waiting for what is damaged to be repaired, \(Int(Self.patience)) s at most")
+                }
                 let end = overAt ?? monotonicNow()
                 overAt = end
-                let isRepaired = found.allSatisfy { ($0.open ?? 0) == 0 }
                 if isRepaired || Double(monotonicNow() - end) / 1e9 > Self.patience { return found }
             } else if isLive {
                 let parts = found.map { status in

@@ -27,6 +27,7 @@ extension Runtime {
         case .lent(let group, let index, let offset, let bytes):
             self.snapshots.lent(group, index: index, offset: offset, bytes)
         case .abandonRepair(let group): self.snapshots.abandonRepair(group)
+        case .abandonStaging(let group): self.snapshots.abandonStaging(group)
         case .setAside(let group, let index): self.snapshots.setAside(group, index: index)
         case .drop(let group, let index): self.snapshots.drop(group, index: index)
         case .keepTail(let group, let index, let name, let bytes):

@@ -17,7 +17,7 @@ extension NodeCore {
 
     /// Tells the replicas here what the catalog has come to say. O(1) where nothing has changed.
     func followRecords() {
-        let system = self.group(.system)!
+        let system = self.system
         guard system.hasState else { return }
         let seen = RecordsSeen(
             state: system.stateVersion, revision: self.catalog.records.revision)
@@ -42,7 +42,7 @@ extension NodeCore {
     /// At the end of a turn: at once where somebody was lost or found, a record changed, or this node has come to lead the
     /// system group. Each tick besides, for what time alone brings about.
     func superviseRecords(isTick: Bool) {
-        let system = self.group(.system)!
+        let system = self.system
         let isNewLeader = system.isLeader && self.supervisedTerm != system.replica.term
         guard isTick || self.areRecordsDue || isNewLeader else { return }
         self.areRecordsDue = false
@@ -76,7 +76,7 @@ extension NodeCore {
     }
 
     /// The cluster has no other node.
-    var isAlone: Bool { self.groups[0].replica.membership.all == [self.configuration.me] }
+    var isAlone: Bool { self.system.replica.membership.all == [self.configuration.me] }
 
     private func decision(about record: GroupRecord, of id: GroupID) -> GroupRecord.Change? {
         for copy in record.copies {

@@ -38,7 +38,7 @@ extension NodeCore {
 
     /// All within the turn: each wait for another one would be a part of every write's latency.
     func considerConfirmations() {
-        let system = self.group(.system)!
+        let system = self.system
         if !self.confirmations.rounds.isEmpty { self.settleConfirmations(system) }
         for group in self.advanced {
             guard let number = group.effects.question else { continue }
@@ -57,6 +57,7 @@ extension NodeCore {
         system.replica.read(ticket: self.lastReadTicket, now: self.now, into: &system.effects)
         system.replica.flush(now: self.now, into: &system.effects)
         self.drain(system)
+        system.deadline = system.replica.deadline
         // Where nobody else votes that was the answer.
         if self.confirmations.rounds.contains(where: { $0.index != nil }) { self.effects.wantsTurn = true }
     }

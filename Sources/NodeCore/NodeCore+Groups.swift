@@ -24,7 +24,7 @@ extension NodeCore {
 
     /// Brings the groups in line with the catalog, where that has changed.
     func followCatalog() {
-        let system = self.group(.system)!
+        let system = self.system
         guard system.hasState else { return }
         let catalog = self.catalog
         let version = CatalogSeen(
@@ -189,6 +189,7 @@ extension NodeCore {
         self.advanced.removeAll { $0 === group }
         if group.checkpoint.running != nil { self.effects.snapshots.append(.abandon(group.id)) }
         self.effects.snapshots.append(.abandonRepair(group.id))
+        if group.incoming != nil { self.effects.snapshots.append(.abandonStaging(group.id)) }
         // What was wrong with it is over too.
         self.endDivergence(of: group, "the copy of \(group.id) is not needed any more")
         if group.healing?.isScrubbed ?? false { self.rot.repaired += 1 }

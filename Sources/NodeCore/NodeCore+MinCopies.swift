@@ -28,6 +28,6 @@ extension NodeCore {
     }
 
     private var reachesSystemMajority: Bool {
-        Quorum.decides(self.group(.system)!.replica.membership) { !self.isAway($0) }
+        Quorum.decides(self.system.replica.membership) { !self.isAway($0) }
     }
 }

@@ -128,6 +128,7 @@ extension NodeCore {
             self.now - incoming.lastHeard > .seconds(10)
         {
             group.incoming = nil
+            self.effects.snapshots.append(.abandonStaging(group.id))
         }
     }
 

@@ -59,6 +59,7 @@ extension NodeCore {
             .decision, payload: command.encoded(), wall: self.time(of: system), now: self.now, into: &system.effects)
         guard case .accepted(let index) = result else { return }
         self.lastDecision = (index, system.replica.term)
+        system.isDue = true
         self.effects.wantsTurn = true
     }
 }

@@ -174,8 +174,11 @@ package final class NodeCore {
         self.meet(self.group(.system)!.replica.membership)
     }
 
+    /// To be looked at. Who gives it something to do takes it by `group(.system)`.
+    var system: Group { self.groups[0] }
+
     /// This node's copy of the catalog, as far as it is applied.
-    var catalog: CatalogMachine { self.group(.system)!.machine as! CatalogMachine }
+    var catalog: CatalogMachine { self.system.machine as! CatalogMachine }
 
     // MARK: Time
 
@@ -284,7 +287,7 @@ package final class NodeCore {
     package func endTurn() {
         // By index, here and in `deadline`: to take hold of each of a hundred idle groups was a twentieth of a turn.
         let groups = self.groups
-        for at in groups.indices where groups[at].isDue || groups[at].id <= .default { self.advance(groups[at]) }
+        for at in groups.indices where groups[at].isDue { self.advance(groups[at]) }
         self.followCatalog()
         self.followRecords()
         self.superviseRecords(isTick: false)
@@ -384,7 +387,7 @@ package final class NodeCore {
         }
         swap(&awaiting.marks, &self.newMarks)
         awaiting.messages.append(contentsOf: self.afterJournal)
-        self.afterJournal.removeAll(keepingCapacity: true)
+        self.afterJournal.empty()
         self.rewriteRot()
         let isBatch = !self.effects.records.isEmpty || self.effects.beginsSegment
         if !isBatch, self.awaitingJournal.isEmpty {
@@ -470,6 +473,6 @@ package final class NodeCore {
 }
 
 extension Array {
-    /// Keeps the capacity. Most of a group's lists have never had an element, and then `removeAll` takes its slow way.
-    fileprivate mutating func empty() { if !self.isEmpty { self.removeAll(keepingCapacity: true) } }
+    /// Keeps the capacity. Most lists of effects have never had an element, and then `removeAll` takes its slow way.
+    mutating func empty() { if !self.isEmpty { self.removeAll(keepingCapacity: true) } }
 }

@@ -41,19 +41,19 @@ package struct NodeEffects: ~Copyable {
     package init() {}
 
     package mutating func removeAll() {
-        self.messages.removeAll(keepingCapacity: true)
-        self.records.removeAll(keepingCapacity: true)
+        self.messages.empty()
+        self.records.empty()
         self.journalTicket = 0
         self.beginsSegment = false
-        self.rewrites.removeAll(keepingCapacity: true)
-        self.replyBytes.removeAll(keepingCapacity: true)
-        self.replies.removeAll(keepingCapacity: true)
-        self.snapshots.removeAll(keepingCapacity: true)
-        self.obsoleteSnapshots.removeAll(keepingCapacity: true)
+        self.rewrites.empty()
+        self.replyBytes.empty()
+        self.replies.empty()
+        self.snapshots.empty()
+        self.obsoleteSnapshots.empty()
         self.peerRuns = nil
         self.openIncidents = nil
         self.hasNewRegister = false
-        self.events.removeAll(keepingCapacity: true)
+        self.events.empty()
         self.wantsTurn = false
     }
 }
@@ -111,6 +111,8 @@ package enum SnapshotAction: Sendable {
     case lent(GroupID, index: LogIndex, offset: UInt64, [UInt8])
     /// The rebuilding is not wanted any more.
     case abandonRepair(GroupID)
+    /// The rest of the snapshot that was being staged is not waited for any more. No answer.
+    case abandonStaging(GroupID)
     /// Take a finished file out of use and keep it: its state is not what a majority has. No answer.
     case setAside(GroupID, index: LogIndex)
     /// Remove a finished file: it never came to count, and a newer one may. No answer.

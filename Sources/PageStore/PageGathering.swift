@@ -4,12 +4,23 @@ package import Replication
 /// Brings the pages of a snapshot together whose file is there: a peer's, which has just come, or this node's own, which is repaired.
 /// What the heap has already is not asked for. A bad page is written anew where it lies, so that those who wait for it go on.
 ///
-/// Who lets go of it abandons it.
+/// Who lets go of it abandons it. What a peer had sent by then is not asked for again by the next one, whichever snapshot that is of.
 package final class PageGathering: SlotHolder {
     /// Rot comes in patches: so many pages after a bad one are looked at.
     private static let neighbours = 256
 
+    /// Pages that have their slots, of a snapshot that never became whole.
+    struct Remnant {
+        let list: PageList
+        let slots: [UInt32]
+
+        func slot(of name: PageName, at position: Int) -> UInt32? {
+            position < self.slots.count && self.list.names[position] == name ? self.slots[position] : nil
+        }
+    }
+
     private let shelf: PageShelf
+    private var leavesRemnant: Bool
     private let failures: Int
     private let list: PageList
     private let index: LogIndex
@@ -26,13 +37,20 @@ package final class PageGathering: SlotHolder {
     /// - Parameter isOwn: the pages were here. Where it is not known in which slots, all of the heap is read to find them.
     package init(_ list: PageList, at index: LogIndex, after fileBytes: Int, isOwn: Bool, on shelf: PageShelf) throws {
         (self.list, self.index, self.fileBytes) = (list, index, fileBytes)
-        (self.shelf, self.failures) = (shelf, shelf.failures)
+        (self.shelf, self.failures, self.leavesRemnant) = (shelf, shelf.failures, !isOwn)
         let own = try shelf.find(list, at: index)
         let known = own.map { [$0] } ?? shelf.allPages
-        self.slots = list.names.enumerated().map { known.place(of: $1, at: $0)?.slot ?? PageShelf.noSlot }
+        self.slots = list.names.enumerated().map { position, name in
+            known.place(of: name, at: position)?.slot ?? shelf.remnant?.slot(of: name, at: position) ?? PageShelf.noSlot
+        }
         if isOwn, own == nil { self.search() }
         shelf.admit(self)
         try self.take([], at: UInt64(fileBytes))
+    }
+
+    deinit {
+        guard self.leavesRemnant, self.failures == self.shelf.failures else { return }
+        self.shelf.remnant = Remnant(list: self.list, slots: self.slots)
     }
 
     /// After the last piece of a peer's file, which was found to have this mark and list. Nil where it names no pages.
@@ -118,6 +136,7 @@ package final class PageGathering: SlotHolder {
 
     /// Once nothing is wanted: all is durable when this returns.
     package func finish() throws {
+        self.leavesRemnant = false
         _ = try self.shelf.file(self.list, at: self.slots, index: self.index, failures: self.failures)
     }
 }

@@ -87,6 +87,9 @@ package struct PageList: Equatable, Sendable {
     package static func heapName(_ group: GroupID) -> String { "\(group.rawValue).pages" }
     package static func slotsName(_ group: GroupID, _ index: LogIndex) -> String { "\(group.rawValue)-\(index).slots" }
 
+    /// 1 TiB, which is 64 times the largest database. A heap takes a byte of memory for each.
+    static let maxSlots: UInt32 = 1 << 28
+
     /// Ties a file of slots to the list that it is of.
     private var fingerprint: UInt64 {
         var hasher = SipHasher128(key: HashKey(low: 0, high: 0))
@@ -121,6 +124,7 @@ package struct PageList: Equatable, Sendable {
             guard try reader.read(UInt32.self) == CRC32C.of(file.dropLast(4)) else {
                 throw MalformedBytes("a file of slots is bad")
             }
+            guard slots.allSatisfy({ $0 < Self.maxSlots }) else { throw MalformedBytes("a slot beyond any heap") }
             return (fingerprint, slots)
         }
     }

@@ -91,6 +91,8 @@ package final class PageShelf {
     private var lowestFree = 0
     /// The system tells of lost writes once, to whoever asks first: they may have been another one's.
     private(set) var failures = 0
+    /// Of a transfer that broke off, for the next one; until there is a new snapshot, or a write has failed.
+    var remnant: PageGathering.Remnant?
 
     fileprivate init(_ group: GroupID, in directory: any PageDirectory, key: HashKey) throws {
         (self.group, self.directory, self.key) = (group, directory, key)
@@ -148,6 +150,7 @@ package final class PageShelf {
             throw PageFailure("\(PageList.heapName(self.group)) may have lost pages that were written")
         }
         try self.directory.replace(PageList.slotsName(self.group, index), with: list.file(of: slots))
+        self.remnant = nil
         return self.keep(list, at: slots, index: index)
     }
 
@@ -195,7 +198,7 @@ package final class PageShelf {
         self.isTaken = Array(repeating: false, count: self.heap.file.slotCount)
         self.lowestFree = 0
         for slots in self.filed.values.filter({ $0.pages == nil }).map(\.slots)
-            + self.holders.compactMap({ $0.holder?.slots })
+            + self.holders.compactMap({ $0.holder?.slots }) + [self.remnant?.slots ?? []]
         {
             for slot in slots where slot != Self.noSlot { self.take(Int(slot)) }
         }
@@ -222,16 +225,17 @@ package final class PageShelf {
             var first = 0
             for end in 1...slots.count where end == slots.count || slots[end] != slots[end - 1] + 1 {
                 let run = pages[first * PageName.pageBytes..<end * PageName.pageBytes]
-                try self.heap.write(UnsafeRawBufferPointer(rebasing: run), at: slots[first])
+                try self.attempt { try self.heap.write(UnsafeRawBufferPointer(rebasing: run), at: slots[first]) }
                 first = end
             }
         }
         try self.attempt(self.heap.file.flush)
     }
 
-    private func attempt(_ sync: () throws -> Void) throws {
-        do { try sync() } catch {
+    private func attempt(_ write: () throws -> Void) throws {
+        do { try write() } catch {
             self.failures += 1
+            self.remnant = nil
             throw error
         }
     }

@@ -31,6 +31,13 @@ final class ClientStream: @unchecked Sendable {
     /// The connection has ended.
     struct Closed: Error {}
 
+    /// Waits for one.
+    func byte() throws -> UInt8 {
+        let byte = try self.peek()
+        self.received.removeFirst()
+        return byte
+    }
+
     /// Waits for so many bytes.
     func read(_ count: Int) throws -> [UInt8] {
         var bytes: [UInt8] = []

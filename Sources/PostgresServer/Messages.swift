@@ -21,17 +21,28 @@ struct MessageReader {
 
     var isAtEnd: Bool { self.place >= self.body.count }
 
-    mutating func bytes(_ count: Int) throws -> ArraySlice<UInt8> {
+    /// - Returns: where they begin.
+    private mutating func skip(_ count: Int) throws -> Int {
         guard count >= 0, self.body.count - self.place >= count else {
             throw ProtocolViolation(message: "insufficient data left in message")
         }
         defer { self.place += count }
-        return self.body[self.place..<self.place + count]
+        return self.place
     }
 
-    mutating func byte() throws -> UInt8 { try self.bytes(1).first! }
-    mutating func int16() throws -> Int16 { try self.bytes(2).reduce(0) { $0 << 8 | Int16($1) } }
-    mutating func int32() throws -> Int32 { try self.bytes(4).reduce(0) { $0 << 8 | Int32($1) } }
+    mutating func bytes(_ count: Int) throws -> ArraySlice<UInt8> {
+        let start = try self.skip(count)
+        return self.body[start..<self.place]
+    }
+
+    mutating func byte() throws -> UInt8 { try self.integer() }
+    mutating func int16() throws -> Int16 { try self.integer() }
+    mutating func int32() throws -> Int32 { try self.integer() }
+
+    private mutating func integer<Number: FixedWidthInteger & BitwiseCopyable>() throws -> Number {
+        let start = try self.skip(MemoryLayout<Number>.size)
+        return Number(bigEndian: self.body.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: start, as: Number.self) })
+    }
 
     /// Up to a zero byte.
     mutating func string() throws -> String {
@@ -39,11 +50,13 @@ struct MessageReader {
             throw ProtocolViolation(message: "invalid string in message")
         }
         defer { self.place = end + 1 }
-        // As names of portals and statements are, in each message: validating is slow.
-        if self.body[self.place..<end].allSatisfy({ $0 < 0x80 }) {
-            return String(decoding: self.body[self.place..<end], as: UTF8.self)
-        }
-        guard let text = String(validating: self.body[self.place..<end], as: UTF8.self) else {
+        return try Self.text(self.body[self.place..<end])
+    }
+
+    static func text(_ bytes: ArraySlice<UInt8>) throws -> String {
+        // As names and numbers are, in each message: validating is slow.
+        if bytes.allSatisfy({ $0 < 0x80 }) { return String(decoding: bytes, as: UTF8.self) }
+        guard let text = String(validating: bytes, as: UTF8.self) else {
             throw PostgresError("22021", "invalid byte sequence for encoding \"UTF8\"")
         }
         return text
@@ -53,23 +66,20 @@ struct MessageReader {
 /// Messages to a client, gathered.
 struct MessageBuffer {
     private(set) var bytes: [UInt8] = []
-    private var start = 0
 
     var count: Int { self.bytes.count }
 
-    mutating func take() -> [UInt8] {
-        defer { self.bytes = [] }
-        return self.bytes
-    }
+    /// Room for short answers stays.
+    mutating func removeAll() { self.bytes.removeAll(keepingCapacity: self.bytes.capacity <= 4 << 10) }
 
     /// Back to a former `count`.
     mutating func truncate(to count: Int) { self.bytes.removeSubrange(count...) }
 
-    mutating func message(_ kind: Character) { self.message(kind) { _ in } }
+    mutating func message(_ kind: Unicode.Scalar) { self.message(kind) { _ in } }
 
-    mutating func message(_ kind: Character, _ body: (inout MessageBuffer) throws -> Void) rethrows {
+    mutating func message(_ kind: Unicode.Scalar, _ body: (inout MessageBuffer) throws -> Void) rethrows {
         let before = self.bytes.count
-        self.bytes.append(kind.asciiValue!)
+        self.bytes.append(UInt8(ascii: kind))
         self.int32(0)
         do {
             try body(&self)

@@ -222,7 +222,7 @@ struct PostgresError: Error {
         }
     }
 
-    func write(to buffer: inout MessageBuffer, severity: String = "ERROR", as kind: Character = "E") {
+    func write(to buffer: inout MessageBuffer, severity: String = "ERROR", as kind: Unicode.Scalar = "E") {
         buffer.message(kind) { buffer in
             func field(_ letter: Character, _ text: String?) {
                 guard let text else { return }

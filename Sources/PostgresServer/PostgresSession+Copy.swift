@@ -46,7 +46,7 @@ extension PostgresSession {
         }
     }
 
-    private func announce(_ kind: Character, _ count: Int, _ format: Format) {
+    private func announce(_ kind: Unicode.Scalar, _ count: Int, _ format: Format) {
         self.out.message(kind) { buffer in
             buffer.byte(format.isBinary ? 1 : 0)
             buffer.int16(Int16(count))

@@ -25,7 +25,7 @@ final class Mailbox: Sendable {
                     var out = MessageBuffer()
                     for notice in self.take() { notice.write(to: &out) }
                     // A client that is gone its session notices.
-                    if out.count > 0 { try? stream.write(out.take()) }
+                    if out.count > 0 { try? stream.write(out.bytes) }
                 }
             }
         }

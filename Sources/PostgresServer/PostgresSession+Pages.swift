@@ -77,7 +77,7 @@ extension PostgresSession {
     }
 
     /// Binary, without columns: psql writes and sends the bytes as they are.
-    private func announcePages(_ kind: Character) {
+    private func announcePages(_ kind: Unicode.Scalar) {
         self.out.message(kind) { buffer in
             buffer.byte(1)
             buffer.int16(0)

@@ -174,12 +174,12 @@ final class PostgresSession {
             if let mailbox { mailbox.whileSilent(self.awaitClient) } else { self.awaitClient() }
         }
         self.isBetweenQueries = false
-        let head = try self.stream.read(5)
-        let length = head[1...].reduce(0) { $0 << 8 | Int($1) }
+        let kind = try self.stream.byte()
+        let length = try (0..<4).reduce(0) { length, _ in try length << 8 | Int(self.stream.byte()) }
         guard length >= 4, length <= Self.maxMessageBytes else {
             throw ProtocolViolation(message: "invalid message length")
         }
-        return ClientMessage(kind: head[0], body: try self.stream.read(length - 4))
+        return ClientMessage(kind: kind, body: try self.stream.read(length - 4))
     }
 
     /// A pool's connection may be silent for days, and is not to keep the pages of before.
@@ -197,7 +197,7 @@ final class PostgresSession {
 
     /// Waits for the client's next message. One that has forgotten its transaction would keep all others from writing.
     private func endIdleness() throws {
-        guard self.block != .idle else { return }
+        guard self.block != .idle, !self.stream.hasUnread else { return }
         let limit = self.settings.idleDeadline
         let patience = Deadline.after(milliseconds: Self.maxIdleWhileWriting)
         // Looked at again and again, as the others may come later.
@@ -230,7 +230,8 @@ final class PostgresSession {
     func flush() throws {
         guard self.out.count > 0 else { return }
         self.isPastReturn = true
-        try self.stream.write(self.out.take())
+        defer { self.out.removeAll() }
+        try self.stream.write(self.out.bytes)
     }
 
     /// Rows go out as they come, except what an implicit transaction that writes has to say: that waits for its commit.

@@ -9,12 +9,7 @@ enum WireValue {
         _ bytes: ArraySlice<UInt8>?, as type: PostgresType, isBinary: Bool, in zone: Zone = .utc
     ) throws -> SQLValue {
         guard let bytes else { return .null }
-        guard isBinary else {
-            guard let text = String(validating: bytes, as: UTF8.self) else {
-                throw PostgresError("22021", "invalid byte sequence for encoding \"UTF8\"")
-            }
-            return SQLValue(try Constant(text, as: type, in: zone))
-        }
+        guard isBinary else { return SQLValue(try Constant(MessageReader.text(bytes), as: type, in: zone)) }
         func integer() throws -> Int64 {
             guard let first = bytes.first, [1, 2, 4, 8].contains(bytes.count) else { throw self.wrong(type) }
             return bytes.reduce(first >= 128 ? -1 : 0) { $0 << 8 | Int64($1) }

@@ -1,5 +1,6 @@
 import Cache
 import DequeModule
+import Listening
 import Logging
 import NIOCore
 import Replication
@@ -218,7 +219,11 @@ extension RedisConnection {
         // A client may send a pipeline and close at once. A reply would reset the connection, and what waits behind a trial with it.
         if self.output.readableBytes <= Self.flushBytes, case .operation(.trial, _, _, _)? = self.owed.last { return }
         self.server.traffic.total.outputBytes += UInt64(self.output.readableBytes)
-        context.writeAndFlush(self.wrapOutboundOut(self.output), promise: nil)
+        if let writer = self.writer {
+            writer.write(self.output)
+        } else {
+            context.writeAndFlush(self.wrapOutboundOut(self.output), promise: nil)
+        }
         // A new buffer where the old one is still being sent; the same where the kernel has taken it.
         if self.output.capacity > 1 << 16 { self.output = ByteBuffer() } else { self.output.clear() }
         let unsent = self.unsentBytes
@@ -243,7 +248,7 @@ extension RedisConnection {
 
     /// Bytes of replies that the kernel has not taken yet.
     var unsentBytes: Int {
-        guard let context = self.context, !context.channel.isWritable else { return 0 }
+        guard self.writer?.unsentBytes != 0, let context = self.context, !context.channel.isWritable else { return 0 }
         return (try? context.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
     }
 

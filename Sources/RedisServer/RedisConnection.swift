@@ -1,5 +1,6 @@
 import Cache
 import DequeModule
+import Listening
 import Logging
 import NIOCore
 import Replication
@@ -39,6 +40,8 @@ final class RedisConnection: ChannelInboundHandler {
     /// Held for as long as the channel lives: a server that was stopped may go before its last connection has.
     let server: RedisServer
     var context: ChannelHandlerContext?
+    /// Nil where it is encrypted.
+    var writer: SocketWriter?
     private var parser = RESPParser()
     var input = ByteBuffer()
     var output = ByteBuffer()
@@ -170,6 +173,7 @@ final class RedisConnection: ChannelInboundHandler {
     private func open(_ context: ChannelHandlerContext) {
         guard self.context == nil else { return }
         self.context = context
+        if self.server.options.tls == nil { self.writer = SocketWriter(context.channel, isPlain: true) }
         self.remoteAddress = Self.text(context.remoteAddress)
         self.localAddress = Self.text(context.localAddress)
         if !self.server.opened(self) {
@@ -223,7 +227,7 @@ final class RedisConnection: ChannelInboundHandler {
 
     func channelInactive(context: ChannelHandlerContext) {
         self.isClosing = true
-        self.context = nil
+        (self.context, self.writer) = (nil, nil)
         self.forget()
         self.noteAsked(-self.asked.count, bytes: -self.asked.bytes)
         self.server.closed(self)

@@ -143,7 +143,8 @@ extension Replica {
     }
 
     func votes(_ member: MemberID) -> Bool {
-        self.membership.voters.contains(member) || self.membership.outgoing.contains(member)
+        let membership = self.membership
+        return membership.voters.contains(member) || membership.outgoing.contains(member)
     }
 
     private mutating func considerPreElected(now: Instant, into effects: inout Effects) {

@@ -286,7 +286,7 @@ public struct Replica: ~Copyable {
         guard message.group == self.configuration.group, message.to == self.configuration.me,
             message.from != self.configuration.me, message.term < Message.numberLimit,
             !self.isBeforeFloor(message.term),
-            self.isMember(message.from) || message.term >= self.term || message.isForAnyone
+            message.term >= self.term || self.isMember(message.from) || message.isForAnyone
         else { return }
         guard self.knowsEra(of: message.term) else {
             if case .append = message.body, message.term >= self.unanswered?.term ?? 0 { self.unanswered = message }

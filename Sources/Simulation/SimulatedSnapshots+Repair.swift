@@ -33,7 +33,8 @@ extension SimulatedSnapshots {
             return nil
         case .lend(let group, let index, let offset, let member):
             return .lent(group, index, offset: offset, bytes: self.piece(group, index, at: offset).bytes, for: member)
-        case .begin, .block, .pages, .finish, .abandon, .read, .stage, .load, .setAside, .drop, .keepTail, .dropTail:
+        case .begin, .block, .pages, .finish, .abandon, .read, .stage, .abandonStaging, .load, .setAside, .drop,
+            .keepTail, .dropTail:
             fatalError("no work of a repair")
         }
     }

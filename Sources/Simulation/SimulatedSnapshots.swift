@@ -166,6 +166,10 @@ struct SimulatedSnapshots {
             return .read(group, index, offset: offset, size: UInt64(size), bytes: bytes, for: member)
         case .stage(let piece, _):
             return self.stage(piece)
+        case .abandonStaging(let group):
+            for file in self.staging where file.group == group { self.disk.remove(file.name) }
+            self.staging.removeAll { $0.group == group }
+            return nil
         case .load(let group, let mark, let number):
             return self.load(group, mark, number)
                 ?? .loaded(group, mark.index, number: number, blocks: nil, digest: .zero, pages: nil)

@@ -36,7 +36,9 @@ final class PeerLink: ChannelInboundHandler {
     private var isSettled = false
     /// Of a dial that ends before its handshake. By itself: the kernel of a dying process does that.
     private var outcome = PeerDialling.Outcome.refused
-    private(set) var bytesInFlight = 0
+    /// While it is established.
+    private var writer: SocketWriter?
+    var bytesInFlight: Int { self.writer?.unsentBytes ?? 0 }
     private(set) var isEncrypted = false
     var isDialler: Bool { self.dialled != nil }
 
@@ -47,15 +49,7 @@ final class PeerLink: ChannelInboundHandler {
         self.purpose = purpose
     }
 
-    func write(_ bytes: [UInt8]) {
-        guard let context = self.context, self.state == .established else { return }
-        let count = bytes.count
-        self.bytesInFlight += count
-        let promise = context.eventLoop.makePromise(of: Void.self)
-        let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
-        promise.futureResult.whenComplete { _ in bound.value.bytesInFlight -= count }
-        context.writeAndFlush(self.wrapOutboundOut(ByteBuffer(bytes: bytes)), promise: promise)
-    }
+    func write(_ bytes: [UInt8]) { self.writer?.write(bytes) }
 
     func close() { self.context?.close(promise: nil) }
 
@@ -130,14 +124,13 @@ final class PeerLink: ChannelInboundHandler {
 
     func channelReadComplete(context: ChannelHandlerContext) {
         if self.state == .established { self.transport.delegate?.receivedBatchEnd() }
-        context.fireChannelReadComplete()
     }
 
     func channelInactive(context: ChannelHandlerContext) {
         let wasEstablished = self.state == .established
         self.state = .closed
         self.settle()
-        self.context = nil
+        (self.context, self.writer) = (nil, nil)
         if wasEstablished, let peerHello = self.peerHello {
             self.transport.ended(self, node: peerHello.member.node)
         } else if let dialled = self.dialled {
@@ -271,6 +264,7 @@ final class PeerLink: ChannelInboundHandler {
             } catch { return context.close(promise: nil) }
         }
         self.state = .established
+        self.writer = SocketWriter(context.channel, isPlain: !self.isEncrypted)
         self.settle()
         self.transport.established(self, hello)
     }

@@ -12,6 +12,21 @@ extension ServerTests {
         }
     }
 
+    /// While it has changed only rows, a transaction does not ask SQLite whether tables are as they were.
+    @Test func aTransactionSeesItsOwnChangesOfTables() async throws {
+        try await Self.withServer { _, ports in
+            let client = try Self.connect(ports[0])
+            _ = try client.query("create table t(n int); begin; insert into t values (1)")
+            #expect(try client.query("select * from t").rows == [["1"]])
+            #expect(try client.query("drop table t; create table t(b bool); insert into t values ('yes')").errors == [])
+            #expect(try client.query("select * from t").rows == [["t"]])
+            _ = try client.query("savepoint s; alter table t add n int default 2")
+            #expect(try client.query("select * from t").rows == [["t", "2"]])
+            _ = try client.query("rollback to s")
+            #expect(try client.query("select * from t").rows == [["t"]])
+        }
+    }
+
     /// As after a restart: the node has not looked at the database since the table was made.
     @Test func parametersHaveTheTypesOfATableMadeElsewhere() async throws {
         try await Self.withServer(nodes: 2) { _, ports in

@@ -94,6 +94,39 @@ import Testing
         #expect(copy.bytes(at: 0, atMost: .max) == second.bytes(at: 0, atMost: .max))
     }
 
+    @Test(arguments: [false, true])
+    func aTransferThatBrokeOffGoesOnWithALaterSnapshot(afterLostWrites: Bool) throws {
+        var fixture = try Fixture()
+        let learner = MemoryDisk()
+        let first = fixture.table.stored!
+        do {
+            let gathering = try PageGathering(first.list, at: first.index, after: 0, isOwn: false, on: learner.shelf)
+            try gathering.take(try #require(first.bytes(at: 0, atMost: 200 * Page.size)), at: 0)
+            if afterLostWrites {
+                learner.heap.failsSync = true
+                #expect(throws: MalformedBytes.self) { try PageWriteBack(on: learner.shelf).finish(at: 1) }
+                learner.heap.failsSync = false
+            }
+        }
+        learner.remove(below: 1)
+        try fixture.run("UPDATE t SET n = 3 WHERE rowid = 7")
+        try fixture.checkpoint()
+        let second = fixture.table.stored!
+        let asked = try Self.gather(second, isOwn: false, on: learner.shelf, from: second) / Page.size
+        #expect(asked == (afterLostWrites ? second.count : second.count - 200 + 2), "and the first page, and the row's")
+        let copy = try learner.restart().shelf(of: .default).pages(of: second.list, at: second.index)
+        #expect(copy.bytes(at: 0, atMost: .max) == second.bytes(at: 0, atMost: .max))
+    }
+
+    @Test func aSlotBeyondAnyHeapIsNotBelieved() throws {
+        let fixture = try Fixture()
+        let pages = fixture.table.stored!
+        var file = Array(fixture.disk.files[PageList.slotsName(.default, pages.index)]!.dropLast(4))
+        file[15] = 0xf0
+        file.append(littleEndian: CRC32C.of(file[...]))
+        #expect(pages.list.slots(in: file) == nil)
+    }
+
     @Test func rotIsFoundAtAReadAndMendedWhereItLies() throws {
         var fixture = try Fixture()
         let pages = fixture.table.stored!

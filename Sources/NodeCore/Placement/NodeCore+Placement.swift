@@ -21,7 +21,7 @@ extension NodeCore {
     /// 1. Entry 120 of the system group lets go of node 4. Entry 150 makes it a holder again, and it votes.
     /// 2. It starts again, from its catalog's snapshot at 100, and comes to entry 120 once more.
     var isCatalogCurrent: Bool {
-        let system = self.groups[0]
+        let system = self.system
         return (system.origin.state == .open || self.catalogQuestion == .answered) && system.hasState
             && system.appliedIndex >= system.noticedIndex
     }
@@ -198,7 +198,7 @@ extension NodeCore {
     /// Who may be given a copy: not one that was added and has never come.
     private func candidates(in register: NodeRegister) -> [NodeID] {
         register.nodes.filter {
-            $0.part == .member && (self.isUp($0.node) || self.groups[0].replica.membership.names($0.node))
+            $0.part == .member && (self.isUp($0.node) || self.system.replica.membership.names($0.node))
         }.map(\.node)
     }
 
