@@ -24,6 +24,8 @@ package final class DatabaseSession {
     /// When it last saw anything.
     private var lineage: UInt64 = 0
     private var turn: Turn?
+    /// The connection's `definitions` when the turn began.
+    private var definitionsBefore = 0
     /// Open savepoints, also those that SQLite knows nothing of, as the transaction has only read so far.
     private var savepoints: [String] = []
     /// What the transaction reads, from its first statement on, where one state holds for all of it.
@@ -142,7 +144,7 @@ package final class DatabaseSession {
         self.watcher?.begin(savepoints: self.savepoints.count)
         try self.run("BEGIN IMMEDIATE")
         for name in self.savepoints { try self.connection!.run("SAVEPOINT \(quoted(name))") }
-        self.connection!.hasKeptSchema = true
+        self.definitionsBefore = self.connection!.definitions
     }
 
     /// Exchanges the text of a table's definition. The transaction has to be writing.
@@ -206,8 +208,17 @@ package final class DatabaseSession {
     /// SQLite's number for the schema, which grows with each change. Nil within a transaction that may have changed it:
     /// `PRAGMA schema_version` tells there, and costs more.
     package var committedSchema: SQLValue? {
-        guard let connection, self.turn == nil || connection.hasKeptSchema else { return nil }
-        return connection.file.schema.map { .integer(Int64($0)) }
+        self.ownSchema == nil ? self.connection?.file.schema.map { .integer(Int64($0)) } : nil
+    }
+
+    /// Another number after each change that the transaction may have made to the schema; nil: it has made none. SQLite's own
+    /// number comes again after a rollback:
+    ///
+    /// 1. A transaction adds a column, under number 5, and runs an UPDATE. It is rolled back.
+    /// 2. The next one adds the column with another type: under number 5. The UPDATE would run as it was translated before.
+    package var ownSchema: Int? {
+        guard self.turn != nil, let count = self.connection?.definitions else { return nil }
+        return count == self.definitionsBefore ? nil : count
     }
 
     // MARK: Ends

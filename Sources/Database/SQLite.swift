@@ -47,8 +47,8 @@ package final class SQLiteConnection {
     /// What is read, while `reads` asks.
     private var reads: [Read]?
     private var changed: (table: String, rows: Set<Int64>) = ("", [])
-    /// Since its owner said so, nothing has run that could change a table's definition.
-    var hasKeptSchema = false
+    /// Counts what has run that may have changed a definition, whether or not that was rolled back since.
+    private(set) var definitions = 0
     /// By table, the rows that the transaction has changed.
     package var watched: [String: Set<Int64>] = [:] {
         didSet { if oldValue.isEmpty != self.watched.isEmpty { self.listen() } }
@@ -116,9 +116,8 @@ package final class SQLiteConnection {
         return error
     }
 
-    /// Runs statements whose rows nobody wants.
+    /// Runs statements whose rows nobody wants. They are not counted among `definitions`.
     package func run(_ text: String) throws(SQLiteError) {
-        self.hasKeptSchema = false
         let result = sqlite3_exec(self.handle, text, nil, nil, nil)
         guard result == SQLITE_OK else { throw self.error(result) }
     }
@@ -170,6 +169,7 @@ package final class SQLiteConnection {
             case .integer(let version) = query[column: 0]
         else { return }
         query.reset()
+        self.noteDefinition()
         self.isTrusted = true
         sqlite_guard_schema(self.handle, 0)
         defer {
@@ -185,6 +185,8 @@ package final class SQLiteConnection {
             SELECT 1 FROM \(quoted(table)) LIMIT 0;
             """)
     }
+
+    fileprivate func noteDefinition() { self.definitions += 1 }
 
     /// A column that a view reads.
     package struct Read {
@@ -255,15 +257,17 @@ package final class SQLiteStatement {
     package let handle: OpaquePointer
     // Its connection lives at least as long.
     private let connection: SQLiteConnection
-    /// It reads or changes rows, and nothing else. False where its first word does not tell.
-    private let isOfRows: Bool
+    /// It writes, and its first word does not say that it changes rows alone.
+    private let mayDefine: Bool
 
     fileprivate init(_ handle: OpaquePointer, of connection: SQLiteConnection) {
         self.handle = handle
         self.connection = connection
-        self.isOfRows = ["SELECT", "INSERT", "UPDATE", "DELETE", "WITH"].contains { (word: String) in
-            sqlite3_strnicmp(sqlite3_sql(handle), word, Int32(word.utf8.count)) == 0
-        }
+        self.mayDefine =
+            sqlite3_stmt_readonly(handle) == 0
+            && !["INSERT", "UPDATE", "DELETE", "REPLACE", "WITH"].contains { (word: String) in
+                sqlite3_strnicmp(sqlite3_sql(handle), word, Int32(word.utf8.count)) == 0
+            }
     }
 
     deinit { sqlite3_finalize(self.handle) }
@@ -308,7 +312,7 @@ package final class SQLiteStatement {
 
     /// - Returns: whether there is a row.
     package func step() throws(SQLiteError) -> Bool {
-        if !self.isOfRows { self.connection.hasKeptSchema = false }
+        if self.mayDefine { self.connection.noteDefinition() }
         let result = sqlite3_step(self.handle)
         switch result {
         case SQLITE_ROW: return true

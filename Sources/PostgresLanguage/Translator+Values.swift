@@ -224,7 +224,11 @@ extension Translator {
                 return type.isLong ? Expression(Self.exact(number), type) : number
             }
         }
-        let isOther = { (one: PostgresType, other: PostgresType) in one.isNumber && (other.isMoment || other == .bool) }
+        func isOther(_ one: PostgresType, _ other: PostgresType) -> Bool {
+            one.isNumber
+                && (other.isMoment || other.isArray
+                    || [.bool, .uuid, .bytea, .time, .timetz, .interval].contains(other.kind))
+        }
         guard !isOther(from, type), !isOther(type, from) else {
             throw LanguageError(
                 "42804", "a column of type \(type.description) takes no expression of type \(from.description)",

@@ -129,7 +129,7 @@ extension PostgresSession {
         }
         // Tables may have changed since, and with them the types that the client is told before it runs.
         if !prepared.text.isEmpty, try self.schemaVersion() != prepared.version,
-            let renewed = try self.prepare(prepared.text, types: prepared.types)
+            let renewed = try self.renew(prepared)
         {
             try Self.checkColumns(of: renewed, as: prepared)
             prepared = renewed

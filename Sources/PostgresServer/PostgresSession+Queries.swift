@@ -80,6 +80,10 @@ extension PostgresSession {
 
     // MARK: Statements
 
+    private static var aborted: PostgresError {
+        PostgresError("25P02", "current transaction is aborted, commands ignored until end of transaction block")
+    }
+
     func prepare(_ text: String, types: [Int: PostgresType] = [:]) throws -> Prepared? {
         if types.isEmpty, let known = self.translations[text], known.version == (try? self.schemaVersion()) {
             return known
@@ -87,6 +91,8 @@ extension PostgresSession {
         do {
             return try self.translate(text, types)
         } catch {
+            // What it names may be gone with the transaction.
+            if self.block == .failed, PostgresError(error).code != "42601" { throw Self.aborted }
             // What is missing here may have been made at another node just now.
             guard !self.sql.isWriting, self.block != .failed else { throw error }
             let version = self.schema?.version
@@ -94,6 +100,16 @@ extension PostgresSession {
             guard try self.schemaVersion() != version else { throw error }
             return try self.translate(text, types)
         }
+    }
+
+    /// For tables as they are now. Its parameters keep the types that its client was told: the four bytes of an integer would
+    /// pass for a `real` too.
+    func renew(_ prepared: Prepared) throws -> Prepared? {
+        guard let renewed = try self.prepare(prepared.text, types: prepared.types) else { return nil }
+        let changed = prepared.statement.parameters.filter { renewed.parameter($0.key).oid != $0.value.oid }
+        guard !changed.isEmpty else { return renewed }
+        let told = changed.compactMapValues { PostgresType(oid: $0.oid) }
+        return try self.prepare(prepared.text, types: prepared.types.merging(told) { given, _ in given })
     }
 
     private func translate(_ text: String, _ types: [Int: PostgresType]) throws -> Prepared? {
@@ -153,9 +169,7 @@ extension PostgresSession {
         if self.block == .failed {
             switch statement.action {
             case .commit, .rollback, .rollbackTo: break
-            default:
-                throw PostgresError(
-                    "25P02", "current transaction is aborted, commands ignored until end of transaction block")
+            default: throw Self.aborted
             }
         }
         self.activity.runs(prepared.text)
@@ -312,7 +326,7 @@ extension PostgresSession {
         var current = prepared
         if try self.schemaVersion() != prepared.version {
             // Tables changed since: what a star or a type means may have, too.
-            guard let renewed = try self.prepare(prepared.text, types: prepared.types) else {
+            guard let renewed = try self.renew(prepared) else {
                 return prepared.statement
             }
             if !describes { try Self.checkColumns(of: renewed, as: prepared) }

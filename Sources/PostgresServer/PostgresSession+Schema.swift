@@ -6,6 +6,8 @@ struct SchemaVersion: Equatable {
     /// Counts SQLite connections of the session: what was dropped with one has numbers that come again.
     var connection: Int
     var cookie: SQLValue
+    /// See `DatabaseSession.ownSchema`.
+    var own: Int?
     /// The session's time zone.
     var zone: String
     /// Its `search_path`.
@@ -19,7 +21,7 @@ extension PostgresSession {
         var version = SchemaVersion(
             connection: self.sql.connections,
             cookie: try self.sql.committedSchema ?? self.value(of: "PRAGMA main.schema_version"),
-            zone: self.settings.zone.name, path: self.settings.searchPath)
+            own: self.sql.ownSchema, zone: self.settings.zone.name, path: self.settings.searchPath)
         if !self.temporary.isEmpty { version.temporary = try self.value(of: "PRAGMA temp.schema_version") }
         return version
     }

@@ -222,7 +222,9 @@ final class RedisConnection: ChannelInboundHandler {
         self.isInputEnded = true
         if self.waitsForElements || self.isLingering { return self.close() }
         self.giveUpPostponed()
-        if !self.isClosing, !self.isDoubted, !self.shouldPause { self.closeAfterReplies() }
+        // Requests that came before the end may not have run yet. Who runs the last of them closes.
+        self.process()
+        self.server.backend?.turn()
     }
 
     func channelInactive(context: ChannelHandlerContext) {

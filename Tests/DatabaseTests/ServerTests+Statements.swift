@@ -27,6 +27,55 @@ extension ServerTests {
         }
     }
 
+    /// A migration that was corrected, and is tried again: by the same session, or by another one.
+    @Test(arguments: ["rollback; begin", "rollback to s", "rollback"])
+    func aChangeOfTablesThatWasRolledBackLeavesNoTrace(_ back: String) async throws {
+        try await Self.withServer { _, ports in
+            let client = try Self.connect(ports[0])
+            _ = try client.query("create table t(a int); insert into t values (1)")
+            _ = try client.query("begin; savepoint s; alter table t add c numeric(5, 1)")
+            #expect(try client.query("update t set c = 1.26").errors == [])
+            #expect(try client.query("select * from t").rows == [["1", "1.3"]])
+            _ = try client.query(back)
+            _ = try (back == "rollback" ? Self.connect(ports[0]) : client).query("alter table t add c numeric(8, 4)")
+            #expect(try client.query("update t set c = 1.26").errors == [])
+            #expect(try client.query("select * from t").rows == [["1", "1.2600"]])
+        }
+    }
+
+    @Test func parametersKeepTheTypesThatWereTold() async throws {
+        try await Self.withServer { _, ports in
+            let client = try Self.connect(ports[0])
+            _ = try client.query("create table t(b int)")
+            client.message("P", Array("p\0insert into t values ($1)\0".utf8), [0, 0])
+            client.message("S")
+            _ = try client.answer()
+            func run() throws -> [String] {
+                client.message("B", Array("\0p\0".utf8), [0, 1, 0, 1], [0, 1, 0, 0, 0, 4, 0, 0, 0, 7], [0, 0])
+                client.message("E", [0, 0, 0, 0, 0])
+                client.message("S")
+                return try client.answer().errors
+            }
+            _ = try client.query("begin; alter table t alter b type real")
+            #expect(try run() == [] && run() == [])
+            #expect(try client.query("select b from t").rows == [["7"], ["7"]])
+            _ = try client.query("drop table t; create table t(b uuid)")
+            #expect(try run() == ["42804"])
+            #expect(try client.query("select * from missing").errors == ["25P02"])
+            #expect(try client.query("selec").errors == ["42601"])
+        }
+    }
+
+    @Test(arguments: ["uuid", "int[]", "bytea", "time", "interval", "date", "bool"])
+    func aNumberIsNoValueOf(_ type: String) async throws {
+        try await Self.withServer { _, ports in
+            let client = try Self.connect(ports[0])
+            _ = try client.query("create table t(c \(type))")
+            #expect(try client.query("insert into t values (7)").errors == ["42804"])
+            #expect(try client.query("update t set c = 7").errors == ["42804"])
+        }
+    }
+
     /// As after a restart: the node has not looked at the database since the table was made.
     @Test func parametersHaveTheTypesOfATableMadeElsewhere() async throws {
         try await Self.withServer(nodes: 2) { _, ports in

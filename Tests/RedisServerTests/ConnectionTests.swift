@@ -150,6 +150,26 @@ import Testing
         #expect(rest.suffix(6) == Array(":500\r\n".utf8)[...] && rest.count == 5 * 500 + 6)
     }
 
+    /// The first reply changes the window before the end comes. A small one widens it while requests still wait for it; a large one
+    /// closes it though none does.
+    @Test(arguments: zip([80, 30], [10, 15 << 20]))
+    func norIsItTheEndOfRequestsThatWait(requests: Int, firstBytes: Int) throws {
+        let server = try TestServer(isDeferred: true)
+        defer { try? server.stop() }
+        let value = [UInt8](repeating: 1, count: firstBytes)
+        _ = try server.connect().replies(to: encode([Array("SET".utf8), Array("k".utf8), value]), count: 1)
+        try server.inspect { $1.isHeld = true }
+        let socket = try server.connect()
+        try socket.pushAll(Self.pipeline(["GET k"] + Array(repeating: "INCR n", count: requests)))
+        while try !server.inspect({ $1.carryOutFirst() }) { usleep(1000) }
+        socket.endOutput()
+        // For the server to see it.
+        usleep(100_000)
+        try server.inspect { $1.isHeld = false }
+        let last = Array("\r\n:\(requests)\r\n".utf8)
+        #expect(Array(try socket.rest(after: []).suffix(last.count)) == last)
+    }
+
     /// Asking without reading stops the asker, and nobody else; past the limit its connection ends.
     @Test(arguments: [false, true])
     func whoNeverReadsHurtsHimselfAlone(isDeferred: Bool) throws {

@@ -108,6 +108,14 @@ final class DirectBackend: RedisBackend {
         self.loop.execute { bound.value.drain() }
     }
 
+    /// Of those that are held. False where there is none.
+    func carryOutFirst() -> Bool {
+        guard !self.queued.isEmpty else { return false }
+        self.queued.removeFirst()()
+        self.server.flush()
+        return true
+    }
+
     private func drain() {
         guard !self.isHeld else { return }
         let work = self.queued
