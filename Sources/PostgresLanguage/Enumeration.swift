@@ -84,10 +84,11 @@ extension Translator {
         }
         if type.labels.contains(new) {
             guard statement.skip_if_new_val_exists == 0 else {
-                return Statement(action: .nothing, tag: "ALTER TYPE", columns: [])
+                return Statement(skipping: "ALTER TYPE")
             }
             throw LanguageError("42710", "enum label \"\(new)\" already exists")
         }
+        let before = type
         if old.isEmpty {
             let neighbour = text(statement.new_val_neighbor)
             let isAfter = statement.new_val_is_after != 0
@@ -102,7 +103,60 @@ extension Translator {
             }
         }
         result.redefinitions = [.init(table: type.name, definition: type.definition, place: 0)]
+        try self.follow(from: before, to: type, renaming: old.isEmpty ? nil : (old, new), in: &result)
         return result
+    }
+
+    /// Definitions have labels as texts. Defaults and the calls of views are written anew; in all else a label cannot be told from
+    /// another text.
+    private func follow(
+        from before: Enumeration, to type: Enumeration, renaming: (old: String, new: String)?,
+        in result: inout Statement
+    ) throws {
+        let users = self.schema.users(of: type.name)
+        // What a call has after its value.
+        let (labels, newLabels) = (String(before.call("", "").dropFirst()), String(type.call("", "").dropFirst()))
+        func refuse(_ name: String, _ text: String, isOfType: Bool) throws {
+            let hasLabel = renaming.map { isOfType && text.contains(literal($0.old)) } ?? false
+            guard hasLabel || text.contains("pg_label") && text.contains(labels) else { return }
+            throw LanguageError(
+                "0A000", "the definition of \"\(name)\" has labels of type \(QualifiedName.plain(type.name))",
+                hint: "Drop that view, index or constraint first, and make it anew afterwards.")
+        }
+        for (name, table) in self.schema.tables.sorted(by: { $0.key < $1.key }) where name != type.name {
+            let columns = users.filter { $0.table == name }.map(\.column)
+            for (index, content) in table.indexes {
+                try refuse(
+                    index, content.definition, isOfType: columns.contains { content.definition.contains(quoted($0)) })
+            }
+            if table.isView {
+                let isOfType = table.reads.contains { source, read in
+                    read.contains { self.schema.tables[source]?.column($0)?.type.enumeration == before }
+                }
+                try refuse(name, table.definition.replacing(labels, with: ")"), isOfType: isOfType)
+                guard table.definition.contains("pg_label"), table.definition.contains(labels) else { continue }
+                let start = self.schema.temporary[name] == nil ? "CREATE" : "CREATE TEMP"
+                result.sql += [
+                    "DROP VIEW \(quoted(name))",
+                    start + table.definition.replacing(labels, with: newLabels).dropFirst("CREATE".count),
+                ]
+            } else if var definition = TableDefinition(table.definition) {
+                for check in definition.listed(of: name) where check.kind == .check {
+                    try refuse(check.name, check.definition, isOfType: check.columns.contains(where: columns.contains))
+                }
+                guard let renaming else { continue }
+                var isChanged = false
+                for at in definition.columns.indices where columns.contains(definition.columns[at].name) {
+                    guard
+                        let place = definition.columns[at].constraints.firstIndex(where: { $0.kind == .defaultValue }),
+                        definition.columns[at].constraints[place].tokens.last == "(\(literal(renaming.old)))"
+                    else { continue }
+                    definition.columns[at].constraints[place].tokens = ["DEFAULT", "(\(literal(renaming.new)))"]
+                    isChanged = true
+                }
+                if isChanged { result.redefinitions.append(.init(table: name, definition: definition.sql, place: 0)) }
+            }
+        }
     }
 
     func dropTypes(_ statement: PgQuery__DropStmt) throws -> Statement {

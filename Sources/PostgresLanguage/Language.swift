@@ -156,7 +156,7 @@ extension Translator {
             let source = self.source(of: view.query).map { ViewSource.note($0, of: query.sql) } ?? ""
             let columns = strings(view.aliases, view.n_aliases)
             let list = columns.isEmpty ? "" : " (\(columns.map(quoted).joined(separator: ", ")))"
-            let isTemporary = text(view.view.pointee.relpersistence) == "t"
+            let isTemporary = text(view.view.pointee.relpersistence) == "t" || self.namesTemporary
             var result = Statement(
                 action: .run(writes: true),
                 sql: (view.replace != 0 ? ["DROP VIEW IF EXISTS \(name)"] : []) + [
@@ -165,7 +165,7 @@ extension Translator {
                     "SELECT 1 FROM \(name) LIMIT 0",
                 ],
                 tag: "CREATE VIEW", columns: [])
-            if isTemporary { result.temporary = (try self.newName(view.view.pointee), .keep) }
+            if isTemporary { result.temporary = try self.newName(view.view.pointee) }
             return result
         case PG_QUERY__NODE__NODE_CREATE_TABLE_AS_STMT:
             let create = value.create_table_as_stmt.pointee
@@ -260,7 +260,15 @@ extension Translator {
             return Statement(
                 action: .deallocate(name.isEmpty ? nil : name), tag: name.isEmpty ? "DEALLOCATE ALL" : "DEALLOCATE",
                 columns: [])
-        case PG_QUERY__NODE__NODE_DISCARD_STMT: return Statement(action: .resetAll, tag: "DISCARD ALL", columns: [])
+        case PG_QUERY__NODE__NODE_DISCARD_STMT:
+            let (action, word): (Statement.Action, String) =
+                switch value.discard_stmt.pointee.target {
+                case PG_QUERY__DISCARD_MODE__DISCARD_ALL: (.discard(.all), "ALL")
+                case PG_QUERY__DISCARD_MODE__DISCARD_SEQUENCES: (.discard(.sequences), "SEQUENCES")
+                case PG_QUERY__DISCARD_MODE__DISCARD_TEMP: (.discard(.temporary), "TEMP")
+                default: (.nothing, "PLANS")
+                }
+            return Statement(action: action, tag: "DISCARD \(word)", columns: [])
         case PG_QUERY__NODE__NODE_VACUUM_STMT:
             let isVacuum = value.vacuum_stmt.pointee.is_vacuumcmd != 0
             return isVacuum ? Statement(action: .vacuum, tag: "VACUUM", columns: []) : nothing("ANALYZE")

@@ -100,6 +100,20 @@ package struct Schema: Sendable {
         }
     }
 
+    /// `ON COMMIT` of a temporary table, as its definition says it.
+    package enum TemporaryEnd: String, Sendable {
+        case keep = ""
+        case empty = "/* ON COMMIT DELETE ROWS */ "
+        case drop = "/* ON COMMIT DROP */ "
+
+        package init(of name: String, _ definition: String) {
+            self =
+                [.empty, .drop].first { definition.hasPrefix("CREATE TABLE \(quoted(name)) \($0.rawValue)") } ?? .keep
+        }
+    }
+
+    /// The session's own tables and views.
+    package var temporary: [String: TemporaryEnd] = [:]
     /// Relations of "public" whose names the session's own have, too.
     package var hidden: Set<String> = []
 

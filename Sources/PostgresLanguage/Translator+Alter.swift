@@ -46,6 +46,30 @@ extension Translator {
                 """)
         }
 
+        /// - Parameter value: nil: none.
+        mutating func setDefault(of name: String, to value: String?) throws {
+            // Rows from before a column was added have no value of it, but read the default.
+            self.before.append("UPDATE \(quoted(self.table)) SET \(quoted(name)) = \(quoted(name))")
+            var wasNumbered = false
+            try self.change(name) { column in
+                column.constraints.removeAll { $0.kind == .defaultValue }
+                if let value { column.constraints += TableDefinition.clauses("DEFAULT \(value)") }
+                wasNumbered = column.constraints.contains { $0.tokens.last == "AUTOINCREMENT" }
+                for at in column.constraints.indices {
+                    column.constraints[at].tokens.removeAll { $0 == "AUTOINCREMENT" }
+                }
+            }
+            guard wasNumbered else { return }
+            // SQLite would go on numbering its own key. Its count becomes a sequence like any other.
+            let sequence = NumberSequence(NumberSequence.name(self.table, name), of: (self.table, name))
+            let count = "FROM sqlite_sequence WHERE name = \(literal(self.table))"
+            self.before += try sequence.sql()
+            self.before += [
+                "UPDATE \(quoted(sequence.name)) SET last_value = seq, is_called = 1 \(count) AND seq > 0",
+                "DELETE \(count)",
+            ]
+        }
+
         mutating func change(_ column: String, _ body: (inout TableDefinition.Column) throws -> Void) throws {
             guard let place = self.definition.columns.firstIndex(where: { $0.name == column }) else {
                 throw LanguageError("42703", "column \"\(column)\" of relation \"\(self.table)\" does not exist")
@@ -64,7 +88,7 @@ extension Translator {
             return Statement(action: .nothing, tag: tag, columns: [])
         }
         guard let table = self.schema.tables[name], let definition = TableDefinition(table.definition) else {
-            if statement.missing_ok != 0 { return Statement(action: .nothing, tag: tag, columns: []) }
+            if statement.missing_ok != 0 { return Statement(skipping: tag) }
             throw LanguageError("42P01", "relation \"\(name)\" does not exist")
         }
         self.scopes.append([])
@@ -110,7 +134,10 @@ extension Translator {
             // Its own constraints and indexes go with it; SQLite would refuse it for them.
             try alteration.change(name) { $0.constraints.removeAll { $0.kind == .foreignKey } }
             alteration.definition.constraints.removeAll { $0.columns.contains(name) }
-            for (index, content) in table.indexes.sorted(by: { $0.key < $1.key }) where content.columns.contains(name) {
+            _ = alteration.definition.remove(of: target) { $0.kind == .check && $0.columns.contains(name) }
+            for (index, content) in table.indexes.sorted(by: { $0.key < $1.key })
+            where content.columns.contains(name) || content.definition.drop(while: { $0 != "(" }).contains(quoted(name))
+            {
                 alteration.before.append("DROP INDEX \(quoted(index))")
             }
             alteration.after.append("ALTER TABLE \(quoted(alteration.table)) DROP COLUMN \(quoted(name))")
@@ -118,13 +145,7 @@ extension Translator {
             guard let column = table.column(name) else {
                 throw LanguageError("42703", "column \"\(name)\" of relation \"\(alteration.table)\" does not exist")
             }
-            // Rows from before a column was added have no value of it, but read the default.
-            alteration.before.append("UPDATE \(quoted(alteration.table)) SET \(quoted(name)) = \(quoted(name))")
-            let value = try command.def.map { try self.defaultValue($0, column.type) }
-            try alteration.change(name) { column in
-                column.constraints.removeAll { $0.kind == .defaultValue }
-                if let value { column.constraints += TableDefinition.clauses("DEFAULT \(value)") }
-            }
+            try alteration.setDefault(of: name, to: try command.def.map { try self.defaultValue($0, column.type) })
         case PG_QUERY__ALTER_TABLE_TYPE__AT_AddIdentity:
             var sequence = NumberSequence(NumberSequence.name(alteration.table, name), of: (alteration.table, name))
             let identity = command.def.constraint
@@ -207,7 +228,7 @@ extension Translator {
             full.constraints[place].tokens[full.constraints[place].tokens.count - 1] = "VIRTUAL"
         }
         alteration.definition.columns.append(full)
-        alteration.after += Self.uniqueIndexes(column, of: alteration.table)
+        alteration.after += self.uniqueIndexes(column, of: alteration.table)
         // SQLite adds it as it is where what stands in older rows is a constant; else it is added bare, and filled in.
         var bare = full
         let value = full.constraints.first { $0.kind == .defaultValue }?.tokens.last
@@ -268,6 +289,12 @@ extension Translator {
         if old.keyPlace > 0 || table.indexes.values.contains(where: { $0.columns.contains(name) }) {
             alteration.isReindexed = true
         }
+        if let value = old.defaultValue, case let new = try self.converted(value, of: old, to: type), new != value {
+            try alteration.setDefault(of: name, to: "(\(new))")
+        }
+        // Computed once, by this session, in its time zone.
+        self.definesSchema = false
+        defer { self.definesSchema = true }
         let value = try change.raw_default.map { try self.expression($0) } ?? Expression(quoted(name), old.type)
         guard Self.isAutomatic(from: value.type, to: type) else {
             let subject = change.raw_default == nil ? "" : "result of USING clause for "
@@ -276,9 +303,25 @@ extension Translator {
                 hint: "You might need to specify \"USING \(identifier(name))::\(type.description)\".")
         }
         // As for a new row: a text that is too long is refused, not cut.
-        let isKept = type.isText && !type.isArray && type.enumeration == nil && value.type?.isText ?? true
-        let number = type.isLong ? Expression(Self.exact(self.cast(value, to: type)), type) : self.cast(value, to: type)
-        alteration.values.append("\(quoted(name)) = \(isKept ? value.sql : number.sql)")
+        let isText = type.isText && !type.isArray && type.enumeration == nil
+        let new = isText && value.type?.isText ?? true ? value : self.cast(value, to: isText ? .text : type)
+        alteration.values.append("\(quoted(name)) = \(type.isLong ? Self.exact(new) : new.sql)")
+    }
+
+    /// A column's default in the form of its new type. A constant stays one.
+    private func converted(_ sql: String, of column: Schema.Column, to type: PostgresType) throws -> String {
+        guard sql.uppercased() != "NULL", sql != Catalog.defaults["now()"] || !type.isMoment else { return sql }
+        guard Self.isAutomatic(from: column.type, to: type) else {
+            throw LanguageError(
+                "42804",
+                "default for column \"\(column.name)\" cannot be cast automatically to type \(type.description)")
+        }
+        var value = self.cast(Expression(sql, column.type), to: type)
+        if Self.isConstant(sql), column.type != .bool, type.enumeration == nil {
+            let text = sql.hasPrefix("'") ? String(sql.dropFirst().dropLast()).replacing("''", with: "'") : sql
+            if let constant = try? Constant(text, as: type, in: self.zone) { value = Expression(constant.sql, type) }
+        }
+        return type.isLong ? Self.exact(value) : value.sql
     }
 
     /// Whether PostgreSQL brings a value into the type without being asked.
@@ -296,7 +339,14 @@ extension Translator {
         case PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY, PG_QUERY__CONSTR_TYPE__CONSTR_UNIQUE:
             let columns = strings(constraint.keys, constraint.n_keys)
             guard !columns.isEmpty else { throw LanguageError.unsupported("a constraint that takes over an index") }
-            alteration.after.append(Self.index(for: constraint, columns, of: alteration.table))
+            alteration.after.append(self.index(for: constraint, columns, of: alteration.table))
+            if constraint.deferrable != 0 {
+                // Its index takes any rows.
+                let (list, table) = (columns.map(quoted).joined(separator: ", "), quoted(alteration.table))
+                alteration.refuse(
+                    "23505", "could not create unique index: some key is duplicated",
+                    where: "(\(list)) IN (SELECT \(list) FROM \(table) GROUP BY \(list) HAVING count(*) > 1)")
+            }
             guard constraint.contype == PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY else { return }
             guard !table.columns.contains(where: { $0.keyPlace > 0 }), table.indexes["\(alteration.table)_pkey"] == nil
             else {

@@ -62,10 +62,37 @@ extension Translator {
     func name(_ path: [String]) -> String { self.name(path.dropLast().last ?? "", path.last ?? "") }
 
     func name(_ schema: String, _ name: String) -> String {
+        let schema = schema.isEmpty ? self.home(of: name) : schema
         if schema == "public", self.schema.hidden.contains(name) { self.namesHidden = true }
-        guard schema.isEmpty else { return QualifiedName.full(schema, name) }
-        guard self.schema.path != ["public"], !self.schema.schemas.isEmpty else { return name }
-        return self.schema.path.lazy.map { QualifiedName.full($0, name) }.first { self.kind(of: $0) != nil } ?? name
+        if schema == "pg_temp" { self.namesTemporary = true }
+        return QualifiedName.full(schema, name)
+    }
+
+    /// The first schema of the path that has a relation; the session's own come first, unless the path says where.
+    private func home(of name: String) -> String {
+        let (path, isTemporary) = (self.schema.path, self.schema.temporary[name] != nil)
+        if isTemporary, !path.contains("pg_temp") { return "pg_temp" }
+        guard isTemporary || path != ["public"] && !self.schema.schemas.isEmpty else { return "public" }
+        let isPublic = isTemporary ? self.schema.hidden.contains(name) : self.kind(of: name) != nil
+        let found = path.first { schema in
+            switch schema {
+            case "pg_temp": isTemporary
+            case "public": isPublic
+            case "pg_catalog", "": false
+            default: self.kind(of: QualifiedName.full(schema, name)) != nil
+            }
+        }
+        // That of "public" is not meant, and is not to be found. The catalog's relations are told by their bare names.
+        return found ?? (isPublic ? self.schema.knownPath.first ?? "search_path" : "public")
+    }
+
+    /// For what is named after its table: with a number where one that was called so before has kept that name.
+    func freeName(_ name: String, for table: String) -> String {
+        let owner =
+            self.index(name)?.table
+            ?? self.schema.tables[name].flatMap { NumberSequence.owner(in: $0.definition)?.table }
+        guard let owner, owner != table else { return name }
+        return (1...).lazy.map { "\(name)\($0)" }.first { self.kind(of: $0) == nil }!
     }
 
     /// What a relation is called that is to be made: in the first schema that is there.
@@ -75,7 +102,9 @@ extension Translator {
     }
 
     func newName(_ schema: String, _ name: String) throws -> String {
-        guard !schema.isEmpty else { return QualifiedName.full(self.schema.knownPath.first ?? "public", name) }
+        let schema = schema.isEmpty ? self.schema.knownPath.first ?? "public" : schema
+        // Its indexes and rows would go to the temporary one.
+        if schema == "public", self.schema.temporary[name] != nil { self.namesHidden = true }
         guard ["public", "pg_temp"].contains(schema) || self.schema.schemas.contains(schema) else {
             throw LanguageError("3F000", "schema \"\(schema)\" does not exist")
         }
@@ -100,7 +129,7 @@ extension Translator {
         let name = text(statement.schemaname).isEmpty ? role : text(statement.schemaname)
         let tag = "CREATE SCHEMA"
         if name == "public" || self.schema.schemas.contains(name) {
-            guard statement.if_not_exists == 0 else { return Statement(action: .nothing, tag: tag, columns: []) }
+            guard statement.if_not_exists == 0 else { return Statement(skipping: tag) }
             throw LanguageError("42P06", "schema \"\(name)\" already exists")
         }
         guard !name.hasPrefix("pg_"), name != "information_schema", !name.isEmpty else {

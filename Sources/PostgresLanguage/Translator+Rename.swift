@@ -11,7 +11,7 @@ extension Translator {
             let tag = statement.rename_type == PG_QUERY__OBJECT_TYPE__OBJECT_INDEX ? "ALTER INDEX" : "ALTER TABLE"
             let target = QualifiedName.beside(name, new)
             guard let kind = self.kind(of: name) else {
-                if statement.missing_ok != 0 { return Statement(action: .nothing, tag: tag, columns: []) }
+                if statement.missing_ok != 0 { return Statement(skipping: tag) }
                 throw LanguageError("42P01", "relation \"\(QualifiedName.plain(name))\" does not exist")
             }
             guard self.kind(of: target) == nil else {
@@ -22,10 +22,18 @@ extension Translator {
             case .materialized: throw LanguageError.unsupported("RENAME of a materialized view")
             case .view: return try self.renameView(name, to: target)
             case .table, .sequence:
-                return self.renamed(
+                var result = self.renamed(
                     "ALTER TABLE \(quoted(name)) RENAME TO \(quoted(target))",
                     self.renameComments(on: name, to: target), sequencesOf: name
                 ) { (target, $0) }
+                // Defaults name their sequence by a text.
+                let (old, new) = ("nextval(\(literal(quoted(name))))", "nextval(\(literal(quoted(target))))")
+                for (user, table) in self.schema.tables.sorted(by: { $0.key < $1.key })
+                where kind == .sequence && !table.isView && table.definition.contains(old) {
+                    result.redefinitions.append(
+                        .init(table: user, definition: table.definition.replacing(old, with: new), place: 1))
+                }
+                return result
             }
         case PG_QUERY__OBJECT_TYPE__OBJECT_COLUMN:
             let column = text(statement.subname)

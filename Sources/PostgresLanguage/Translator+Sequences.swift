@@ -119,7 +119,7 @@ extension Translator {
     func createSequence(_ statement: PgQuery__CreateSeqStmt) throws -> Statement {
         var sequence = NumberSequence(try self.newName(statement.sequence.pointee))
         if statement.if_not_exists != 0, self.schema.tables[sequence.name] != nil {
-            return Statement(action: .nothing, tag: "CREATE SEQUENCE", columns: [])
+            return Statement(skipping: "CREATE SEQUENCE")
         }
         try sequence.take(list(statement.options, statement.n_options))
         return Statement(action: .run(writes: true), sql: try sequence.sql(), tag: "CREATE SEQUENCE", columns: [])

@@ -54,7 +54,7 @@ extension Translator {
                 column, of: name, isKey: isPart && keyColumns.count == 1, isPart: isPart)
             sequences += try definition.sequence?.sql() ?? []
             if isPart, definition.isOwnKey { hasOwnKey = true }
-            indexes += Self.uniqueIndexes(column, of: name)
+            indexes += self.uniqueIndexes(column, of: name)
             return definition.sql
         }
         for model in models {
@@ -69,25 +69,30 @@ extension Translator {
             if hasOwnKey, constraint.contype == PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY { continue }
             if constraint.contype == PG_QUERY__CONSTR_TYPE__CONSTR_UNIQUE {
                 indexes.append(
-                    Self.index(for: constraint, strings(constraint.keys, constraint.n_keys), of: name))
+                    self.index(for: constraint, strings(constraint.keys, constraint.n_keys), of: name))
             } else {
                 parts.append(try self.constraint(constraint, onTable: true))
             }
         }
-        let condition = statement.if_not_exists != 0 ? "IF NOT EXISTS " : ""
-        // Of a table that is there nothing changes.
-        if statement.if_not_exists != 0, self.schema.tables[name] != nil { (indexes, sequences) = ([], []) }
+        if statement.if_not_exists != 0, self.has(name, isTemporary: isTemporary) {
+            return Statement(skipping: "CREATE TABLE")
+        }
+        let end = Self.end(statement.oncommit).rawValue
         var result = Statement(
             action: .run(writes: true),
             sql: sequences + [
-                "CREATE \(isTemporary ? "TEMP " : "")TABLE \(condition)\(quoted(name)) (\(parts.joined(separator: ", ")))"
+                "CREATE \(isTemporary ? "TEMP " : "")TABLE \(quoted(name)) \(end)(\(parts.joined(separator: ", ")))"
             ] + indexes,
             tag: "CREATE TABLE", columns: [])
-        if isTemporary { result.temporary = (name, Self.end(statement.oncommit)) }
+        if isTemporary { result.temporary = name }
         return result
     }
 
-    private static func end(_ action: PgQuery__OnCommitAction) -> Statement.TemporaryEnd {
+    private func has(_ name: String, isTemporary: Bool) -> Bool {
+        isTemporary ? self.schema.temporary[name] != nil : self.schema.tables[name] != nil
+    }
+
+    private static func end(_ action: PgQuery__OnCommitAction) -> Schema.TemporaryEnd {
         switch action {
         case PG_QUERY__ON_COMMIT_ACTION__ONCOMMIT_DROP: .drop
         case PG_QUERY__ON_COMMIT_ACTION__ONCOMMIT_DELETE_ROWS: .empty
@@ -120,8 +125,9 @@ extension Translator {
         _ isMaterialized: Bool = false
     ) throws -> Statement {
         let name = try self.newName(into.rel.pointee)
-        if ifNotExists, self.schema.tables[name] != nil {
-            return Statement(action: .nothing, tag: "CREATE TABLE AS", columns: [])
+        let isTemporary = text(into.rel.pointee.relpersistence) == "t"
+        if ifNotExists, self.has(name, isTemporary: isTemporary) {
+            return Statement(skipping: "CREATE TABLE AS")
         }
         var query = try self.select(query)
         guard var found = query.columns else {
@@ -136,15 +142,18 @@ extension Translator {
             let type = column.type ?? .text
             return "\(name) \(type.column)" + (Self.check(name, type).map { " " + $0 } ?? "")
         }
-        let isTemporary = text(into.rel.pointee.relpersistence) == "t"
+        if isMaterialized, self.namesTemporary {
+            throw LanguageError("0A000", "materialized views must not use temporary tables or views")
+        }
+        let mark = isMaterialized ? MaterializedView.mark + " " : Self.end(into.on_commit).rawValue
         let isEmpty = into.skip_data != 0
         let create =
-            "CREATE \(isTemporary ? "TEMP " : "")TABLE \(quoted(name)) \(isMaterialized ? MaterializedView.mark + " " : "")(\(columns.joined(separator: ", ")))"
+            "CREATE \(isTemporary ? "TEMP " : "")TABLE \(quoted(name)) \(mark)(\(columns.joined(separator: ", ")))"
         let rows = isMaterialized ? [query.sql] : isEmpty ? [] : ["INSERT INTO \(quoted(name)) \(query.sql)"]
         var result = Statement(
             action: .run(writes: true), sql: [create] + rows, tag: isEmpty ? "CREATE TABLE AS" : "SELECT",
             countsRows: !isEmpty, columns: isMaterialized ? found : [])
-        if isTemporary { result.temporary = (name, Self.end(into.on_commit)) }
+        if isTemporary { result.temporary = name }
         return result
     }
 
@@ -188,7 +197,7 @@ extension Translator {
     /// comment, and the catalog tells by it that the index is a constraint's.
     ///
     /// Of one that is DEFERRABLE the index is not unique: see the server.
-    static func index(
+    func index(
         for constraint: PgQuery__Constraint, _ columns: [String], of table: String, isDeferrable: Bool = false,
         isDeferred: Bool = false
     ) -> String {
@@ -199,7 +208,7 @@ extension Translator {
         let name =
             !given.isEmpty
             ? QualifiedName.beside(table, given)
-            : isKey ? "\(table)_pkey" : ([table] + columns + ["key"]).joined(separator: "_")
+            : isKey ? "\(table)_pkey" : self.freeName(([table] + columns + ["key"]).joined(separator: "_"), for: table)
         let list = columns.map(quoted).joined(separator: ", ") + (isDeferred ? " /* DEFERRED */" : "")
         return """
             CREATE \(isDeferrable ? "" : "UNIQUE ")INDEX \(quoted(name)) /* \(isKey ? "PRIMARY KEY" : "UNIQUE") */ ON \
@@ -207,7 +216,7 @@ extension Translator {
             """
     }
 
-    static func uniqueIndexes(_ column: PgQuery__ColumnDef, of table: String) -> [String] {
+    func uniqueIndexes(_ column: PgQuery__ColumnDef, of table: String) -> [String] {
         let constraints = list(column.constraints, column.n_constraints).map { $0.constraint }
         return constraints.indices.filter { constraints[$0].contype == PG_QUERY__CONSTR_TYPE__CONSTR_UNIQUE }.map {
             place in
@@ -241,7 +250,7 @@ extension Translator {
         let isOwnKey = (isKey || isDeclared) && type.isInteger
         var sequence: NumberSequence?
         if isNumbered, !isOwnKey {
-            sequence = NumberSequence(NumberSequence.name(table, name), of: (table, name))
+            sequence = NumberSequence(self.freeName(NumberSequence.name(table, name), for: table), of: (table, name))
             if let identity { try sequence!.take(list(identity.options, identity.n_options)) }
         }
         var sql = quoted(name) + " "

@@ -31,6 +31,7 @@ package struct Statement: Sendable {
         case set(name: String, value: String?, isLocal: Bool)
         case show(String)
         case resetAll
+        case discard(Discarded)
         case prepare(name: String, text: String, types: [PostgresType])
         case execute(name: String, arguments: [String])
         /// Nil: all.
@@ -78,8 +79,7 @@ package struct Statement: Sendable {
         package var options: [String: String] = [:]
     }
 
-    /// `ON COMMIT`.
-    package enum TemporaryEnd: Sendable { case keep, empty, drop }
+    package enum Discarded: Sendable { case all, sequences, temporary }
 
     /// A table's text in SQLite's schema is exchanged. Its rows stay as they are.
     package struct Redefinition: Sendable {
@@ -94,8 +94,8 @@ package struct Statement: Sendable {
     package var sql: [String] = []
     /// So many of `sql`, the first ones, are changes within WITH: the others find their rows by `pg_changed(place)`.
     package var changes = 0
-    /// The temporary table that it makes, and what becomes of that with the transaction.
-    package var temporary: (name: String, end: TemporaryEnd)?
+    /// The temporary table or view that it makes.
+    package var temporary: String?
     /// What SQLite's ALTER TABLE lacks.
     package var redefinitions: [Redefinition] = []
     /// What the client is told when it is done: "SELECT", "INSERT 0", "CREATE TABLE". Counts are added by the server.
@@ -155,6 +155,7 @@ final class Translator {
     var isImpatient = false
     /// A relation of "public" was asked for by name, and SQLite would take the temporary one.
     var namesHidden = false
+    var namesTemporary = false
     /// What the innermost query has outside its aggregates.
     var grouping = Grouping()
     /// Within one of GROUPING SETS: SQL of the keys that are in others alone, which are NULL.
@@ -222,4 +223,9 @@ struct Expression {
         self.sql = sql
         self.type = type
     }
+}
+
+extension Statement {
+    /// `IF EXISTS` or `IF NOT EXISTS` leaves nothing to do. It takes a turn all the same: another session may have changed that.
+    init(skipping tag: String) { self.init(action: .run(writes: true), tag: tag, columns: []) }
 }

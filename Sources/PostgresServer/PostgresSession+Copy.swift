@@ -34,12 +34,11 @@ extension PostgresSession {
         }
     }
 
-    func copy(_ copy: Statement.Copy) throws {
+    func copy(_ prepared: Prepared, isFrom: Bool) throws {
+        guard case .copy(let copy) = try self.begin(prepared, writes: isFrom).statement.action else { return }
         let format = try Format(copy.options)
-        self.beginUnit()
         let columns = copy.columns.map { ($0.name, $0.type ?? .text) }
         if copy.isFrom {
-            try self.requireWritable("COPY FROM")
             try self.copyIn(copy.sql, columns, format)
         } else {
             try self.copyOut(copy.sql, columns, format)
@@ -57,7 +56,6 @@ extension PostgresSession {
     // MARK: Out
 
     private func copyOut(_ text: String, _ columns: [(String, PostgresType)], _ format: Format) throws {
-        try self.sql.beginReading()
         guard let statement = try self.sql.statement(text) else { return }
         defer { statement.reset() }
         let types = (0..<statement.columnCount).map { index in
@@ -128,7 +126,6 @@ extension PostgresSession {
     // MARK: In
 
     private func copyIn(_ text: String, _ columns: [(String, PostgresType)], _ format: Format) throws {
-        try self.sql.beginWriting()
         guard let statement = try self.sql.statement(text) else { return }
         defer { statement.reset() }
         self.announce("G", columns.count, format)
@@ -177,6 +174,7 @@ extension PostgresSession {
             case UInt8(ascii: "c"):
                 if let failure { throw failure }
                 try format.isBinary ? binary.finish() : parser.finish(takeText)
+                try self.checkUniqueness(isEnd: false)
                 return self.complete("COPY \(rows)")
             case UInt8(ascii: "f"):
                 var reader = MessageReader(message.body)

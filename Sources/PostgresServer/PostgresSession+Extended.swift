@@ -155,9 +155,14 @@ extension PostgresSession {
         let values = try (0..<count).map { index in
             let length = Int(try reader.int32())
             let bytes = length < 0 ? nil : try reader.bytes(length)
-            return try WireValue.decode(
-                bytes, as: prepared.parameter(index + 1), isBinary: Self.format(given, index) == 1,
-                in: self.settings.zone.zone)
+            do {
+                return try WireValue.decode(
+                    bytes, as: prepared.parameter(index + 1), isBinary: Self.format(given, index) == 1,
+                    in: self.settings.zone.zone)
+            } catch let violation as ProtocolViolation {
+                // The message is whole, and the session can go on.
+                throw PostgresError(violation)
+            }
         }
         let bytes = values.reduce(0) { $0 + $1.size }
         if !portal.isEmpty { try self.checkRoom(for: bytes) }

@@ -59,6 +59,7 @@ extension PostgresSession {
                 break
             }
         }
+        if self.block == .idle { self.portals = [:] }
         try self.ready()
     }
 
@@ -181,7 +182,7 @@ extension PostgresSession {
         switch statement.action {
         case .run: try self.runStatement(prepared, values, formats, describes)
         case .begin, .commit, .rollback, .savepoint, .release, .rollbackTo: try self.transaction(statement)
-        case .copy(let copy): try self.copy(copy)
+        case .copy(let copy): try self.copy(prepared, isFrom: copy.isFrom)
         case .copyPages(let isFrom): try isFrom ? self.copyPagesIn() : self.copyPagesOut()
         case .createDatabase(let name), .dropDatabase(let name):
             guard self.block == .idle else {
@@ -255,13 +256,10 @@ extension PostgresSession {
             self.complete(statement.tag)
         case .show(let name): try self.show(name, describes)
         case .resetAll:
-            if statement.tag == "DISCARD ALL" {
-                self.statements = [:]
-                for name in self.temporary.keys { try self.end(name, .drop) }
-                try self.unlisten(nil)
-                self.unlockAll()
-            }
             self.resetSettings()
+            self.complete(statement.tag)
+        case .discard(let what):
+            try self.discard(what)
             self.complete(statement.tag)
         case .declare(let name, let text, let isHeld):
             try self.declare(name, text, isHeld: isHeld, types: statement.parameters, values)
@@ -304,6 +302,24 @@ extension PostgresSession {
         self.complete(statement.countsRows ? "\(statement.tag) \(changes)" : statement.tag)
     }
 
+    /// Takes the state that a statement is to run on.
+    /// - Returns: the statement for the tables as they are there: what a star or a type means may have changed.
+    func begin(_ prepared: Prepared, writes: Bool) throws -> Prepared {
+        self.beginUnit()
+        if writes {
+            try self.requireWritable(prepared.statement.tag)
+            // Any writer is in the way here, whatever its rows: NOWAIT waits as long as a line of short ones may take.
+            try self.sql.beginWriting(until: prepared.statement.isImpatient ? .after(milliseconds: 1000) : .never)
+        } else {
+            try self.sql.beginReading()
+        }
+        try self.checkLocks()
+        let version = try self.schemaVersion()
+        if version != self.schema?.version { _ = try self.currentSchema() }
+        if writes, let schema = self.schema?.1 { self.watchUniqueness(in: schema) }
+        return try version == prepared.version ? prepared : self.renew(prepared) ?? prepared
+    }
+
     /// - Parameter describes: false: the client knows the columns already.
     /// - Returns: the statement as it ran: tables may have changed since it was translated.
     @discardableResult
@@ -313,28 +329,15 @@ extension PostgresSession {
         row: (SQLiteStatement, [(name: String, type: PostgresType)]) throws -> Void
     ) throws -> Statement {
         guard case .run(let writes) = prepared.statement.action else { return prepared.statement }
-        self.beginUnit()
-        if writes {
-            try self.requireWritable(prepared.statement.tag)
-            // Any writer is in the way here, whatever its rows: NOWAIT waits as long as a line of short ones may take.
-            try self.sql.beginWriting(until: prepared.statement.isImpatient ? .after(milliseconds: 1000) : .never)
-            if let schema = self.schema?.1 { self.watchUniqueness(in: schema) }
-        } else {
-            try self.sql.beginReading()
-        }
-        try self.checkLocks()
-        var current = prepared
-        if try self.schemaVersion() != prepared.version {
-            // Tables changed since: what a star or a type means may have, too.
-            guard let renewed = try self.renew(prepared) else {
-                return prepared.statement
-            }
-            if !describes { try Self.checkColumns(of: renewed, as: prepared) }
-            current = renewed
+        let current = try self.begin(prepared, writes: writes)
+        if !describes, current !== prepared { try Self.checkColumns(of: current, as: prepared) }
+        // The rows that were changed are known by their table's name, which is about to mean another one, or none.
+        if current.statement.tag == "ALTER TABLE" || current.statement.temporary != nil {
+            try self.checkUniqueness(isEnd: true)
         }
         func redefine(before place: Int) throws {
             for change in current.statement.redefinitions where change.place == place {
-                guard self.temporary[change.table] == nil else {
+                guard self.schema?.1.temporary[change.table] == nil else {
                     throw PostgresError("0A000", "this change of a temporary table is not supported")
                 }
                 try self.sql.redefine(change.table, as: change.definition)
@@ -381,7 +384,7 @@ extension PostgresSession {
             self.facts.drawn.draw(self.sql.lastKey, of: sequence)
         }
         try redefine(before: current.statement.sql.count)
-        if let (name, end) = current.statement.temporary { self.temporary[name] = end }
+        if let name = current.statement.temporary { self.temporary.insert(name) }
         return current.statement
     }
 

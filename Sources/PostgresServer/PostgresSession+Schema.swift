@@ -56,6 +56,7 @@ extension PostgresSession {
             var table = Schema.Table(columns: [])
             table.define(name, as: sql)
             if schema.tables.updateValue(table, forKey: name) != nil { schema.hidden.insert(name) }
+            if source == "temp", !name.hasPrefix("sqlite_") { schema.temporary[name] = .init(of: name, sql) }
             names.insert(name)
         }
         let columns = """

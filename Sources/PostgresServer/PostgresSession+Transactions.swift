@@ -63,17 +63,33 @@ extension PostgresSession {
 
     /// `ON COMMIT` of those that the transaction may have changed.
     private func endTemporaryTables() throws {
-        guard self.sql.isWriting else { return }
-        for (name, end) in self.temporary where end != .keep { try self.end(name, end) }
+        guard self.sql.isWriting, !self.temporary.isEmpty else { return }
+        for (name, end) in try self.currentSchema().1.temporary where end != .keep {
+            try self.end(name, end)
+            if end == .drop { self.temporary.remove(name) }
+        }
     }
 
-    func end(_ table: String, _ end: Statement.TemporaryEnd) throws {
+    func discard(_ what: Statement.Discarded) throws {
+        if what != .temporary { self.facts.drawn = DrawnNumbers() }
+        if what != .sequences, !self.temporary.isEmpty {
+            for name in try self.currentSchema().1.temporary.keys { try self.end(name, .drop) }
+            // Else a rollback may bring them back.
+            if !self.sql.isWriting { self.temporary = [] }
+        }
+        guard what == .all else { return }
+        (self.statements, self.cursors) = ([:], [:])
+        try self.unlisten(nil)
+        self.unlockAll()
+        self.resetSettings()
+    }
+
+    private func end(_ table: String, _ end: Schema.TemporaryEnd) throws {
         let name = "temp.\(quoted(table))"
         let kind = try self.currentSchema().1.tables[table]?.isView ?? false ? "VIEW" : "TABLE"
         let statement = try self.sql.statement(end == .drop ? "DROP \(kind) IF EXISTS \(name)" : "DELETE FROM \(name)")
         while try statement?.step() ?? false {}
         statement?.reset()
-        if end == .drop { self.temporary[table] = nil }
     }
 
     /// After an error.

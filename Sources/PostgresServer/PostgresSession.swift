@@ -33,8 +33,9 @@ final class PostgresSession {
     var cursors: [String: Cursor] = [:]
     var translations: [String: Prepared] = [:]
     var schema: (version: SchemaVersion, Schema)?
-    /// Tables of this session alone, and what becomes of each with a transaction. SQLite keeps them in the connection's memory.
-    var temporary: [String: Statement.TemporaryEnd] = [:]
+    /// Names that tables of this session alone were made under: where there is none, nobody looks for any. SQLite keeps them in
+    /// the connection's memory.
+    var temporary: Set<String> = []
     var statementEnd = Deadline.never
     /// The last statement took longer than it may.
     var isTimedOut = false

@@ -43,6 +43,50 @@ extension ServerTests {
         }
     }
 
+    /// Each time the session has last seen the table as it was before.
+    @Test func whatAnotherSessionHasChangedCounts() async throws {
+        try await Self.withServer(nodes: 2) { _, ports in
+            let (client, other) = (try Self.connect(ports[0]), try Self.connect(ports[1]))
+            func copy(_ rows: String) throws -> [String] {
+                client.message("Q", Array("copy t from stdin\0".utf8))
+                client.message("d", Array(rows.utf8))
+                client.message("c")
+                return try client.answer().errors
+            }
+            _ = try client.query("create table t(a int, b numeric(5, 1)); create sequence q")
+            _ = try client.query("select * from t")
+            _ = try other.query("alter table t alter b type numeric(8, 3)")
+            #expect(try copy("1\t1.26\n") == [])
+            #expect(try client.query("select * from t").rows == [["1", "1.260"]])
+            _ = try other.query("alter table t add unique (a) deferrable")
+            #expect(try client.query("insert into t values (1)").errors == ["23505"])
+            #expect(try copy("1\t2\n") == ["23505"])
+            _ = try client.query("select * from t")
+            _ = try other.query("drop sequence q")
+            _ = try client.query("create sequence if not exists q")
+            #expect(try other.query("select nextval('q')").rows == [["1"]])
+        }
+    }
+
+    /// PostgreSQL refuses the COMMIT, or the first of them, and does the others.
+    @Test func whatWouldLoseTrackOfATableIsRefused() async throws {
+        try await Self.withServer { _, ports in
+            let client = try Self.connect(ports[0])
+            _ = try client.query("create table d(a int unique deferrable initially deferred)")
+            for change in ["alter table d rename to e", "create temp table d(a int)"] {
+                #expect(try client.query("insert into d values (1), (1); \(change)").errors == ["23505"])
+            }
+            #expect(try client.query("create temp table t(a int); create table t(a int unique)").errors == ["0A000"])
+            _ = try client.query("create type m as enum ('x', 'y'); create table l(a m, b int)")
+            for user in [
+                "create view v as select * from l where a = 'x'", "create unique index on l(b) where a = 'x'",
+                "alter table l add check (a <> 'x')",
+            ] {
+                #expect(try client.query("\(user); alter type m rename value 'x' to 'z'").errors == ["0A000"])
+            }
+        }
+    }
+
     @Test func parametersKeepTheTypesThatWereTold() async throws {
         try await Self.withServer { _, ports in
             let client = try Self.connect(ports[0])

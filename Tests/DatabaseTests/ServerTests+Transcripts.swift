@@ -27,7 +27,7 @@ extension ServerTests {
 
     @Test(arguments: [
         "decimals", "schemas", "enums", "constraints", "groups", "types", "merge", "citext", "timetz", "materialized",
-        "edges",
+        "edges", "migrations",
     ])
     func answersAsPostgreSQL(_ name: String) async throws {
         let script = try Self.transcript(name)
