@@ -113,6 +113,8 @@ extension Translator {
         from before: Enumeration, to type: Enumeration, renaming: (old: String, new: String)?,
         in result: inout Statement
     ) throws {
+        // A table that is hidden may be among them.
+        if !self.schema.hidden.isEmpty { self.namesHidden = true }
         let users = self.schema.users(of: type.name)
         // What a call has after its value.
         let (labels, newLabels) = (String(before.call("", "").dropFirst()), String(type.call("", "").dropFirst()))

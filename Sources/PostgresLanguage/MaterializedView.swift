@@ -14,7 +14,7 @@ enum MaterializedView {
 
     /// What drops a view: of a source its table goes, too.
     static func drop(_ view: String) -> [String] {
-        ["DROP VIEW \(quoted(view))"] + (self.table(of: view).map { ["DROP TABLE \(quoted($0))"] } ?? [])
+        ["DROP VIEW \(quoted(view))"] + (self.table(of: view).map { ["DROP TABLE IF EXISTS \(quoted($0))"] } ?? [])
     }
 }
 

@@ -264,6 +264,17 @@ extension Translator {
             throw LanguageError("42703", "column \"\(name)\" of relation \"\(alteration.table)\" does not exist")
         }
         let type = try self.type(change.type_name.pointee)
+        // They were translated for the type that it has.
+        let isComputedFrom = alteration.definition.columns.flatMap(\.constraints).contains {
+            $0.tokens.first == "GENERATED" && $0.sql.contains(quoted(name))
+        }
+        if isComputedFrom
+            || self.schema.tables.values.contains(where: { $0.reads[alteration.table]?.contains(name) ?? false })
+        {
+            throw LanguageError(
+                "0A000",
+                "cannot alter type of a column used by \(isComputedFrom ? "a generated column" : "a view or rule")")
+        }
         var isOwnKey = false
         try alteration.change(name) { column in
             if let key = column.constraints.firstIndex(where: { $0.kind == .primaryKey }), column.type == "INTEGER" {
@@ -348,8 +359,7 @@ extension Translator {
                     where: "(\(list)) IN (SELECT \(list) FROM \(table) GROUP BY \(list) HAVING count(*) > 1)")
             }
             guard constraint.contype == PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY else { return }
-            guard !table.columns.contains(where: { $0.keyPlace > 0 }), table.indexes["\(alteration.table)_pkey"] == nil
-            else {
+            guard table.key.isEmpty else {
                 throw LanguageError(
                     "42P16", "multiple primary keys for table \"\(alteration.table)\" are not allowed")
             }

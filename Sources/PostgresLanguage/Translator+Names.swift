@@ -168,7 +168,8 @@ extension Translator {
             removal.dropViews(reading: name, of: "schema", leaving: relations)
         }
         func isView(_ name: String) -> Bool { self.schema.tables[name]?.isView ?? false }
-        let views = relations.filter(isView)
+        let sources = relations.filter { self.kind(of: $0) == .materialized }.map(MaterializedView.source)
+        let views = relations.filter(isView) + sources
         let tables = relations.filter { !isView($0) } + schemas.map { $0 + "." }
         var result = Statement(
             action: .run(writes: true),

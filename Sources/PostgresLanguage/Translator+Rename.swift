@@ -26,7 +26,8 @@ extension Translator {
                     "ALTER TABLE \(quoted(name)) RENAME TO \(quoted(target))",
                     self.renameComments(on: name, to: target), sequencesOf: name
                 ) { (target, $0) }
-                // Defaults name their sequence by a text.
+                // Defaults name their sequence by a text; also those of a table that is hidden.
+                if kind == .sequence, !self.schema.hidden.isEmpty { self.namesHidden = true }
                 let (old, new) = ("nextval(\(literal(quoted(name))))", "nextval(\(literal(quoted(target))))")
                 for (user, table) in self.schema.tables.sorted(by: { $0.key < $1.key })
                 where kind == .sequence && !table.isView && table.definition.contains(old) {

@@ -208,7 +208,7 @@ extension Translator {
         let name =
             !given.isEmpty
             ? QualifiedName.beside(table, given)
-            : isKey ? "\(table)_pkey" : self.freeName(([table] + columns + ["key"]).joined(separator: "_"), for: table)
+            : self.freeName(([table] + (isKey ? ["pkey"] : columns + ["key"])).joined(separator: "_"), for: table)
         let list = columns.map(quoted).joined(separator: ", ") + (isDeferred ? " /* DEFERRED */" : "")
         return """
             CREATE \(isDeferrable ? "" : "UNIQUE ")INDEX \(quoted(name)) /* \(isKey ? "PRIMARY KEY" : "UNIQUE") */ ON \

@@ -80,7 +80,7 @@ extension ServerTests {
             _ = try client.query("create type m as enum ('x', 'y'); create table l(a m, b int)")
             for user in [
                 "create view v as select * from l where a = 'x'", "create unique index on l(b) where a = 'x'",
-                "alter table l add check (a <> 'x')",
+                "alter table l add check (a <> 'x')", "create temp table l(a text)",
             ] {
                 #expect(try client.query("\(user); alter type m rename value 'x' to 'z'").errors == ["0A000"])
             }

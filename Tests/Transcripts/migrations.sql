@@ -208,3 +208,37 @@ insert into l values ('a');
 -->
 select * from greatest;
 --> a
+create table g(a int, b int generated always as (a / 2) stored, c int, d int);
+-->
+create view half as select c / 2 as h from g;
+-->
+alter table g alter a type numeric;
+--> error 0A000
+alter table g alter c type numeric;
+--> error 0A000
+alter table g alter d type numeric;
+-->
+create table s.t(a int);
+-->
+create materialized view s.m as select * from s.t;
+-->
+drop schema s cascade;
+-->
+create schema s;
+-->
+create table s.t(a int);
+-->
+create materialized view s.m as select * from s.t;
+-->
+drop table s.t cascade;
+-->
+create table pk(a int);
+-->
+alter table pk add primary key (a);
+-->
+alter table pk rename to pk_old;
+-->
+create table pk(a int);
+-->
+alter table pk add primary key (a);
+-->
