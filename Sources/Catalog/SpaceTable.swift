@@ -6,7 +6,7 @@ package struct SpaceTable: Equatable, Sendable {
     /// Databases 0 to 15 are `default`'s.
     package static let firstNumber: UInt32 = 16
 
-    /// In the order of their creation.
+    /// In the order of their creation, which is that of their groups.
     package private(set) var spaces = [
         Space(name: "default", kind: .cache, number: 0, group: GroupConfiguration(id: .default, members: []))
     ]
@@ -21,8 +21,17 @@ package struct SpaceTable: Equatable, Sendable {
     }
 
     package subscript(_ name: String) -> Space? { self.spaces.first { $0.name == name } }
-    package subscript(_ group: GroupID) -> Space? { self.spaces.first { $0.group.id == group } }
     package subscript(number number: UInt32) -> Space? { self.spaces.first { $0.number == number } }
+
+    /// O(log spaces).
+    package subscript(_ group: GroupID) -> Space? {
+        var (low, high) = (0, self.spaces.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if self.spaces[middle].group.id < group { low = middle + 1 } else { high = middle }
+        }
+        return low < self.spaces.count && self.spaces[low].group.id == group ? self.spaces[low] : nil
+    }
 
     /// Whether a group was, and is no more. Of one that this copy of the catalog has not heard of yet it is not said.
     package func hasDropped(_ group: GroupID) -> Bool {

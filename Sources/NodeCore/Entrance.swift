@@ -19,7 +19,9 @@ class Entrance {
     /// Counts the states that took the place of one before.
     final private(set) var stateVersion: UInt64 = 0
     /// Has a part in the next turn.
-    final var isDue = true
+    final var isDue = true {
+        didSet { if self.isDue, !oldValue, let group = self.copy { group.agenda?.add(group) } }
+    }
 
     /// This node's own commands.
     final var origin: OriginStream

@@ -26,7 +26,13 @@ final class Group: Entrance {
     /// Some of the commands of the entry after `appliedIndex` are applied, or part of one: nobody looks at the state.
     var isMidEntry = false
     /// The replica's, as it was when the group was last looked at in a turn.
-    var deadline: Instant?
+    var deadline: Instant? {
+        didSet { if (oldValue == nil) != (self.deadline == nil) { self.agenda?.setTimed(self, oldValue == nil) } }
+    }
+    /// Its node's, while it is open.
+    unowned var agenda: Agenda?
+    /// `isQuiet` at the first tick after its last part in a turn.
+    var wasQuiet = false
     /// Bytes of its state at the last tick.
     var countedMemory = 0
     /// The last tick before its last part in a turn: what ticks ask of every group changes in turns alone.

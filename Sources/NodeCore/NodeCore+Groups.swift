@@ -98,6 +98,8 @@ extension NodeCore {
             origin: placement == nil ? self.firstStream(into: id) : self.noStream)
         if let placement { group.follow(placement) }
         self.groups.insert(group, at: self.groups.place(of: id))
+        group.agenda = self.agenda
+        self.agenda.add(group)
         self.recordsSeen = nil
         group.replica.abstain(!self.isProven)
         group.namedMembers.formUnion(founders)
@@ -183,6 +185,8 @@ extension NodeCore {
     /// This node's copy goes. What still comes for it finds nobody.
     func close(_ group: Group) {
         self.groups.remove(at: self.groups.place(of: group.id))
+        group.deadline = nil
+        group.agenda = nil
         self.namedSnapshotsVersion += 1
         for visitor in group.host?.visitors ?? [] { self.endVisit(of: visitor, to: group) }
         // What it wrote in this turn must not follow the record that it is gone: the journal would have it again.

@@ -106,11 +106,11 @@ extension NodeCore {
         return true
     }
 
-    /// Whether some group still counts an earlier disk of the member's node.
+    /// Whether some group still counts an earlier disk of the member's node. Quiet ones are asked in turn.
     private func isDisplacing(_ member: MemberID) -> Bool {
         self.groups.contains { group in
-            let committed = group.replica.committedMembership
-            return committed.all.contains { $0.node == member.node && $0 != member }
+            guard !group.wasQuiet || self.isTurnOfQuiet(group.id) else { return false }
+            return group.replica.committedMembership.all.contains { $0.node == member.node && $0 != member }
         }
     }
 

@@ -18,6 +18,7 @@ package final class NodeCore {
     var groups: [Group] = []
     /// Spaces whose requests no copy here answers. Sorted by id.
     var guests: [Guest] = []
+    let agenda = Agenda()
     /// Those that had a part in this turn. A hundred others cost nothing.
     var advanced: [Group] = []
     private(set) var ticks: UInt64 = 0
@@ -189,13 +190,7 @@ package final class NodeCore {
     }
 
     /// The earliest instant at which there is something to do without further input.
-    package var deadline: Instant? {
-        var earliest: Instant?
-        for at in self.groups.indices {
-            if let deadline = self.groups[at].deadline { earliest = min(earliest ?? deadline, deadline) }
-        }
-        return earliest
-    }
+    package var deadline: Instant? { self.agenda.deadline }
 
     /// Something that takes time was waited for: called every 20 ms; every 40 where nothing else comes in.
     package func tick() {
@@ -243,8 +238,11 @@ package final class NodeCore {
 
     /// Where nothing is under way, nothing is looked after more than a few times a second, unless a time has come.
     private func isDueForTick(_ group: Group) -> Bool {
-        if group.id <= .default || !group.isQuiet || self.isTurnOfQuiet(group.id) { return true }
-        if let deadline = group.replica.deadline, deadline <= self.now { return true }
+        if group.id <= .default || self.isTurnOfQuiet(group.id) { return true }
+        if group.isDue || self.hasAdvanced(group) { group.wasQuiet = group.isQuiet }
+        // Readers find bad pages on threads of their own.
+        if !group.wasQuiet || group.hasBadPages { return true }
+        if let deadline = group.deadline, deadline <= self.now { return true }
         return self.isTimeDue(for: group)
     }
 
@@ -285,9 +283,7 @@ package final class NodeCore {
 
     /// Moves everything on that the inputs since `begin` made possible.
     package func endTurn() {
-        // By index, here and in `deadline`: to take hold of each of a hundred idle groups was a twentieth of a turn.
-        let groups = self.groups
-        for at in groups.indices where groups[at].isDue { self.advance(groups[at]) }
+        self.agenda.takeDue(self.advance)
         self.followCatalog()
         self.followRecords()
         self.superviseRecords(isTick: false)

@@ -242,7 +242,7 @@ package struct JournalWriter: Sendable {
         self.nextSequence += 1
         self.block = block + bytes.count / JournalFormat.blockBytes
         self.segments[segment].endBlock = block + bytes.count / JournalFormat.blockBytes
-        self.recycle()
+        if block == 0 || records.contains(where: Self.mayFreeSegment) { self.recycle() }
         return Plan(
             file: file, isNew: isNew, fileBlocks: self.currentBlocks, offset: block * JournalFormat.blockBytes,
             bytes: bytes)
@@ -360,13 +360,23 @@ package struct JournalWriter: Sendable {
         return records
     }
 
+    private static func mayFreeSegment(_ record: JournalRecord) -> Bool {
+        switch record {
+        case .snapshot, .drop: true
+        case .entry, .repair, .truncate, .hardState, .end, .hole: false
+        }
+    }
+
+    /// O(groups), and as much for each segment that becomes free.
     private mutating func recycle() {
+        var covered: [GroupID: LogIndex] = [:]
+        for at in self.groups.indices { covered[self.groups[at].group] = self.groups[at].snapshot?.index ?? 0 }
         while self.segments.count > 1 {
             let oldest = self.segments[0]
             let isNeeded = oldest.highest.contains { group, index in
                 // Of a group that is dropped nothing is needed. The record that says so is in a later segment than the
                 // entry by which the catalog dropped it, so it is there for as long as a start may read that entry.
-                self.place(of: group).map { index > self.groups[$0].snapshot?.index ?? 0 } ?? false
+                index > covered[group] ?? .max
             }
             guard !isNeeded else { return }
             self.free.append(oldest.file)
