@@ -159,7 +159,7 @@ extension Translator {
             let isTemporary = text(view.view.pointee.relpersistence) == "t" || self.namesTemporary
             var result = Statement(
                 action: .run(writes: true),
-                sql: (view.replace != 0 ? ["DROP VIEW IF EXISTS \(name)"] : []) + [
+                sql: (view.replace != 0 ? ["DROP VIEW IF EXISTS \(isTemporary ? "temp" : "main").\(name)"] : []) + [
                     "CREATE \(isTemporary ? "TEMP " : "")VIEW \(name)\(list)\(Self.note(of: query.columns))\(source) AS \(query.sql)",
                     // SQLite looks at it only now, and a broken one would be in the way of each ALTER TABLE.
                     "SELECT 1 FROM \(name) LIMIT 0",

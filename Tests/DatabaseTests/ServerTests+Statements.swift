@@ -87,6 +87,15 @@ extension ServerTests {
         }
     }
 
+    @Test func aTemporaryViewReplacesNoOtherOne() async throws {
+        try await Self.withServer { _, ports in
+            let client = try Self.connect(ports[0])
+            _ = try client.query("create view v as select 1")
+            #expect(try client.query("create or replace temp view v as select 2; select * from v").rows == [["2"]])
+            #expect(try Self.connect(ports[0]).query("select * from v").rows == [["1"]])
+        }
+    }
+
     @Test func parametersKeepTheTypesThatWereTold() async throws {
         try await Self.withServer { _, ports in
             let client = try Self.connect(ports[0])
