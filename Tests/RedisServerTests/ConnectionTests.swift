@@ -161,9 +161,13 @@ import Testing
         try server.inspect { $1.isHeld = true }
         let socket = try server.connect()
         try socket.pushAll(Self.pipeline(["GET k"] + Array(repeating: "INCR n", count: requests)))
-        while try !server.inspect({ $1.carryOutFirst() }) { usleep(1000) }
+        let began = ContinuousClock.now
+        while try !server.inspect({ $1.carryOutFirst() }) {
+            try #require(ContinuousClock.now - began < .seconds(20))
+            usleep(1000)
+        }
         socket.endOutput()
-        // For the server to see it.
+        // For the server to see it before the other replies. Where it is slower the test shows less, and still holds.
         usleep(100_000)
         try server.inspect { $1.isHeld = false }
         let last = Array("\r\n:\(requests)\r\n".utf8)
