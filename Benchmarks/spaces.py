@@ -16,6 +16,7 @@ from arrangements import Client, NotMeasured, bench, bench_command, cluster, pss
 
 FIRST, LAST = 16, 115
 KILLS = 10
+ROUNDS = 11
 PROBES = 10
 
 
@@ -87,14 +88,16 @@ def idle(program):
 
 
 def rates(program):
-    """In turn, as the machine's disk is not the same from one minute to the next."""
+    """In turn, as the machine's disk is not the same from one minute to the next. Each row has 10,000 keys in all, and a cluster of its
+    own: spaces that were written to a moment ago are not idle, as their checkpoints are still to come."""
     rows = {"one space alone": [], "one beside 100 idle": [], "spread over 100": []}
-    with cluster(program) as one, cluster(program) as many:
+    with cluster(program) as one, cluster(program) as beside, cluster(program) as many:
+        fill(beside)
         fill(many)
-        for _ in range(5):
-            for row, nodes, options in (("one space alone", one, {}), ("one beside 100 idle", many, {}),
-                                        ("spread over 100", many, {"databases": f"{FIRST}-{LAST}"})):
-                found = bench(program, nodes.addresses, duration=4, keys=10_000, **options)
+        for _ in range(ROUNDS):
+            for row, nodes, options in (("one space alone", one, {"keys": 10_000}), ("one beside 100 idle", beside, {"keys": 10_000}),
+                                        ("spread over 100", many, {"keys": 100, "databases": f"{FIRST}-{LAST}"})):
+                found = bench(program, nodes.addresses, duration=4, **options)
                 rows[row].append(found["ops_per_s"])
     alone = statistics.median(rows["one space alone"])
     for row, found in rows.items():

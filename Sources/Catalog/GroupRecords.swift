@@ -47,13 +47,7 @@ package struct GroupRecords: Sendable {
     }
 
     private func position(of group: GroupID) -> Int {
-        var low = 0
-        var high = self.all.count
-        while low < high {
-            let middle = (low + high) / 2
-            if self.all[middle].group < group { low = middle + 1 } else { high = middle }
-        }
-        return low
+        self.all.place(of: group) { $0.group }
     }
 
     package mutating func apply(_ changes: [Change]) {

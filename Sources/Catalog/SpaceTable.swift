@@ -25,12 +25,8 @@ package struct SpaceTable: Equatable, Sendable {
 
     /// O(log spaces).
     package subscript(_ group: GroupID) -> Space? {
-        var (low, high) = (0, self.spaces.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if self.spaces[middle].group.id < group { low = middle + 1 } else { high = middle }
-        }
-        return low < self.spaces.count && self.spaces[low].group.id == group ? self.spaces[low] : nil
+        let at = self.spaces.place(of: group) { $0.group.id }
+        return at < self.spaces.count && self.spaces[at].group.id == group ? self.spaces[at] : nil
     }
 
     /// Whether a group was, and is no more. Of one that this copy of the catalog has not heard of yet it is not said.

@@ -8,16 +8,18 @@ extension [UInt8] {
         Swift.withUnsafeBytes(of: value.littleEndian) { self.append(contentsOf: $0) }
     }
 
-    package mutating func append(_ hash: Hash128) {
-        self.append(littleEndian: hash.low)
-        self.append(littleEndian: hash.high)
+    /// Several fields, `FieldWriter.capacity` bytes at most, for the price of one: some 100 instructions.
+    @inlinable @inline(__always)
+    package mutating func appendFields(_ body: (inout FieldWriter) -> Void) {
+        withUnsafeTemporaryAllocation(byteCount: FieldWriter.capacity, alignment: 8) { room in
+            var writer = FieldWriter(room)
+            body(&writer)
+            self.append(contentsOf: UnsafeRawBufferPointer(rebasing: room[..<writer.count]))
+        }
     }
 
-    package mutating func append(_ member: MemberID) {
-        self.append(littleEndian: member.node.rawValue)
-        self.append(littleEndian: member.incarnation.high)
-        self.append(littleEndian: member.incarnation.low)
-    }
+    package mutating func append(_ hash: Hash128) { self.appendFields { $0.put(hash) } }
+    package mutating func append(_ member: MemberID) { self.appendFields { $0.put(member) } }
 
     package mutating func append(_ mark: SnapshotMark) {
         self.append(littleEndian: mark.index)
@@ -31,9 +33,41 @@ extension [UInt8] {
 
     /// Overwrites 4 bytes at `offset`.
     package mutating func replace(at offset: Int, littleEndian value: UInt32) {
-        Swift.withUnsafeBytes(of: value.littleEndian) { source in
-            for (position, byte) in source.enumerated() { self[offset + position] = byte }
-        }
+        precondition(offset >= 0 && offset + 4 <= self.count)
+        self.withUnsafeMutableBytes { $0.storeBytes(of: value.littleEndian, toByteOffset: offset, as: UInt32.self) }
+    }
+}
+
+/// Puts little-endian fields one after the other (`appendFields`).
+@usableFromInline
+package struct FieldWriter {
+    @inlinable
+    package static var capacity: Int { 128 }
+
+    @usableFromInline let room: UnsafeMutableRawBufferPointer
+    @usableFromInline var count = 0
+
+    @inlinable
+    init(_ room: UnsafeMutableRawBufferPointer) { self.room = room }
+
+    @inlinable @inline(__always)
+    package mutating func put<T: FixedWidthInteger & BitwiseCopyable>(_ value: T) {
+        precondition(self.count + MemoryLayout<T>.size <= Self.capacity)
+        self.room.storeBytes(of: value.littleEndian, toByteOffset: self.count, as: T.self)
+        self.count += MemoryLayout<T>.size
+    }
+
+    @inline(__always)
+    mutating func put(_ hash: Hash128) {
+        self.put(hash.low)
+        self.put(hash.high)
+    }
+
+    @inline(__always)
+    mutating func put(_ member: MemberID) {
+        self.put(member.node.rawValue)
+        self.put(member.incarnation.high)
+        self.put(member.incarnation.low)
     }
 }
 
@@ -67,11 +101,13 @@ package struct ByteReader {
         return UnsafeRawBufferPointer(rebasing: self.bytes[self.offset..<self.offset + count])
     }
 
+    @inline(__always)
     package mutating func hash() throws(MalformedBytes) -> Hash128 {
         let low = try self.read(UInt64.self)
         return Hash128(low: low, high: try self.read(UInt64.self))
     }
 
+    @inline(__always)
     package mutating func member() throws(MalformedBytes) -> MemberID {
         let node = NodeID(try self.read(UInt32.self))
         let high = try self.read(UInt64.self)

@@ -4,8 +4,8 @@ import Replication
 final class Agenda {
     /// Those whose `isDue` was set since the last turn began.
     private var due: [Group] = []
-    /// Those that have a `deadline`.
-    private var timed: [Group] = []
+    /// Those that have a `deadline`, each at its `timedAt`.
+    private var timed: [(deadline: Instant, group: Group)] = []
 
     func add(_ group: Group) { self.due.append(group) }
 
@@ -18,10 +18,21 @@ final class Agenda {
         self.due.removeFirst(count)
     }
 
-    func setTimed(_ group: Group, _ isTimed: Bool) {
-        if isTimed { self.timed.append(group) } else { self.timed.removeAll { $0 === group } }
+    /// Its `deadline` has changed. O(1).
+    func retime(_ group: Group) {
+        switch (group.timedAt, group.deadline) {
+        case (let at?, let deadline?): self.timed[at].deadline = deadline
+        case (nil, let deadline?):
+            group.timedAt = self.timed.count
+            self.timed.append((deadline, group))
+        case (let at?, nil):
+            self.timed.swapAt(at, self.timed.count - 1)
+            self.timed[at].group.timedAt = at
+            self.timed.removeLast().group.timedAt = nil
+        case (nil, nil): break
+        }
     }
 
     /// O(groups that have one).
-    var deadline: Instant? { self.timed.lazy.compactMap(\.deadline).min() }
+    var deadline: Instant? { self.timed.indices.lazy.map { self.timed[$0].deadline }.min() }
 }

@@ -70,14 +70,7 @@ class Entrance {
 /// Sorted by group.
 extension Array where Element: Entrance {
     /// Where a group stands, or would stand. O(log count).
-    func place(of id: GroupID) -> Int {
-        var (low, high) = (0, self.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if self[middle].id < id { low = middle + 1 } else { high = middle }
-        }
-        return low
-    }
+    func place(of id: GroupID) -> Int { self.place(of: id) { $0.id } }
 
     subscript(id: GroupID) -> Element? {
         let at = self.place(of: id)

@@ -27,8 +27,10 @@ final class Group: Entrance {
     var isMidEntry = false
     /// The replica's, as it was when the group was last looked at in a turn.
     var deadline: Instant? {
-        didSet { if (oldValue == nil) != (self.deadline == nil) { self.agenda?.setTimed(self, oldValue == nil) } }
+        didSet { if self.deadline != oldValue { self.agenda?.retime(self) } }
     }
+    /// Its place among those of the agenda that have one.
+    var timedAt: Int?
     /// Its node's, while it is open.
     unowned var agenda: Agenda?
     /// `isQuiet` at the first tick after its last part in a turn.

@@ -16,7 +16,7 @@ extension NodeCore {
                 self.effects.wantsTurn = true
                 break
             }
-            let entry = group.replica.log.entry(at: group.appliedIndex + 1)
+            let entry = group.replica.entry(at: group.appliedIndex + 1)
             guard self.apply(entry, to: group) else { break }
             budget -= entry.payload.count + 512
             group.checkpoint.bytesSince += entry.payload.count + 256

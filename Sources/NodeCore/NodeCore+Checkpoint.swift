@@ -104,7 +104,7 @@ extension NodeCore {
 
     /// Serialises on, as far as the disk keeps up and no faster than need be: a block a turn.
     func pumpCheckpoint(_ group: Group) {
-        guard group.checkpoint.running != nil, !group.checkpoint.isSerialised, self.mayPump(group) else { return }
+        guard case .some = group.checkpoint.running, !group.checkpoint.isSerialised, self.mayPump(group) else { return }
         if let stretch = group.paged?.nextPages(maxBytes: self.configuration.snapshotBlockBytes) {
             self.hand(.pages(group.id, stretch), bytes: stretch.bytes, of: group)
             if self.mayPump(group) { self.effects.wantsTurn = true }
@@ -256,13 +256,14 @@ extension NodeCore {
             }
         }
         let reach = self.reach(of: group)
+        // By what the group has written, or a hundred busy ones would keep a hundred times as much as one.
+        let full = self.configuration.checkpointBytes
+        let little = min(min(max(group.replica.log.memoryBytes, full / 64), full) / 16, reach)
         var index = mark.index
         var bytes = 0
         while index >= group.replica.log.firstIndex {
-            bytes += group.replica.log.entry(at: index).payload.count + 256
-            guard
-                bytes < min(self.configuration.checkpointBytes / 16, reach) || (index > wanted && bytes < reach)
-            else { break }
+            bytes += group.replica.entry(at: index).payload.count + 256
+            guard bytes < little || (index > wanted && bytes < reach) else { break }
             index -= 1
         }
         return index

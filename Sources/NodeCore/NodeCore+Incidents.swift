@@ -29,7 +29,7 @@ extension NodeCore {
             let term = group.replica.term
             self.noteLeader(
                 leader.node, of: group.id, term: term,
-                hasCommitted: group.replica.log.term(at: group.replica.commitIndex) == term)
+                hasCommitted: group.replica.term(at: group.replica.commitIndex) == term)
         }
     }
 

@@ -347,7 +347,7 @@ extension NodeCore {
                 .session, payload: SessionPayload.encode(node, run), wall: self.time(of: group), now: self.now,
                 into: &group.effects)
         }
-        group.sessionsAsked.removeAll(keepingCapacity: true)
+        group.sessionsAsked.empty()
         if group.wantsTime, group.lastTimeIndex <= group.replica.commitIndex {
             group.wantsTime = false
             if case .accepted(let index) = group.replica.propose(

@@ -15,7 +15,11 @@ package final class NodeCore {
     package var effects = NodeEffects()
 
     /// Sorted by id.
-    var groups: [Group] = []
+    var groups: [Group] = [] {
+        didSet { self.groupIDs = self.groups.map(\.id) }
+    }
+    /// Theirs, side by side: the search for one, at every message, touches none of the others.
+    private var groupIDs: [GroupID] = []
     /// Spaces whose requests no copy here answers. Sorted by id.
     var guests: [Guest] = []
     let agenda = Agenda()
@@ -362,7 +366,13 @@ package final class NodeCore {
     private func gatherJournal() {
         var awaiting = AwaitingJournal(ticket: self.lastJournalTicket + 1, messages: [], tickets: [])
         defer { self.advanced.removeAll(keepingCapacity: true) }
-        for group in self.advanced {
+        for (at, group) in self.advanced.enumerated() where group.effects.awaitsJournal {
+            if awaiting.tickets.isEmpty {
+                let most = self.advanced.count - at
+                awaiting.tickets.reserveCapacity(most)
+                self.effects.records.reserveCapacity(most)
+                if !group.effects.sendAfterPersist.isEmpty { awaiting.messages.reserveCapacity(most) }
+            }
             for write in group.effects.writes {
                 switch write {
                 case .append(let entry): self.effects.records.append(.entry(entry))
@@ -412,8 +422,10 @@ package final class NodeCore {
 
     /// The group that something has come for: it has a part in this turn. O(log groups).
     func group(_ id: GroupID) -> Group? {
-        let group = self.groups[id]
-        group?.isDue = true
+        let at = self.groupIDs.place(of: id) { $0 }
+        guard at < self.groupIDs.count, self.groupIDs[at] == id else { return nil }
+        let group = self.groups[at]
+        group.isDue = true
         return group
     }
 

@@ -44,11 +44,13 @@ enum CommandsPayload {
     static let blockHeaderBytes = 36
 
     static func begin(limit: Int, version: UInt16, in out: inout [UInt8]) {
-        out.append(littleEndian: UInt32(0))
-        out.append(littleEndian: UInt64(limit))
-        guard version >= WireCodec.entryVersion else { return }
-        out.append(littleEndian: UInt32(0))
-        out.append(littleEndian: version)
+        out.appendFields {
+            $0.put(UInt32(0))
+            $0.put(UInt64(limit))
+            guard version >= WireCodec.entryVersion else { return }
+            $0.put(UInt32(0))
+            $0.put(version)
+        }
     }
 
     /// What stands before the first block.
@@ -64,12 +66,14 @@ enum CommandsPayload {
     }
 
     static func append(_ block: OriginBlock, to out: inout [UInt8]) {
-        out.append(littleEndian: block.origin.rawValue)
-        out.append(littleEndian: block.run)
-        out.append(littleEndian: block.firstSequence)
-        out.append(littleEndian: block.lowestUnanswered)
-        out.append(littleEndian: block.count)
-        out.append(littleEndian: UInt32(block.commands.count))
+        out.appendFields {
+            $0.put(block.origin.rawValue)
+            $0.put(block.run)
+            $0.put(block.firstSequence)
+            $0.put(block.lowestUnanswered)
+            $0.put(block.count)
+            $0.put(UInt32(block.commands.count))
+        }
         out.append(contentsOf: block.commands)
     }
 

@@ -31,6 +31,9 @@ public struct Effects: ~Copyable {
     public var tail: LogIndex?
 
     public init() {}
+
+    /// Something is to be written, or follows a write.
+    package var awaitsJournal: Bool { self.ticket != nil || !self.writes.isEmpty || !self.sendAfterPersist.isEmpty }
 }
 
 /// A change of a group's durable log.

@@ -89,6 +89,19 @@ public struct GroupID: RawRepresentable, Hashable, Comparable, Sendable, Bitwise
     }
 }
 
+extension Array {
+    /// Where a group stands, or would stand, among elements that are sorted by group. O(log count).
+    @inlinable @inline(__always)
+    package func place(of group: GroupID, by id: (borrowing Element) -> GroupID) -> Int {
+        var (low, high) = (0, self.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if id(self[middle]) < group { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+}
+
 /// Number of a leadership: at most one leader a term and group. 0 is before the first. Its upper half is the *era*: only the
 /// catalog raises it, a vote raises the lower half. So no election that is still under way reaches a term that the catalog
 /// gives out:

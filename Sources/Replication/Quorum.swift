@@ -28,14 +28,13 @@ package enum Quorum {
     }
 
     private static func majorityIndex(_ members: [MemberID], _ match: (MemberID) -> LogIndex) -> LogIndex {
-        var best: LogIndex = 0
-        for candidate in members {
-            let index = match(candidate)
-            guard index > best else { continue }
-            var count = 0
-            for member in members where match(member) >= index { count += 1 }
-            if count * 2 > members.count { best = index }
+        withUnsafeTemporaryAllocation(of: LogIndex.self, capacity: members.count) { indexes in
+            for at in members.indices { indexes[at] = match(members[at]) }
+            var best: LogIndex = 0
+            for index in indexes where index > best && indexes.count(where: { $0 >= index }) * 2 > members.count {
+                best = index
+            }
+            return best
         }
-        return best
     }
 }

@@ -190,6 +190,10 @@ public struct Replica: ~Copyable {
     /// What the leader knows of this replica's readiness, if it has heard all that was said.
     var toldReadiness: (leader: MemberID, term: Term, readiness: Readiness)?
 
+    /// With this the compiler passes a replica by its address. Without it every call that only reads copies all of the replica to
+    /// the stack first, more than a kilobyte, some sixty times for each entry.
+    private let staysInPlace: (any Sendable)? = nil
+
     struct HeldRequest {
         var message: Message
         var until: Instant
@@ -231,6 +235,9 @@ public struct Replica: ~Copyable {
     public var term: Term { self.hardState.term }
     public var lastIndex: LogIndex { self.log.lastIndex }
     public var lastTerm: Term { self.log.lastTerm }
+    /// As `log.term(at:)` and `log.entry(at:)`, for which another module takes a copy of `log` first.
+    package func term(at index: LogIndex) -> Term? { self.log.term(at: index) }
+    package func entry(at index: LogIndex) -> Entry { self.log.entry(at: index) }
     /// The members that count: those of the newest membership in the log, committed or not, or those that the catalog names.
     public var membership: Membership {
         self.appointed ?? self.memberships[self.memberships.count - 1].membership
@@ -350,7 +357,7 @@ public struct Replica: ~Copyable {
             self.receive(message, now: now, into: &effects)
         }
         self.settleMembership(now: now, into: &effects)
-        if self.appointment != nil {
+        if case .some = self.appointment {
             self.heedAppointment(now: now, into: &effects)
             if self.strategy.fateOfTail == .quarantined { self.considerStanding(now: now, into: &effects) }
         }

@@ -82,27 +82,31 @@ package struct BatchEncoder {
 
         var area: [UInt8] = []
         area.reserveCapacity(headerBytes + self.payloads.count)
-        area.append(littleEndian: UInt32(0))  // checksum, below
-        area.append(littleEndian: JournalFormat.batchMagic)
-        area.append(littleEndian: generation)
-        area.append(littleEndian: sequence)
-        area.append(littleEndian: UInt32(records.count))
-        area.append(littleEndian: UInt32(ends.count))
-        area.append(littleEndian: UInt32(headerBytes))
-        area.append(littleEndian: UInt32(self.payloads.count))
-        area.append(littleEndian: UInt32(primary))
-        area.append(littleEndian: UInt32(copies))
-        area.append(littleEndian: UInt32(segmentBlocks))
-        area.append(littleEndian: UInt32(self.kept.count))
-        area.append(littleEndian: UInt32(groups))
+        area.appendFields {
+            $0.put(UInt32(0))  // checksum, below
+            $0.put(JournalFormat.batchMagic)
+            $0.put(generation)
+            $0.put(sequence)
+            $0.put(UInt32(records.count))
+            $0.put(UInt32(ends.count))
+            $0.put(UInt32(headerBytes))
+            $0.put(UInt32(self.payloads.count))
+            $0.put(UInt32(primary))
+            $0.put(UInt32(copies))
+            $0.put(UInt32(segmentBlocks))
+            $0.put(UInt32(self.kept.count))
+            $0.put(UInt32(groups))
+        }
         area.append(contentsOf: repeatElement(0, count: JournalFormat.batchHeaderBytes - area.count))
         for end in ends {
-            area.append(littleEndian: end.group.rawValue)
-            area.append(littleEndian: end.before.index)
-            area.append(littleEndian: end.before.term)
-            area.append(littleEndian: end.after.index)
-            area.append(littleEndian: end.after.term)
-            area.append(littleEndian: end.stamp.rawValue)
+            area.appendFields {
+                $0.put(end.group.rawValue)
+                $0.put(end.before.index)
+                $0.put(end.before.term)
+                $0.put(end.after.index)
+                $0.put(end.after.term)
+                $0.put(end.stamp.rawValue)
+            }
         }
         area.replace(at: 0, littleEndian: CRC32C.of(area[4...], seed: seed))
         area.append(contentsOf: self.headers)
@@ -146,21 +150,25 @@ package struct BatchEncoder {
     private mutating func append(_ record: JournalRecord, seed: UInt32) {
         let start = self.headers.count
         func begin(_ kind: JournalFormat.Kind, _ entryKind: UInt8, _ group: GroupID, flags: UInt8 = 0) {
-            self.headers.append(littleEndian: UInt32(0))  // checksum, below
-            self.headers.append(JournalFormat.version)
-            self.headers.append(kind.rawValue)
-            self.headers.append(entryKind)
-            self.headers.append(flags)
-            self.headers.append(littleEndian: group.rawValue)
+            self.headers.appendFields {
+                $0.put(UInt32(0))  // checksum, below
+                $0.put(JournalFormat.version)
+                $0.put(kind.rawValue)
+                $0.put(entryKind)
+                $0.put(flags)
+                $0.put(group.rawValue)
+            }
         }
         func body(index: LogIndex, term: Term, time: UInt64, payload: [UInt8], hash: Hash128, previous: Hash128) {
-            self.headers.append(littleEndian: index)
-            self.headers.append(littleEndian: term)
-            self.headers.append(littleEndian: time)
-            self.headers.append(littleEndian: UInt32(payload.count))
-            self.headers.append(littleEndian: CRC32C.of(payload[...], seed: seed))
-            self.headers.append(hash)
-            self.headers.append(previous)
+            self.headers.appendFields {
+                $0.put(index)
+                $0.put(term)
+                $0.put(time)
+                $0.put(UInt32(payload.count))
+                $0.put(CRC32C.of(payload[...], seed: seed))
+                $0.put(hash)
+                $0.put(previous)
+            }
             self.payloads.append(contentsOf: payload)
             if Self.isKeptTwice(record) { self.kept.append(contentsOf: payload) }
         }

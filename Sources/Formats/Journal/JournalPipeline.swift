@@ -248,6 +248,7 @@ package struct JournalPipeline: Sendable {
         while at < self.waiting.count, bytes < self.maxBatchBytes {
             if at > 0, self.waiting[at].beginsSegment { break }
             let submission = self.waiting[at].records
+            if records.isEmpty { records.reserveCapacity(submission.count - next) }
             while next < submission.count, bytes < self.maxBatchBytes {
                 let size = BatchEncoder.payloadBytes(submission[next]) + 2 * JournalFormat.recordHeaderBytes
                 if !records.isEmpty, bytes + size > self.maxBatchBytes {

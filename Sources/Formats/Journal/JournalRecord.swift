@@ -49,10 +49,12 @@ public struct JournalIdentity: Sendable, Hashable {
     /// Seed of the checksums in a segment: a recycled segment's old records never check as new.
     func seed(generation: UInt64) -> UInt32 {
         var bytes: [UInt8] = []
-        bytes.append(littleEndian: self.cluster.high)
-        bytes.append(littleEndian: self.cluster.low)
-        bytes.append(MemberID(node: self.node, incarnation: self.incarnation))
-        bytes.append(littleEndian: generation)
+        bytes.appendFields {
+            $0.put(self.cluster.high)
+            $0.put(self.cluster.low)
+            $0.put(MemberID(node: self.node, incarnation: self.incarnation))
+            $0.put(generation)
+        }
         return CRC32C.of(bytes[...])
     }
 }
@@ -175,13 +177,14 @@ struct BlockFrame: Equatable {
 
     func encoded(seed: UInt32) -> [UInt8] {
         var out: [UInt8] = []
-        out.reserveCapacity(JournalFormat.frameBytes)
-        out.append(littleEndian: UInt32(0))
-        out.append(littleEndian: self.block)
-        out.append(littleEndian: self.generation)
-        out.append(littleEndian: self.sequence)
-        out.append(littleEndian: self.position)
-        out.append(littleEndian: UInt32(0))
+        out.appendFields {
+            $0.put(UInt32(0))
+            $0.put(self.block)
+            $0.put(self.generation)
+            $0.put(self.sequence)
+            $0.put(self.position)
+            $0.put(UInt32(0))
+        }
         out.replace(at: 0, littleEndian: CRC32C.of(out[4...], seed: seed))
         return out
     }

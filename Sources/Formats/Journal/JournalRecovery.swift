@@ -65,7 +65,7 @@ public struct RecoveredJournal: Sendable {
 package struct JournalSegment: Sendable, Equatable {
     package var file: UInt32
     package var generation: UInt64
-    /// Highest index of each group in it, by group.
+    /// Highest index of each group in it, sorted by group.
     package var highest: [(group: GroupID, index: LogIndex)] = []
     /// Where its last batch ends, the one that is being written included.
     package var endBlock = 0
@@ -80,11 +80,12 @@ package struct JournalSegment: Sendable, Equatable {
     }
 
     mutating func note(_ group: GroupID, _ index: LogIndex) {
-        for at in self.highest.indices where self.highest[at].group == group {
+        let at = self.highest.place(of: group) { $0.group }
+        if at < self.highest.count, self.highest[at].group == group {
             self.highest[at].index = max(self.highest[at].index, index)
-            return
+        } else {
+            self.highest.insert((group, index), at: at)
         }
-        self.highest.append((group, index))
     }
 }
 

@@ -32,6 +32,7 @@ package struct JournalWriter: Sendable {
     private var block: Int?
     /// Blocks of the current segment.
     private var currentBlocks = 0
+    /// Sorted.
     private var groups: [GroupState] = []
     /// Segments begun since some became free.
     private var begun = 0
@@ -121,7 +122,7 @@ package struct JournalWriter: Sendable {
             for hole in holes { state.append(hole.index, hole.term ?? 0) }
             // The unproved batch comes again as the first: it begins where it began.
             state.end = recovered.unprovedEnds.first { $0.group == group.group }?.before ?? group.end
-            self.groups.append(state)
+            self.insert(state)
         }
     }
 
@@ -198,6 +199,7 @@ package struct JournalWriter: Sendable {
         }
         self.undo = Undo(
             nextSequence: self.nextSequence, segments: self.segments, free: self.free, discarded: self.discarded)
+        self.undo!.groups.reserveCapacity(min(records.count, self.groups.count))
         let groupBound = self.groupBound(records)
         let needed = BatchEncoder.blockCount(records: records, groups: groupBound)
         if let block = self.block, block + needed <= self.currentBlocks {
@@ -222,15 +224,13 @@ package struct JournalWriter: Sendable {
         let segment = self.segments.count - 1
         for record in records { self.note(record, of: self.touch(record.group), segment) }
         // Few groups are all named in each batch: then the next one after a lost batch settles where each stands.
-        let namesAll = self.groups.count <= Self.groupsAlwaysNamed
-        var ends: [BatchEncoder.GroupEnds] = []
-        for at in self.groups.indices {
-            let (group, end) = (self.groups[at].group, self.groups[at].end)
-            guard let old = self.groups[at].endBefore.take() ?? (namesAll ? end : nil) else { continue }
-            ends.append(
-                BatchEncoder.GroupEnds(
-                    group: group, before: old, after: end, stamp: HardStateStamp(self.groups[at].hardState ?? .initial))
-            )
+        let named =
+            self.groups.count <= Self.groupsAlwaysNamed
+            ? Array(self.groups.indices) : self.undo!.groups.compactMap { self.place(of: $0.id) }.sorted()
+        let ends = named.map { at in
+            BatchEncoder.GroupEnds(
+                group: self.groups[at].group, before: self.groups[at].endBefore.take() ?? self.groups[at].end,
+                after: self.groups[at].end, stamp: HardStateStamp(self.groups[at].hardState ?? .initial))
         }
         var bytes: [UInt8] = []
         bytes.reserveCapacity(
@@ -297,7 +297,7 @@ package struct JournalWriter: Sendable {
         self.nextSequence = undo.nextSequence
         self.groups = self.groups.compactMap { now in undo.groups.first { $0.id == now.group }.map(\.state) ?? now }
         let dropped = undo.groups.compactMap(\.state).filter { self.place(of: $0.group) == nil }
-        self.groups += dropped.sorted { $0.group < $1.group }
+        for state in dropped { self.insert(state) }
         self.segments = undo.segments
         self.free = undo.free.filter { $0 != file }
         self.discarded = undo.discarded
@@ -306,8 +306,18 @@ package struct JournalWriter: Sendable {
         if wasBegunByIt { self.spent.append(file) }
     }
 
-    /// By index, as a closure that is handed each state copies it.
-    private func place(of group: GroupID) -> Int? { self.groups.indices.first { self.groups[$0].group == group } }
+    private func place(of group: GroupID) -> Int? {
+        let at = self.groups.place(of: group) { $0.group }
+        return at < self.groups.count && self.groups[at].group == group ? at : nil
+    }
+
+    /// - Returns: its place.
+    @discardableResult
+    private mutating func insert(_ state: GroupState) -> Int {
+        let at = self.groups.place(of: state.group) { $0.group }
+        self.groups.insert(state, at: at)
+        return at
+    }
 
     /// The batch that is planned has a record of this group, which may be new.
     /// - Returns: its place.
@@ -316,8 +326,7 @@ package struct JournalWriter: Sendable {
             // It may have been dropped in this very batch.
             let earlier = self.undo!.groups.first { $0.id == group }
             if earlier == nil { self.undo!.groups.append((group, nil)) }
-            self.groups.append(GroupState(group: group, endBefore: earlier?.state?.end ?? LogEnd(0, 0)))
-            return self.groups.count - 1
+            return self.insert(GroupState(group: group, endBefore: earlier?.state?.end ?? LogEnd(0, 0)))
         }
         if self.groups[at].endBefore == nil {
             self.undo!.groups.append((group, self.groups[at]))

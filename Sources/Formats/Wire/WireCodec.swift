@@ -56,18 +56,19 @@ public enum WireCodec {
     /// Appends one frame. O(bytes).
     public static func encode(_ message: PeerMessage, into out: inout [UInt8]) {
         let start = out.count
-        out.append(littleEndian: UInt32(0))
-        out.append(littleEndian: UInt32(0))
+        out.append(littleEndian: UInt64(0))  // length and checksum, below
         switch message {
         case .replica(let message): Self.encode(message, into: &out)
         case .forward(let forward):
-            out.append(Kind.forward.rawValue)
-            out.append(littleEndian: forward.group.rawValue)
-            out.append(littleEndian: forward.block.origin.rawValue)
-            out.append(littleEndian: forward.block.run)
-            out.append(littleEndian: forward.block.firstSequence)
-            out.append(littleEndian: forward.block.lowestUnanswered)
-            out.append(littleEndian: forward.block.count)
+            out.appendFields {
+                $0.put(Kind.forward.rawValue)
+                $0.put(forward.group.rawValue)
+                $0.put(forward.block.origin.rawValue)
+                $0.put(forward.block.run)
+                $0.put(forward.block.firstSequence)
+                $0.put(forward.block.lowestUnanswered)
+                $0.put(forward.block.count)
+            }
             out.append(contentsOf: forward.block.commands)
         case .forwarded(let group, let run, let asked, let through):
             out.append(Kind.forwarded.rawValue)
@@ -174,11 +175,13 @@ public enum WireCodec {
 
     private static func encode(_ message: Message, into out: inout [UInt8]) {
         func head(_ kind: Kind) {
-            out.append(kind.rawValue)
-            out.append(littleEndian: message.group.rawValue)
-            out.append(message.from)
-            out.append(message.to)
-            out.append(littleEndian: message.term)
+            out.appendFields {
+                $0.put(kind.rawValue)
+                $0.put(message.group.rawValue)
+                $0.put(message.from)
+                $0.put(message.to)
+                $0.put(message.term)
+            }
         }
         func candidacy(_ candidacy: Message.Candidacy) {
             out.append(littleEndian: candidacy.lastIndex)
@@ -200,11 +203,13 @@ public enum WireCodec {
             out.append(granted ? 1 : 0)
         case .append(let append):
             head(.append)
-            out.append(littleEndian: append.previousIndex)
-            out.append(littleEndian: append.previousTerm)
-            out.append(littleEndian: append.commit)
-            out.append(littleEndian: append.round)
-            out.append(littleEndian: UInt32(append.entries.count))
+            out.appendFields {
+                $0.put(append.previousIndex)
+                $0.put(append.previousTerm)
+                $0.put(append.commit)
+                $0.put(append.round)
+                $0.put(UInt32(append.entries.count))
+            }
             for entry in append.entries { Self.encode(entry, into: &out) }
             if append.agreed != append.commit { out.append(littleEndian: append.agreed) }
         case .appendReply(let reply):
@@ -270,13 +275,15 @@ public enum WireCodec {
     }
 
     private static func encode(_ entry: Entry, into out: inout [UInt8]) {
-        out.append(littleEndian: entry.index)
-        out.append(littleEndian: entry.term)
-        out.append(littleEndian: entry.time.nanoseconds)
-        out.append(entry.kind.rawValue)
-        out.append(entry.payloadHash)
-        out.append(entry.previousHash)
-        out.append(littleEndian: UInt32(entry.payload.count))
+        out.appendFields {
+            $0.put(entry.index)
+            $0.put(entry.term)
+            $0.put(entry.time.nanoseconds)
+            $0.put(entry.kind.rawValue)
+            $0.put(entry.payloadHash)
+            $0.put(entry.previousHash)
+            $0.put(UInt32(entry.payload.count))
+        }
         out.append(contentsOf: entry.payload)
     }
 
@@ -443,7 +450,7 @@ public enum WireCodec {
                 throw MalformedBytes("more entries than bytes")
             }
             var entries: [Entry] = []
-            entries.reserveCapacity(count)
+            if count > 0 { entries.reserveCapacity(count) }
             for position in 0..<count {
                 let entry = try Self.entry(&reader, group: group, key: key)
                 guard entry.index == previousIndex + 1 + UInt64(position) else {

@@ -127,7 +127,7 @@ extension Group {
     func visitor(from node: NodeID) -> Visitor? { self.host?.visitors.first { $0.bookmark.node == node } }
 
     func position(of index: LogIndex) -> LogPosition {
-        LogPosition(term: self.replica.log.term(at: index) ?? 0, index: index)
+        LogPosition(term: self.replica.term(at: index) ?? 0, index: index)
     }
 
     var appliedPosition: LogPosition { self.position(of: self.appliedIndex) }
