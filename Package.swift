@@ -144,6 +144,7 @@ let package = Package(
         tests(of: "RedisServer", ["Cache", "Replication", logging] + nio),
         tests(of: "Linearizability", ["Replication", "Cache"]),
         tests(of: "Simulation", ["NodeCore", "Formats", "Cache", "Catalog", "Replication", "Counter"]),
+        tests(of: "KintsugiNode", ["Formats", "Replication"]),
         tests(of: "Bench"),
         tests(of: "Mount", ["Files", "Replication", "CFuse"]),
         tests(of: "KintsugiCommand", ["LocalCluster", "Node"]),

@@ -208,7 +208,12 @@ package final class Server: Sendable {
         do {
             heartbeats = try Heartbeats(
                 local: local, peers: peers, interval: .milliseconds(UInt64(configuration.heartbeatMilliseconds)),
-                oldestSync: { journal.oldestUnfinishedSync.load(ordering: .relaxed) })
+                oldestSync: { journal.oldestUnfinishedSync.load(ordering: .relaxed) },
+                onStall: {
+                    logger.warning(
+                        "this node has been busy with one thing for \(Heartbeats.stall / .seconds(1)) s, and serves nobody meanwhile: if it runs a state machine of your own, a call of that may never end"
+                    )
+                })
         } catch {
             throw ServerError(
                 code: 69,

@@ -35,8 +35,9 @@ final class Group: Entrance {
     unowned var agenda: Agenda?
     /// `isQuiet` at the first tick after its last part in a turn.
     var wasQuiet = false
-    /// Bytes of its state at the last tick.
+    /// Bytes of its state, and of a space's log, at the last tick.
     var countedMemory = 0
+    var countedLog = 0
     /// The last tick before its last part in a turn: what ticks ask of every group changes in turns alone.
     var advancedAfter: UInt64 = 0
 
@@ -138,6 +139,7 @@ final class Group: Entrance {
         self.origin.isEmpty && self.reads.count == 0 && self.queue.isEmpty && !self.wantsTime
             && self.appliedIndex == self.replica.lastIndex && self.servedBy != nil
             && self.checkpoint.running == nil && self.checkpoint.pending.isEmpty && self.bound.failures == 0
+            && self.bound.closedAt == nil
             && self.incoming == nil && self.outgoing.isEmpty && self.withheld.isEmpty
             && self.healing == nil && self.holes == nil && self.divergence == nil && self.isPlacementSettled
             && !self.hasBadPages

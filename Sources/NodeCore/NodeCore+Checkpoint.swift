@@ -258,7 +258,7 @@ extension NodeCore {
         let reach = self.reach(of: group)
         // By what the group has written, or a hundred busy ones would keep a hundred times as much as one.
         let full = self.configuration.checkpointBytes
-        let little = min(min(max(group.replica.log.memoryBytes, full / 64), full) / 16, reach)
+        let little = min(min(max(group.replica.logBytes, full / 64), full) / 16, reach)
         var index = mark.index
         var bytes = 0
         while index >= group.replica.log.firstIndex {

@@ -35,7 +35,20 @@ extension NodeCore {
     /// How often a leader that refuses writes says so, and how long it is believed.
     static let announcement = Nanoseconds.milliseconds(500)
 
-    func maxLogBytes(of group: Group) -> Int { group.replica.configuration.maxLogBytes }
+    /// The logs of all spaces have one limit, and each has as much of it as it has of their bytes: so each is at three quarters of its
+    /// own when all are at three quarters of the node's. Beside that each has a floor, all together a quarter of the limit, so that a
+    /// log that cannot be shortened stops no other. The system's log has a limit of its own.
+    func maxLogBytes(of group: Group) -> Int {
+        let limit = group.replica.configuration.maxLogBytes
+        let own = group.replica.logBytes
+        let others = self.countedLogs - group.countedLog
+        guard group.id != .system, others > 0 else { return limit }
+        let share = Int(Double(limit) * Double(own) / Double(own + others))
+        return min(limit, max(share, limit / (4 * (self.groups.count - 1))))
+    }
+
+    /// From then on a space whose log grows is looked after at each tick.
+    var areLogsLong: Bool { self.countedLogs >= self.configuration.maxLogBytes / 4 }
 
     /// Whether a write would find no room: here, or at the leader.
     func refusesWrites(_ group: Entrance) -> Bool {
@@ -43,8 +56,10 @@ extension NodeCore {
     }
 
     func superviseLog(of group: Group) {
-        let bytes = group.replica.log.memoryBytes
+        let bytes = group.replica.logBytes
         let limit = self.maxLogBytes(of: group)
+        // A closed log has to take a new leader's first entry, or nobody reads: also when others have gone on to their floors.
+        group.replica.share(log: limit + limit / 4)
         let isClosed = bytes >= limit - limit / 8
         if isClosed != (group.bound.closedAt != nil) {
             group.bound.closedAt = isClosed ? self.now : nil

@@ -27,10 +27,14 @@ extension NodeCore {
     package func usedMemory(with id: GroupID) -> Int { self.group(id).map(self.usedMemory) ?? self.countedMemory }
 
     func countMemory() {
-        self.countedMemory = 0
+        (self.countedMemory, self.countedLogs) = (0, 0)
         for group in self.groups {
-            if self.hasAdvanced(group) { group.countedMemory = group.machine.usedMemory }
+            if self.hasAdvanced(group) {
+                group.countedMemory = group.machine.usedMemory
+                if group.id != .system { group.countedLog = group.replica.logBytes }
+            }
             self.countedMemory += group.countedMemory
+            self.countedLogs += group.countedLog
         }
         self.peakMemory = max(self.peakMemory, self.countedMemory)
         let isFull = self.hasPlacedSpaces && self.countedMemory >= self.configuration.maxMemory

@@ -57,7 +57,9 @@ package final class NodeCore {
     var held = (count: 0, bytes: 0)
     /// Bytes of all states at the last tick.
     var countedMemory = 0
-    /// That is `max-memory` or more, as the peers have been told.
+    /// And of the logs of all spaces.
+    var countedLogs = 0
+    /// The states have `max-memory` or more, as the peers have been told.
     var isFull = false
     /// The most that they had at any tick.
     package internal(set) var peakMemory = 0
@@ -243,7 +245,9 @@ package final class NodeCore {
     /// Where nothing is under way, nothing is looked after more than a few times a second, unless a time has come.
     private func isDueForTick(_ group: Group) -> Bool {
         if group.id <= .default || self.isTurnOfQuiet(group.id) { return true }
-        if group.isDue || self.hasAdvanced(group) { group.wasQuiet = group.isQuiet }
+        if group.isDue || self.hasAdvanced(group) {
+            group.wasQuiet = group.isQuiet && !(self.areLogsLong && group.replica.logBytes != group.countedLog)
+        }
         // Readers find bad pages on threads of their own.
         if !group.wasQuiet || group.hasBadPages { return true }
         if let deadline = group.deadline, deadline <= self.now { return true }

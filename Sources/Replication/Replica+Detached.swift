@@ -17,7 +17,7 @@ extension Replica {
     public var mayDetach: Bool {
         !self.isDetached && self.fitness != .fit && (self.role == .follower || self.role == .learner)
             && self.strategy.fateOfTail == .replaced && self.isWhole && !self.isParting
-            && self.memoryBytes >= self.configuration.maxMemoryBytes / 2
+            && self.memoryBytes >= min(self.configuration.maxMemoryBytes, self.logShare.bytes / 4) / 2
     }
 
     public mutating func detach(now: Instant, into effects: inout Effects) {

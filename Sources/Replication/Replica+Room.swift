@@ -13,11 +13,19 @@
 extension Replica {
     /// The log is at its limit: what is committed of it has to go first.
     public var isLogFull: Bool { self.log.memoryBytes >= self.logLimit }
+    package var logBytes: Int { self.log.memoryBytes }
+
+    /// So many bytes are this log's part of a limit that it shares with others. One that has them is full until it is told again, but
+    /// only where most of it is committed, so that a snapshot makes room: as above, logs that are not known to be would stand in each
+    /// other's way for ever.
+    package mutating func share(log bytes: Int) { self.logShare = (bytes, self.log.memoryBytes >= bytes) }
 
     private var logLimit: Int {
-        let limit = self.configuration.maxLogBytes
-        guard self.log.memoryBytes >= limit else { return limit }
-        return self.log.memoryBytes(after: self.commitIndex) > limit / 2 ? 2 * limit : limit
+        let (bytes, limit) = (self.log.memoryBytes, self.configuration.maxLogBytes)
+        guard bytes >= (self.logShare.isUsedUp ? min(limit, self.logShare.bytes) : limit) else { return limit }
+        let open = self.log.memoryBytes(after: self.commitIndex)
+        if bytes < limit { return open > bytes / 2 ? limit : bytes }
+        return open > limit / 2 ? 2 * limit : limit
     }
 
     func hasRoom(for kind: EntryKind) -> Bool {

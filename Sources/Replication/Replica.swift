@@ -101,6 +101,8 @@ public struct Replica: ~Copyable {
     var assumed: (index: LogIndex, entryTerm: Term, leaderTerm: Term)?
     var filling = Filling()
     var isAbstaining = false
+    /// Its part of a limit that it shares with others, and whether the log had as much when that was said (`share(log:)`).
+    var logShare = (bytes: Int.max, isUsedUp: false)
     /// What the disk can do.
     public internal(set) var fitness = Fitness.fit
     /// Proposed by a leader whose disk is full: bytes on that disk.

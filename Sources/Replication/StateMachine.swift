@@ -1,6 +1,10 @@
 /// What a group's log drives. Every replica gets the same commands in the same order, and comes to the same state.
 ///
 /// One owner, the core loop: it knows no clock, socket or thread. Bytes from a client or from the log never trap.
+///
+/// A call that traps ends its node, and one that never ends stops it, which the node's log says after five seconds. After a read the
+/// other nodes go on. A command is in the log by then, and does the same to every node, at every start: nothing is lost, and the
+/// cluster serves again with a program in which the call ends.
 public protocol StateMachine: AnyObject {
     /// Total: any bytes give a reply or an error, the same on every replica.
     func apply(_ command: UnsafeRawBufferPointer, _ call: inout Call) -> Completion

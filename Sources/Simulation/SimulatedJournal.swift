@@ -77,6 +77,8 @@ struct SimulatedJournal {
         var cut = recovered.hasTornTail || isDamaged ? expected.filter { $0 != durable } : []
         for at in cut.indices { cut[at].isCut = true }
         var writer = JournalWriter(identity: identity, segmentBytes: Self.segmentBytes, recovered: recovered)
+        // Every other journal is written as one with hundreds of groups.
+        if identity.incarnation.low & 1 == 1 { writer.blocksUntilAllAreNamed = 24 }
         for file in recovered.blankFiles { writer.addFree(file) }
         if !recovered.unproved.isEmpty || recovered.segments.isEmpty {
             let plan = writer.plan(recovered.unproved)

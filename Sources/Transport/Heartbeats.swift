@@ -45,6 +45,9 @@ package final class Heartbeats: Sendable {
     private let thread = JoinableThread()
     private let isStopping = Atomic<Bool>(false)
     private let lastTurn = Atomic<UInt64>(0)
+    /// Called on the thread, once, where the core has not ended a turn for `stall` while this thread ran: nobody else could say so.
+    private let onStall: @Sendable () -> Void
+    package static let stall = Nanoseconds.seconds(5)
     private let oldestSync: @Sendable () -> UInt64
 
     package struct PortTaken: Error { package var reason: String }
@@ -53,12 +56,14 @@ package final class Heartbeats: Sendable {
     ///   - interval: between two beats to each peer.
     ///   - oldestSync: when the journal's oldest unfinished sync began (CLOCK_BOOTTIME nanoseconds), 0 if none.
     package init(
-        local: LocalPeer, peers: [PeerAddress], interval: Nanoseconds, oldestSync: @escaping @Sendable () -> UInt64
+        local: LocalPeer, peers: [PeerAddress], interval: Nanoseconds, oldestSync: @escaping @Sendable () -> UInt64,
+        onStall: @escaping @Sendable () -> Void
     ) throws(PortTaken) {
         self.local = local
         self.interval = interval
         self.slots = Mutex(peers.map { Slot($0.member.node) })
         self.oldestSync = oldestSync
+        self.onStall = onStall
         let own = PeerAddress(member: local.member, host: local.listenHost, port: local.listenPort)
         guard let address = own.numeric ?? own.lookedUp(isIPv6: local.isIPv6) else {
             throw PortTaken(reason: "no such address")
@@ -147,11 +152,16 @@ package final class Heartbeats: Sendable {
         var told: [Told] = slots.map { _ in (nil, nil, nil) }
         var nextSend = bootTime.nanoseconds
         var number = UInt64(0)
+        var lastTurn = (at: UInt64(0), number: number)
         var buffer = [UInt8](repeating: 0, count: 2048)
         while !self.isStopping.load(ordering: .relaxed) {
             let now = bootTime.nanoseconds
             if now >= nextSend {
                 number += 1
+                let turn = self.lastTurn.load(ordering: .relaxed)
+                // By beats, as a process that was stopped has not stalled.
+                if turn != lastTurn.at { lastTurn = (turn, number) }
+                if number - lastTurn.number == Self.stall / self.interval + 1 { self.onStall() }
                 if let new = self.slots.withLockIfAvailable({ $0 }), !new.elementsEqual(slots, by: ===) {
                     slots = new
                     told = slots.map { _ in (nil, nil, nil) }
@@ -160,7 +170,6 @@ package final class Heartbeats: Sendable {
                     if let new = slots[at].told.withLockIfAvailable({ $0 }) { told[at] = new }
                     guard let address = told[at].address else { continue }
                     var beat = told[at].beat ?? Beat(run: self.local.history.last)
-                    let turn = self.lastTurn.load(ordering: .relaxed)
                     beat.coreAge = now > turn ? now - turn : 0
                     let sync = self.oldestSync()
                     beat.syncAge = sync > 0 && now > sync ? now - sync : 0

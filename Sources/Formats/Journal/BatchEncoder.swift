@@ -66,9 +66,11 @@ package struct BatchEncoder {
     /// - Parameters:
     ///   - segmentBlocks: the segment's size, so that a file cut short is known as such; 0 leaves it unsaid.
     ///   - groups: how many the journal has, named or not.
+    ///   - namesBatchBefore: `ends` has all groups of which the batch before has records.
     package mutating func encode(
         _ records: [JournalRecord], ends: [GroupEnds], identity: JournalIdentity, generation: UInt64, sequence: UInt64,
-        firstBlock: Int, segmentBlocks: Int = 0, groups: Int = 0, into out: inout [UInt8]
+        firstBlock: Int, segmentBlocks: Int = 0, groups: Int = 0, namesBatchBefore: Bool = false,
+        into out: inout [UInt8]
     ) {
         let seed = identity.seed(generation: generation)
         self.headers.removeAll(keepingCapacity: true)
@@ -96,8 +98,8 @@ package struct BatchEncoder {
             $0.put(UInt32(segmentBlocks))
             $0.put(UInt32(self.kept.count))
             $0.put(UInt32(groups))
+            $0.put(UInt32(namesBatchBefore ? 1 : 0))
         }
-        area.append(contentsOf: repeatElement(0, count: JournalFormat.batchHeaderBytes - area.count))
         for end in ends {
             area.appendFields {
                 $0.put(end.group.rawValue)

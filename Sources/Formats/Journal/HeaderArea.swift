@@ -12,6 +12,7 @@ struct HeaderArea {
     let keptBytes: Int
     /// Groups that the journal had, named here or not.
     let journalGroups: Int
+    let namesBatchBefore: Bool
     let ends: [BatchEncoder.GroupEnds]
     private let area: [UInt8]
     private let recordStart: Int
@@ -39,6 +40,7 @@ struct HeaderArea {
         self.segmentBlocks = Int(u32(48))
         self.keptBytes = Int(u32(52))
         self.journalGroups = Int(u32(56))
+        self.namesBatchBefore = u32(60) & 1 == 1
         self.recordStart = JournalFormat.batchHeaderBytes + groupCount * JournalFormat.batchGroupBytes
         guard groupCount <= 1 << 20, self.recordCount <= 1 << 20,
             self.headerBytes == self.recordStart + self.recordCount * JournalFormat.recordHeaderBytes,

@@ -427,7 +427,7 @@ extension RecoveredJournal {
             state.batchIsMissing()
             return
         }
-        state.begin(records, ends, namesAllGroups: batch.namesAllGroups)
+        state.begin(batch, records, ends)
         var isHeaderLost = false
         var isMarkLost = false
         var areNamed = 0

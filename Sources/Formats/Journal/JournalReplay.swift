@@ -27,6 +27,9 @@ struct JournalReplay {
     private var isAnyUncertain = false
     /// What is lost may be newer than all that is read: why.
     private var lost: String?
+    /// The last batch that was read, and what was uncertain after it where one is missing since.
+    private var lastRead: (generation: UInt64, sequence: UInt64)?
+    private var beforeGap: (isAnyUncertain: Bool, groups: [(end: Bool, vote: Bool)])?
 
     /// A group that is named after it was dropped is another copy, which began empty.
     private mutating func at(_ id: GroupID) -> Int {
@@ -73,6 +76,8 @@ struct JournalReplay {
     // MARK: What is missing, and what settles it
 
     mutating func batchIsMissing() {
+        self.beforeGap =
+            self.beforeGap ?? (self.isAnyUncertain, self.states.map { ($0.isEndUncertain, $0.isVoteUncertain) })
         self.isAnyUncertain = true
         for at in self.states.indices where !self.states[at].isDropped {
             self.states[at].isEndUncertain = true
@@ -82,9 +87,26 @@ struct JournalReplay {
 
     mutating func newestMayBeMissing(_ why: String) { self.lost = self.lost ?? why }
 
+    /// Where just the batch before this one is missing, it has done nothing to the groups that this one does not name. Not so across
+    /// segments:
+    ///
+    /// 1. Batch 17 is the last of segment 2. After a start it is written again as the first of segment 3, with a new vote.
+    /// 2. That one and batch 18 rot. Batch 19 follows a 17 with one missing, but not the 17 that was read.
+    private mutating func closeGap(before batch: ScannedBatch) {
+        defer { self.lastRead = (batch.generation, batch.sequence) }
+        guard let before = self.beforeGap.take(), batch.namesBatchBefore, let last = self.lastRead,
+            last == (batch.generation, batch.sequence &- 2)
+        else { return }
+        self.isAnyUncertain = before.isAnyUncertain
+        for (at, was) in before.groups.enumerated() {
+            (self.states[at].isEndUncertain, self.states[at].isVoteUncertain) = was
+        }
+    }
+
     /// Marks come first: what a snapshot covers need not be there.
-    mutating func begin(_ records: [ScannedRecord], _ ends: [BatchEncoder.GroupEnds], namesAllGroups: Bool) {
-        if namesAllGroups { self.isAnyUncertain = false }
+    mutating func begin(_ batch: ScannedBatch, _ records: [ScannedRecord], _ ends: [BatchEncoder.GroupEnds]) {
+        self.closeGap(before: batch)
+        if batch.namesAllGroups { self.isAnyUncertain = false }
         for case .good(.snapshot(let group, let mark, let standing)) in records {
             self.states[self.at(group)].log.note(mark, standing)
         }

@@ -38,6 +38,11 @@ package struct JournalWriter: Sendable {
     private var begun = 0
     private var hasRecycled = false
     private var encoder = BatchEncoder()
+    /// Groups that the last batch had records of; nil: it dropped one. And the blocks since a batch named all.
+    private var touched: [GroupID]?
+    private var blocksSinceAllNamed = 0
+    /// In place of the rule of `named`: simulations have few groups, and are to see what happens with many.
+    package var blocksUntilAllAreNamed: Int?
     /// As it was before the batch planned last, which may come to nothing.
     private var undo: Undo?
 
@@ -223,11 +228,8 @@ package struct JournalWriter: Sendable {
     private mutating func plan(_ records: [JournalRecord], in file: UInt32, at block: Int, isNew: Bool) -> Plan {
         let segment = self.segments.count - 1
         for record in records { self.note(record, of: self.touch(record.group), segment) }
-        // Few groups are all named in each batch: then the next one after a lost batch settles where each stands.
-        let named =
-            self.groups.count <= Self.groupsAlwaysNamed
-            ? Array(self.groups.indices) : self.undo!.groups.compactMap { self.place(of: $0.id) }.sorted()
-        let ends = named.map { at in
+        let touched = records.contains(where: Self.isDrop) ? nil : self.undo!.groups.map(\.id)
+        let ends = self.named(beside: touched).map { at in
             BatchEncoder.GroupEnds(
                 group: self.groups[at].group, before: self.groups[at].endBefore.take() ?? self.groups[at].end,
                 after: self.groups[at].end, stamp: HardStateStamp(self.groups[at].hardState ?? .initial))
@@ -238,14 +240,34 @@ package struct JournalWriter: Sendable {
         self.encoder.encode(
             records, ends: ends, identity: self.identity, generation: self.segments[segment].generation,
             sequence: self.nextSequence, firstBlock: block, segmentBlocks: self.currentBlocks,
-            groups: self.groups.count, into: &bytes)
+            groups: self.groups.count, namesBatchBefore: true, into: &bytes)
         self.nextSequence += 1
+        self.touched = touched
+        self.blocksSinceAllNamed =
+            ends.count == self.groups.count ? 0 : self.blocksSinceAllNamed + bytes.count / JournalFormat.blockBytes
         self.block = block + bytes.count / JournalFormat.blockBytes
         self.segments[segment].endBlock = block + bytes.count / JournalFormat.blockBytes
         if block == 0 || records.contains(where: Self.mayFreeSegment) { self.recycle() }
         return Plan(
             file: file, isNew: isNew, fileBlocks: self.currentBlocks, offset: block * JournalFormat.blockBytes,
             bytes: bytes)
+    }
+
+    /// Places of the groups whose ends a batch names, so that it settles what unreadable batches before it have done.
+    ///
+    /// Few groups are all named each time. Of many, those that it and the batch before it have records of: that settles one lost
+    /// batch. All of them, which settles any number, where one of the two drops a group, and so often that their names take a
+    /// sixteenth of the journal at most. The first batch of a segment has records of all.
+    private func named(beside touched: [GroupID]?) -> [Int] {
+        let beyond = self.groups.count - Self.groupsAlwaysNamed
+        let blocks =
+            self.blocksUntilAllAreNamed ?? 16 * 2 * beyond * JournalFormat.batchGroupBytes / JournalFormat.blockBytes
+        guard let touched, let before = self.touched, self.blocksSinceAllNamed < blocks else {
+            return Array(self.groups.indices)
+        }
+        var places: [Int] = []
+        for at in (before + touched).compactMap(self.place).sorted() where at != places.last { places.append(at) }
+        return places
     }
 
     /// The next batch begins a segment, and so repeats what every group needs to be known by.
@@ -368,6 +390,8 @@ package struct JournalWriter: Sendable {
         }
         return records
     }
+
+    private static func isDrop(_ record: JournalRecord) -> Bool { if case .drop = record { true } else { false } }
 
     private static func mayFreeSegment(_ record: JournalRecord) -> Bool {
         switch record {

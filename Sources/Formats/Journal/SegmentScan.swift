@@ -29,6 +29,8 @@ package struct ScannedBatch: Sendable {
     package var segmentBlocks = 0
     /// It names every group that the journal had.
     package var namesAllGroups = false
+    /// It names every group of which the batch before it has records.
+    package var namesBatchBefore = false
 
     /// A block of it was never written.
     package var hasUnwrittenBlock: Bool { !self.olderGenerations.isEmpty }
@@ -371,7 +373,7 @@ package struct SegmentScan: Sendable {
             sequence: sequence, generation: generation, firstBlock: first, blockCount: total,
             content: .records(records, ends: found.ends), olderGenerations: older(first..<first + total),
             badBlocks: Set(bad).sorted(), isGapBefore: first > expected, segmentBlocks: found.segmentBlocks,
-            namesAllGroups: found.journalGroups == found.ends.count)
+            namesAllGroups: found.journalGroups == found.ends.count, namesBatchBefore: found.namesBatchBefore)
     }
 
     private static func isZero(_ bytes: UnsafeRawBufferPointer) -> Bool {
