@@ -1,0 +1,101 @@
+import DequeModule
+import Formats
+import Replication
+
+/// Writes on their way from the origin's stream into the leader's log.
+extension NodeCore {
+    /// The blocks of this turn, and those that a new leader must be sent again.
+    func sendOrQueue(_ group: Entrance) {
+        group.origin.seal(now: self.now)
+        // A run that is not noted could be begun a second time, and its session with it.
+        // And what no connection takes has not left this node: it may still end as "nothing was written".
+        guard let served = group.servedBy, self.isProven, self.isWithinReach(served.leader) else { return }
+        let me = self.configuration.me.node
+        switch group.origin.state {
+        case .closed:
+            // Of a space that nobody uses here the run opens no session.
+            guard group.id <= .default || group.origin.hasUnsent else { return }
+            group.origin.state = .opening
+            group.origin.openAsked = self.now
+            if served.leader == me, let group = group.copy {
+                group.sessionsAsked.append((me, group.origin.run))
+            } else {
+                // A block without commands asks for the session.
+                let block = OriginBlock(
+                    origin: me, run: group.origin.run, firstSequence: 0, lowestUnanswered: 0, count: 0,
+                    commands: [])
+                self.effects.messages.append((served.leader, .forward(Forward(group: group.id, block: block))))
+            }
+        case .opening:
+            if self.now - group.origin.openAsked > .milliseconds(500) { group.origin.state = .closed }
+        case .open:
+            group.origin.takeUnsent { block in
+                if served.leader == me, let group = group.copy {
+                    guard group.queuedBytes < self.configuration.maxOutstandingBytes else { return false }
+                    group.queue.append(block)
+                    group.queuedBytes += block.commands.count
+                } else {
+                    self.effects.messages.append((served.leader, .forward(Forward(group: group.id, block: block))))
+                }
+                return true
+            }
+        }
+    }
+
+    /// Puts the blocks that wait into entries.
+    ///
+    /// While an entry of ours is neither durable here nor committed, more blocks gather for the next: on a busy node few
+    /// large entries cost far less than many small ones, and an idle one waits for nothing.
+    func proposeQueued(_ group: Group) {
+        guard group.isLeader, !group.replica.isTransferring, !group.replica.holdsProposals else { return }
+        for (node, run) in group.sessionsAsked {
+            _ = group.replica.propose(
+                .session, payload: SessionPayload.encode(node, run), wall: self.time(of: group), now: self.now,
+                into: &group.effects)
+        }
+        group.sessionsAsked.empty()
+        if group.wantsTime, group.lastTimeIndex <= group.replica.commitIndex {
+            group.wantsTime = false
+            if case .accepted(let index) = group.replica.propose(
+                .time, payload: [], wall: self.time(of: group), now: self.now, into: &group.effects)
+            {
+                group.lastTimeIndex = index
+            }
+        }
+        while !group.queue.isEmpty {
+            let isIdle =
+                group.persistedIndex >= group.proposedIndex || group.replica.commitIndex >= group.proposedIndex
+            guard isIdle || group.queuedBytes >= 256 << 10 else { return }
+            var size = 0
+            var count = 0
+            for block in group.queue {
+                let bytes = block.commands.count + CommandsPayload.blockHeaderBytes
+                // A large one has an entry to itself.
+                guard count == 0 || size + bytes <= OriginStream.maxBlockBytes else { break }
+                size += bytes
+                count += 1
+                if size >= 512 << 10 { break }
+            }
+            var payload: [UInt8] = []
+            payload.reserveCapacity(size + 18)
+            CommandsPayload.begin(
+                limit: self.configuration.maxMemory, version: self.agreedVersion, in: &payload)
+            var writes = 0
+            for at in 0..<count {
+                CommandsPayload.append(group.queue[at], to: &payload)
+                writes += Int(group.queue[at].count)
+            }
+            guard
+                case .accepted(let index) = group.replica.propose(
+                    .commands, payload: payload, writes: writes, wall: self.time(of: group), now: self.now,
+                    into: &group.effects)
+            else { return }
+            group.proposedIndex = index
+            for _ in 0..<count {
+                let block = group.queue.removeFirst()
+                group.queuedBytes -= block.commands.count
+                if block.origin != self.configuration.me.node { group.replica.hasten(block.origin, through: index) }
+            }
+        }
+    }
+}
