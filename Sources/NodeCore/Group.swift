@@ -191,6 +191,8 @@ struct Checkpoint {
     var askedAt: Instant?
     var lastAt = Instant(nanoseconds: 0)
     var lastIndex: LogIndex = 0
+    /// It waits in the node's `CheckpointQueue`.
+    var isQueued = false
     /// The leader has proposed one that is not applied yet.
     var isProposed = false
     /// Somebody needs one now: a peer that could not read the newest file, or whose journal is long.

@@ -7,11 +7,29 @@ package import Replication
 /// equal files. The state is serialised in slices between other work, shard by shard, the first write to a shard not yet
 /// done doing it first; the file is written by another thread.
 extension NodeCore {
-    /// The leader proposes one when enough has happened since the last.
     func considerCheckpoint(of group: Group) {
+        if self.isCheckpointDue(of: group) { self.checkpoints.add(group) }
+    }
+
+    /// Of those that are due, as many as may begin.
+    func proposeCheckpoints() {
+        while let group = self.checkpoints.next(now: self.now) {
+            guard group.agenda != nil, self.isCheckpointDue(of: group),
+                case .accepted = group.replica.propose(
+                    .checkpoint, payload: group.checkpoint.isNextAwaited ? [1] : [], wall: self.time(of: group),
+                    now: self.now, into: &group.effects)
+            else { continue }
+            group.checkpoint.isProposed = true
+            group.isDue = true
+            self.checkpoints.began(group, now: self.now)
+        }
+    }
+
+    /// It leads, and enough has happened since the last one.
+    private func isCheckpointDue(of group: Group) -> Bool {
         guard group.isLeader, group.replica.hasCommittedInTerm, !group.checkpoint.isProposed,
             group.checkpoint.running == nil, group.incoming == nil, group.hasState
-        else { return }
+        else { return false }
         let isDue =
             group.bytesSinceCheckpoint >= self.logDistance(of: group)
             || self.now - group.checkpoint.lastAt >= self.configuration.checkpointInterval && self.isWorthWriting(group)
@@ -24,13 +42,7 @@ extension NodeCore {
         let isWanted =
             group.checkpoint.isWanted && self.now - group.checkpoint.lastAt >= self.pauseBeforeWanted(of: group)
         let isLong = self.now - group.checkpoint.lastAt >= self.configuration.comparisonInterval
-        guard holdsJournal || (isDue && hasNews) || isWanted || isLong else { return }
-        if case .accepted = group.replica.propose(
-            .checkpoint, payload: group.checkpoint.isNextAwaited ? [1] : [], wall: self.time(of: group), now: self.now,
-            into: &group.effects)
-        {
-            group.checkpoint.isProposed = true
-        }
+        return holdsJournal || (isDue && hasNews) || isWanted || isLong
     }
 
     /// Time alone does not have a large state written again: one row a minute would cost a gigabyte a minute.

@@ -36,14 +36,16 @@ extension NodeCore {
     static let announcement = Nanoseconds.milliseconds(500)
 
     /// The logs of all spaces have one limit, and each has as much of it as it has of their bytes: so each is at three quarters of its
-    /// own when all are at three quarters of the node's. Beside that each has a floor, all together a quarter of the limit, so that a
-    /// log that cannot be shortened stops no other. The system's log has a limit of its own.
+    /// own when all are at three quarters of the node's. One that is short beside the longest has up to a quarter more, so that who
+    /// fills the logs waits first. And each has a floor, all together a quarter of the limit, so that a log that cannot be shortened
+    /// stops no other. The system's log has a limit of its own.
     func maxLogBytes(of group: Group) -> Int {
         let limit = group.replica.configuration.maxLogBytes
         let own = group.replica.logBytes
         let others = self.countedLogs - group.countedLog
         guard group.id != .system, others > 0 else { return limit }
-        let share = Int(Double(limit) * Double(own) / Double(own + others))
+        let allowance = 1.25 - 0.25 * Double(own) / Double(max(own, self.longestLog))
+        let share = Int(Double(limit) * allowance * Double(own) / Double(own + others))
         return min(limit, max(share, limit / (4 * (self.groups.count - 1))))
     }
 

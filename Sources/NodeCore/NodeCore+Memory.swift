@@ -27,7 +27,7 @@ extension NodeCore {
     package func usedMemory(with id: GroupID) -> Int { self.group(id).map(self.usedMemory) ?? self.countedMemory }
 
     func countMemory() {
-        (self.countedMemory, self.countedLogs) = (0, 0)
+        (self.countedMemory, self.countedLogs, self.longestLog) = (0, 0, 0)
         for group in self.groups {
             if self.hasAdvanced(group) {
                 group.countedMemory = group.machine.usedMemory
@@ -35,6 +35,7 @@ extension NodeCore {
             }
             self.countedMemory += group.countedMemory
             self.countedLogs += group.countedLog
+            self.longestLog = max(self.longestLog, group.countedLog)
         }
         self.peakMemory = max(self.peakMemory, self.countedMemory)
         let isFull = self.hasPlacedSpaces && self.countedMemory >= self.configuration.maxMemory

@@ -23,6 +23,7 @@ package final class NodeCore {
     /// Spaces whose requests no copy here answers. Sorted by id.
     var guests: [Guest] = []
     let agenda = Agenda()
+    var checkpoints = CheckpointQueue()
     /// Those that had a part in this turn. A hundred others cost nothing.
     var advanced: [Group] = []
     private(set) var ticks: UInt64 = 0
@@ -57,8 +58,8 @@ package final class NodeCore {
     var held = (count: 0, bytes: 0)
     /// Bytes of all states at the last tick.
     var countedMemory = 0
-    /// And of the logs of all spaces.
-    var countedLogs = 0
+    /// And of the logs of all spaces, and of the longest.
+    var (countedLogs, longestLog) = (0, 0)
     /// The states have `max-memory` or more, as the peers have been told.
     var isFull = false
     /// The most that they had at any tick.
@@ -218,6 +219,7 @@ package final class NodeCore {
             self.superviseJournalling(of: group)
             self.superviseDivergence(of: group)
         }
+        self.proposeCheckpoints()
         self.superviseGuests()
         self.countMemory()
         self.superviseRecords(isTick: true)

@@ -7,7 +7,7 @@ import Testing
 /// The logs of twenty spaces, which have one limit.
 @Suite struct SharedLogLimitTests {
     private static let limit = 1 << 20
-    private static let bound = limit + limit / 2
+    private static let bound = 2 * limit
     private let spaces = (2...21).map { GroupID(space: $0, shard: 0) }
 
     private func started() -> CoreCluster {
@@ -28,7 +28,9 @@ import Testing
     private func write(
         rounds: Int, to spaces: [GroupID], through node: UInt32, _ cluster: CoreCluster
     ) -> (done: Int, most: Int) {
-        func done() -> Int { spaces.reduce(0) { $0 + (cluster.replies[$1.rawValue] ?? []).count { $0 == "+OK\r\n" } } }
+        func done() -> Int {
+            Set(spaces).reduce(0) { $0 + (cluster.replies[$1.rawValue] ?? []).count { $0 == "+OK\r\n" } }
+        }
         let command = CommandCoding.encode(.set, [Array("k".utf8), [UInt8](repeating: 120, count: 4096)])
         let before = done()
         var most = 0
@@ -67,6 +69,32 @@ import Testing
         let (done, most) = self.write(rounds: 60, to: self.spaces, through: 2, self.started())
         #expect(done == 60 * 20)
         #expect(most < Self.limit * 3 / 4)
+    }
+
+    @Test func checkpointsThatAreDueTogetherTakeTurns() {
+        let cluster = self.started()
+        _ = self.write(rounds: 1, to: self.spaces, through: 2, cluster)
+        func taken() -> Int {
+            cluster.events.count {
+                if case .checkpointDone(let id, _) = $0.event { $0.node == 1 && id > .default } else { false }
+            }
+        }
+        var (before, most) = (taken(), 0)
+        let areAllTaken = cluster.run(.seconds(65)) {
+            (before, most) = (taken(), max(most, taken() - before))
+            return before == self.spaces.count
+        }
+        #expect(areAllTaken && most <= 8)
+    }
+
+    @Test func whoFillsTheLogsWaitsFirst() {
+        let cluster = self.started()
+        cluster.failsSnapshots = [1, 2, 3]
+        #expect(self.write(rounds: 10, to: [self.spaces[1]], through: 2, cluster).done == 10, "beyond its floor")
+        let hot = Array(repeating: self.spaces[0], count: 5)
+        _ = self.write(rounds: 50, to: hot, through: 2, cluster)
+        #expect(self.write(rounds: 1, to: hot, through: 2, cluster).done == 0)
+        #expect(self.write(rounds: 10, to: [self.spaces[1]], through: 2, cluster).done == 10)
     }
 
     @Test func aNodeWithoutSnapshotsStaysBehindWithinTheLimit() {
