@@ -17,7 +17,8 @@ struct CheckpointQueue {
     /// Oldest first.
     private var waiting: [Group] = []
     private var underWay: [(group: Group, since: Instant, cost: Int)] = []
-    private var isOldestNext = false
+    /// What those that were worth most have cost beyond those that had waited longest.
+    private var balance = 0
 
     mutating func add(_ group: Group) {
         guard !group.checkpoint.isQueued else { return }
@@ -25,21 +26,26 @@ struct CheckpointQueue {
         self.waiting.append(group)
     }
 
-    /// In turn the one that is worth most, and the one that has waited longest: a quiet group frees little memory, but it holds
-    /// segments of the journal. Nil where none may begin. O(waiting).
+    /// Half of the cost goes to those that are worth most, half to those that have waited longest: a quiet group frees little memory,
+    /// but it holds segments of the journal. Nil where none may begin. O(waiting).
     mutating func next(now: Instant) -> Group? {
         self.underWay.removeAll { group, since, _ in
             now - since >= Self.patience || !group.checkpoint.isProposed && group.checkpoint.running == nil
         }
+        if self.waiting.isEmpty { self.balance = 0 }
         guard !self.waiting.isEmpty, self.underWay.reduce(0, { $0 + $1.cost }) < Self.maxCost else { return nil }
         let at =
-            self.isOldestNext ? 0 : self.waiting.map(Self.worth).enumerated().max { $0.element < $1.element }!.offset
-        self.isOldestNext.toggle()
+            self.balance > 0 ? 0 : self.waiting.map(Self.worth).enumerated().max { $0.element < $1.element }!.offset
         self.waiting[at].checkpoint.isQueued = false
         return self.waiting.remove(at: at)
     }
 
-    mutating func began(_ group: Group, now: Instant) { self.underWay.append((group, now, Self.cost(of: group))) }
+    /// The one that `next` gave.
+    mutating func began(_ group: Group, now: Instant) {
+        let cost = Self.cost(of: group)
+        self.underWay.append((group, now, cost))
+        self.balance += self.balance > 0 ? -cost : cost
+    }
 
     /// Bytes of memory that it lets go for each that it writes; before all else, where somebody waits for it.
     private static func worth(of group: Group) -> Double {
@@ -49,6 +55,6 @@ struct CheckpointQueue {
 
     /// In bytes. Of pages only those that have changed are written.
     private static func cost(of group: Group) -> Int {
-        (group.paged?.grownBytes ?? group.countedMemory) + Self.syncBytes
+        max(0, group.paged?.grownBytes ?? group.countedMemory) + Self.syncBytes
     }
 }
