@@ -154,10 +154,9 @@ extension NodeCore {
     /// also where a space went on without it, and then it stays.
     func loseDisk(seenBy node: NodeID, _ runs: PeerRuns) {
         let me = self.configuration.me
-        if self.isProven {
-            if runs.latestRun(of: me.node) > self.configuration.run { return self.end(.superseded) }
-            if runs.isRetired(me), self.register.isLeaving(me.node) { return self.end(.removed) }
-        }
+        if self.isProven, runs.latestRun(of: me.node) > self.configuration.run { return self.end(.superseded) }
+        // Also after a start: the first peer that it reaches may know of the retired disk, and not yet that the node is gone.
+        if runs.isRetired(me), self.register.isLeaving(me.node) { return self.end(.removed) }
         self.isDiskLost = true
         for group in self.everyGroup() { group.replica.abstain(true) }
         self.isProven = false
