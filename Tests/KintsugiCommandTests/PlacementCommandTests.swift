@@ -181,9 +181,13 @@ struct PlacementCommandTests {
             def place(name): return next(s for s in json.loads(kintsugi("space list"))["spaces"] if s["name"] == name)
             assert place("carts")["nodes"] == [4] and place("a")["nodes"] == [5]
             for db in 16, 17: redis.Redis(port=int(ports[0]), db=db).setrange("large", 12 << 20, "x")
-            until(lambda: min(space()["bytes"], place("carts")["bytes"]) > 12 << 20)
+            # Whichever node decides: one without a copy hears of a size some tenths of a second later.
+            def sizes(port):
+                listed = subprocess.check_output([program, "space", "list", "--connect", f"127.0.0.1:{port}", "--json"])
+                return [s["bytes"] or 0 for s in json.loads(listed)["spaces"] if s["name"] in ("jobs", "carts")]
+            for port in ports: until(lambda: min(sizes(port)) > 12 << 20)
             kintsugi("space alter jobs --copies 4")
-            assert space()["nodes"] == [1, 2, 3, 5]
+            assert (placed := space())["nodes"] == [1, 2, 3, 5], placed
             assert "node 4 would hold" in kintsugi("space alter jobs --copies 5", code=1).lower()
             assert "node 4 would hold" in kintsugi("node remove 2", code=1).lower()
             assert "node 4 would hold" in kintsugi("node remove 2 --force")
