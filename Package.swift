@@ -60,7 +60,9 @@ let package = Package(
         layer("Pages", ["Replication", "Formats", "PageStore", "CKintsugi"]),
         .systemLibrary(name: "CPgQuery", providers: [.apt(["libpg-query-dev", "libprotobuf-c-dev"])]),
         .systemLibrary(name: "CPCRE", providers: [.apt(["libpcre2-dev"])]),
-        layer("PostgresLanguage", ["CPgQuery"]),
+        .systemLibrary(name: "CUTF8Proc", providers: [.apt(["libutf8proc-dev"])]),
+        layer("SQLText", []),
+        layer("PostgresLanguage", ["CPgQuery", "SQLText"]),
         layer("Linearizability", ["Replication"]),
         layer(
             "Simulation",
@@ -94,13 +96,12 @@ let package = Package(
                 .product(name: "NIOHTTP1", package: "swift-nio"),
             ] + nio),
         .systemLibrary(name: "CSQLite", providers: [.apt(["libsqlite3-dev"])]),
-        layer("Database", ["CSQLite", "CKintsugi", "Pages", "Formats", "Replication"]),
+        layer("Database", ["CSQLite", "CKintsugi", "Pages", "Formats", "Replication", "SQLText"]),
         layer(
             "PostgresServer",
             [
-                "CKintsugi", "CPCRE", "Database", "Journal", "Pages", "PostgresLanguage", "Replication", "Digests",
-                "TLS",
-                logging,
+                "CKintsugi", "CPCRE", "CUTF8Proc", "Database", "Journal", "Pages", "PostgresLanguage", "Replication",
+                "Digests", "SQLText", "TLS", logging,
             ] + nio),
         layer(
             "Node",
@@ -135,7 +136,10 @@ let package = Package(
         tests(of: "Chunks", ["Files", "Listening", "Replication", logging] + nio),
         tests(
             of: "Database",
-            ["Formats", "PageStore", "Pages", "PostgresServer", "Journal", "Replication", logging] + nio),
+            [
+                "Digests", "Formats", "PageStore", "Pages", "PostgresServer", "Journal", "Replication", "SQLText",
+                logging,
+            ] + nio),
         tests(of: "PostgresLanguage"),
         tests(of: "Journal", ["Formats", "Replication", "CKintsugi"]),
         tests(of: "TLS"),

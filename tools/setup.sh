@@ -5,7 +5,8 @@ set -euo pipefail
 missing=()
 # Headers and archives that are linked in.
 for pair in openssl/evp.h:libssl-dev lua5.1/lua.h:liblua5.1-0-dev lua5.1/lua-cjson.h:lua-cjson-dev \
-  sqlite3.h:libsqlite3-dev pcre2.h:libpcre2-dev pg_query.h:libpg-query-dev protobuf-c/protobuf-c.h:libprotobuf-c-dev; do
+  sqlite3.h:libsqlite3-dev pcre2.h:libpcre2-dev pg_query.h:libpg-query-dev protobuf-c/protobuf-c.h:libprotobuf-c-dev \
+  utf8proc.h:libutf8proc-dev; do
   compgen -G "/usr/include/${pair%%:*}" >/dev/null || missing+=("${pair##*:}")
 done
 if [ "${1:-}" != build ]; then

@@ -45,6 +45,15 @@ static inline void pg_visit_common_tables(PgQuery__Node *node, void (*visit)(Pro
   pg_visit(&node->base, &pg_query__common_table_expr__descriptor, visit, context);
 }
 
+/// Its fields are all kinds of message that a tree can have.
+static inline const ProtobufCMessageDescriptor *pg_node_descriptor(void) { return &pg_query__node__descriptor; }
+
+/// What a node holds, of whatever kind; NULL if it is empty.
+static inline ProtobufCMessage *pg_node_content(const ProtobufCMessage *message) {
+  const PgQuery__Node *node = (const PgQuery__Node *)message;
+  return node->node_case == PG_QUERY__NODE__NODE__NOT_SET ? NULL : (ProtobufCMessage *)node->list;
+}
+
 /// A statement's tree as PostgreSQL's SQL. To be freed with `pg_query_free_deparse_result`.
 static inline PgQueryDeparseResult pg_deparse(PgQuery__Node *node) {
   PgQuery__RawStmt statement = PG_QUERY__RAW_STMT__INIT;

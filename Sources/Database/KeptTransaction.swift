@@ -1,6 +1,7 @@
 import CSQLite
 import Formats
 import Pages
+import SQLText
 
 /// What one transaction did, as rows. Where a crash may cut commits off (`Strategy.fateOfTail`) this goes along with the pages, which
 /// mean nothing without those that they were made on: so people can see what was lost, and have it done again.
@@ -121,7 +122,9 @@ extension KeptTransaction {
     /// A statement for each row, with the values as SQLite keeps them.
     package var statements: [String] {
         self.changes?.map {
-            $0.statement(\.written, isSame: { "\(quoted($0)) \($1 == .null ? "IS" : "=") \($1.written)" }) + ";"
+            $0.statement(
+                \.written, name: { printable(SQLText.quoted($0)) },
+                isSame: { "\(printable(SQLText.quoted($0))) \($1 == .null ? "IS" : "=") \($1.written)" }) + ";"
         }
             ?? ["-- not kept: it changed the schema, or more than \(Self.maxBytes >> 20) MiB of rows"]
     }
@@ -130,17 +133,21 @@ extension KeptTransaction {
 extension KeptTransaction.Change {
     /// - Parameters:
     ///   - value: how a new one is written; asked in the order of the text.
+    ///   - name: how a table or a column is written.
     ///   - isSame: the condition that a column has an old one.
-    func statement(_ value: (SQLValue) -> String, isSame: (String, SQLValue) -> String) -> String {
-        let table = quoted(self.table)
+    func statement(
+        _ value: (SQLValue) -> String, name: (String) -> String = { SQLText.quoted($0) },
+        isSame: (String, SQLValue) -> String
+    ) -> String {
+        let table = name(self.table)
         guard !self.old.isEmpty else {
-            let (names, values) = (self.columns.map(quoted), self.new.map(value))
+            let (names, values) = (self.columns.map(name), self.new.map(value))
             return "INSERT INTO \(table) (\(names.joined(separator: ", "))) VALUES (\(values.joined(separator: ", ")))"
         }
         // An old NULL may stand for the column's default: see `DatabaseSession.carryOut`.
         let changed = self.new.indices.filter { self.new[$0] != self.old[$0] || self.old[$0] == .null }
         let settings = (changed.isEmpty ? Array(self.new.indices.prefix(1)) : changed).map {
-            "\(quoted(self.columns[$0])) = \(value(self.new[$0]))"
+            "\(name(self.columns[$0])) = \(value(self.new[$0]))"
         }
         let head = self.new.isEmpty ? "DELETE FROM \(table)" : "UPDATE \(table) SET \(settings.joined(separator: ", "))"
         return head + " WHERE " + zip(self.columns, self.old).map(isSame).joined(separator: " AND ")
@@ -152,9 +159,21 @@ extension SQLValue {
         switch self {
         case .null: "NULL"
         case .integer(let value): "\(value)"
-        case .real(let value): "\(value)"
-        case .text(let value): literal(value)
+        case .real(let value): value.isInfinite ? literal(value < 0 ? "-Infinity" : "Infinity") : "\(value)"
+        case .text(let value): printable(literal(value))
         case .blob(let value): "'\\x" + value.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined() + "'"
         }
+    }
+}
+
+/// A literal or a quoted name with its control characters written as Unicode escapes (`U&'\000a'`), so that a stored value cannot
+/// start a new line of the output or send commands to a terminal.
+private func printable(_ sql: String) -> String {
+    func isControl(_ scalar: Unicode.Scalar) -> Bool { scalar.properties.generalCategory == .control }
+    guard sql.unicodeScalars.contains(where: isControl) else { return sql }
+    return sql.unicodeScalars.reduce(into: "U&") { out, scalar in
+        out +=
+            isControl(scalar)
+            ? "\\" + ("000" + String(scalar.value, radix: 16)).suffix(4) : scalar == "\\" ? "\\\\" : String(scalar)
     }
 }

@@ -1,5 +1,6 @@
 import CSQLite
 import Pages
+import SQLText
 
 /// What SQLite refused, with its extended code.
 package struct SQLiteError: Error, CustomStringConvertible {
@@ -26,6 +27,18 @@ package enum SQLValue: Hashable, Sendable {
     case real(Double)
     case text(String)
     case blob([UInt8])
+
+    /// Texts are equal if their bytes are, as in SQLite.
+    package static func == (one: SQLValue, other: SQLValue) -> Bool {
+        switch (one, other) {
+        case (.null, .null): true
+        case (.integer(let one), .integer(let other)): one == other
+        case (.real(let one), .real(let other)): one == other
+        case (.text(let one), .text(let other)): one.isExactly(other)
+        case (.blob(let one), .blob(let other)): one == other
+        default: false
+        }
+    }
 }
 
 /// One SQLite connection on a page file. Used by one thread at a time.
@@ -53,6 +66,9 @@ package final class SQLiteConnection {
     package var watched: [String: Set<Int64>] = [:] {
         didSet { if oldValue.isEmpty != self.watched.isEmpty { self.listen() } }
     }
+
+    /// By table, the rows that were inserted, changed or deleted since `track` named the table.
+    package private(set) var touched: [String: Set<Int64>] = [:]
 
     package init(_ file: PageFile) throws(SQLiteError) {
         self.file = file
@@ -182,7 +198,7 @@ package final class SQLiteConnection {
             UPDATE main.sqlite_schema SET sql = \(literal(definition)) WHERE type = 'table' AND name = \(literal(table));
             PRAGMA schema_version = \(version + 1);
             PRAGMA writable_schema = RESET;
-            SELECT 1 FROM \(quoted(table)) LIMIT 0;
+            SELECT 1 FROM \(SQLText.quoted(table)) LIMIT 0;
             """)
     }
 
@@ -201,7 +217,7 @@ package final class SQLiteConnection {
     package func reads(of view: String) -> [Read] {
         self.reads = []
         defer { self.reads = nil }
-        _ = try? self.prepare("SELECT * FROM \(quoted(view))")
+        _ = try? self.prepare("SELECT * FROM \(SQLText.quoted(view))")
         return self.reads ?? []
     }
 
@@ -237,8 +253,18 @@ package final class SQLiteConnection {
 
     package func hasChanged(_ row: Int64) -> Bool { self.changed.rows.contains(row) }
 
+    /// Forgets `touched`, and keeps it for these tables from now on.
+    package func track(_ tables: [String]) {
+        self.touched = Dictionary(uniqueKeysWithValues: tables.map { ($0, []) })
+        self.listen()
+    }
+
+    /// Counts a row that is about to change as `touched`.
+    /// - Returns: false if it was already.
+    package func touch(_ row: Int64, of table: String) -> Bool { self.touched[table]?.insert(row).inserted ?? false }
+
     private func listen() {
-        guard !self.changed.table.isEmpty || !self.watched.isEmpty else {
+        guard !self.changed.table.isEmpty || !self.watched.isEmpty || !self.touched.isEmpty else {
             sqlite3_update_hook(self.handle, nil, nil)
             return
         }
@@ -249,6 +275,7 @@ package final class SQLiteConnection {
                 let table = String(cString: table!)
                 if table == connection.changed.table { connection.changed.rows.insert(row) }
                 connection.watched[table]?.insert(row)
+                connection.touched[table]?.insert(row)
             }, Unmanaged.passUnretained(self).toOpaque())
     }
 }
@@ -256,8 +283,9 @@ package final class SQLiteConnection {
 package final class SQLiteStatement {
     package let handle: OpaquePointer
     // Its connection lives at least as long.
-    private let connection: SQLiteConnection
-    /// It writes, and its first word does not say that it changes rows alone.
+    package let connection: SQLiteConnection
+    /// It writes, and its first word does not say that it changes rows alone. The triggers that the server makes for the length of
+    /// one statement do not count.
     private let mayDefine: Bool
 
     fileprivate init(_ handle: OpaquePointer, of connection: SQLiteConnection) {
@@ -265,9 +293,10 @@ package final class SQLiteStatement {
         self.connection = connection
         self.mayDefine =
             sqlite3_stmt_readonly(handle) == 0
-            && !["INSERT", "UPDATE", "DELETE", "REPLACE", "WITH"].contains { (word: String) in
-                sqlite3_strnicmp(sqlite3_sql(handle), word, Int32(word.utf8.count)) == 0
-            }
+            && !["INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", "CREATE TEMP TRIGGER \"$", "DROP TRIGGER temp.\"$"]
+                .contains { (word: String) in
+                    sqlite3_strnicmp(sqlite3_sql(handle), word, Int32(word.utf8.count)) == 0
+                }
     }
 
     deinit { sqlite3_finalize(self.handle) }

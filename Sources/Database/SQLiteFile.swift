@@ -1,5 +1,6 @@
 import CSQLite
 import Glibc
+import SQLText
 
 /// A SQLite database outside the cluster.
 package enum SQLiteFile {
@@ -84,6 +85,4 @@ package enum SQLiteFile {
 }
 
 /// A text in SQL.
-func literal(_ text: String) -> String {
-    "'" + text.split(separator: "'", omittingEmptySubsequences: false).joined(separator: "''") + "'"
-}
+func literal(_ text: String) -> String { SQLText.literal(text) }

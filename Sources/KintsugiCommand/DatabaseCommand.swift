@@ -2,6 +2,7 @@ import ArgumentParser
 import Database
 import Glibc
 import LocalCluster
+import SQLText
 
 struct DatabaseCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -178,7 +179,7 @@ private struct DatabaseServer {
         do { return try self.open(name) } catch {
             guard error.code == "3D000" else { throw Self.failure(error, name) }
         }
-        do { try self.connect(to: "postgres").run("CREATE DATABASE \(quoted(name))") } catch {
+        do { try self.connect(to: "postgres").run("CREATE DATABASE \(SQLText.quoted(name))") } catch {
             throw Self.failure(error, name)
         }
         return try self.connect(to: name)

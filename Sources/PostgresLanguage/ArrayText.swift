@@ -1,3 +1,5 @@
+import SQLText
+
 /// PostgreSQL's text form of an array of one dimension: `{1,NULL,"a b"}`.
 package enum ArrayText {
     package static func encode(_ items: [String?]) -> String {
@@ -6,7 +8,7 @@ package enum ArrayText {
                 guard let item else { return "NULL" }
                 let isPlain = !item.isEmpty && item.uppercased() != "NULL" && !item.utf8.contains(where: self.isSpecial)
                 guard !isPlain else { return item }
-                return "\"" + item.reduce(into: "") { $0 += $1 == "\"" || $1 == "\\" ? "\\\($1)" : String($1) } + "\""
+                return "\"" + item.replacingExactly("\\", with: "\\\\").replacingExactly("\"", with: "\\\"") + "\""
             }.joined(separator: ",") + "}"
     }
 

@@ -1,3 +1,5 @@
+import SQLText
+
 /// PostgreSQL's catalog over SQLite's schema. A relation of it that a statement names stands there as a subquery: nothing
 /// has to be made in a database, or on a connection, for those who never ask.
 enum Catalog {
@@ -515,16 +517,21 @@ enum Catalog {
 
     static let viewText = "' ' || pg_spread(pg_view_query(sql)) || ';'"
 
-    private static let isMaterialized = "coalesce(instr(sql, '\" \(MaterializedView.mark) (') > 0, 0)"
+    private static let isMaterialized = Catalog.isMarked(MaterializedView.mark)
     /// Views, and what makes the rows of materialized ones, with their names.
     static let viewTexts = """
         SELECT CASE WHEN name LIKE '$%..' THEN substr(name, 2, length(name) - 3) ELSE name END AS name, \(viewText) AS text \
         FROM main.sqlite_schema WHERE type = 'view'
         """
 
-    private static let isEnumeration = "coalesce(instr(sql, '\" \(Enumeration.mark) (') > 0, 0)"
+    private static let isEnumeration = Catalog.isMarked(Enumeration.mark)
 
-    private static let isSequence = "coalesce(instr(sql, '\" \(NumberSequence.mark)') > 0, 0)"
+    private static let isSequence = Catalog.isMarked(NumberSequence.mark)
+
+    /// A condition on a row of `sqlite_schema`: the marker follows the table's name, and is not part of a name or a literal.
+    static func isMarked(_ marker: String) -> String {
+        "coalesce(instr(sql, 'CREATE TABLE \"' || replace(tbl_name, '\"', '\"\"') || '\" \(marker)') = 1, 0)"
+    }
 
     /// Also those of keys that SQLite numbers.
     private static let sequenceNames = """

@@ -42,7 +42,7 @@ extension Constant {
 
     /// `char(n)` is kept without the blanks at its end, as they do not count when it is compared.
     private static func padded(_ text: String, _ length: Int) -> String {
-        text + String(repeating: " ", count: max(0, length - text.count))
+        text + String(repeating: " ", count: max(0, length - text.unicodeScalars.count))
     }
 
     /// `numeric(10,2)` shows two digits after the point, always.

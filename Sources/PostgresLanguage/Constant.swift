@@ -1,3 +1,5 @@
+import SQLText
+
 /// A value as SQLite keeps it, and how PostgreSQL's values come into that form. One rule for constants in a text, for
 /// parameters and for casts while a statement runs.
 package enum Constant: Equatable, Sendable {
@@ -82,7 +84,7 @@ package enum Constant: Equatable, Sendable {
             self = .text(Self.uuid(digits))
         case .bytea:
             let bytes =
-                text.hasPrefix("\\x")
+                text.startsExactly(with: "\\x")
                 ? Self.bytes(hexadecimalParts: text.utf8.dropFirst(2))
                 : Self.bytes(escaped: text)
             guard let bytes else { throw wrong() }
@@ -90,24 +92,27 @@ package enum Constant: Equatable, Sendable {
         case .bpchar: self = .text(Self.unpadded(text))
         case .varchar:
             // Blanks beyond the length go; anything else there is refused where it is stored.
-            guard let length = type.length, text.utf8.count > length, text.dropFirst(length).allSatisfy({ $0 == " " })
+            guard let length = type.length, text.utf8.count > length,
+                text.unicodeScalars.dropFirst(length).allSatisfy({ $0 == " " })
             else {
                 self = .text(text)
                 return
             }
-            self = .text(String(text.prefix(length)))
+            self = .text(String(scalars: text.unicodeScalars.prefix(length)))
         case .json:
             _ = try JSONDocument(text, isBinary: false)
             self = .text(text)
         case .jsonb: self = .text(try JSONDocument(text).description)
         case .name:
-            var text = text
-            while text.utf8.count > 63 { text.removeLast() }
+            var text = String(scalars: text.unicodeScalars.prefix(63))
+            while text.utf8.count > 63 { text.unicodeScalars.removeLast() }
             self = .text(text)
         case .char:
             // One byte, which may be told in octal digits.
             let byte = text.hasPrefix("\\") ? Self.bytes(escaped: text)?.first : nil
-            self = .text(byte.map { $0 == 0 ? "" : String(Character(Unicode.Scalar($0))) } ?? String(text.prefix(1)))
+            self = .text(
+                byte.map { $0 == 0 ? "" : String(Character(Unicode.Scalar($0))) }
+                    ?? String(scalars: text.unicodeScalars.prefix(1)))
         case .text, .record, .void, .int2vector, .oidvector, .regclass, .regtype, .regproc, .regnamespace:
             self = .text(text)
         }
@@ -121,7 +126,7 @@ package enum Constant: Equatable, Sendable {
             guard type.kind == .varchar || type.kind == .bpchar, let length = type.length else {
                 return try Constant(text, as: type, in: zone)
             }
-            let part = String(text.prefix(length))
+            let part = String(scalars: text.unicodeScalars.prefix(length))
             return .text(type.kind == .bpchar ? Self.unpadded(part) : part)
         case .blob: return self
         case .integer(let value):
@@ -264,15 +269,11 @@ package enum Constant: Equatable, Sendable {
     }
 
     private static func trimmed(_ text: String) -> String {
-        // Most are digits: letters of all languages are asked only where there is another.
-        if let first = text.utf8.first, let last = text.utf8.last, (33...126).contains(first), (33...126).contains(last)
-        {
-            return text
-        }
-        guard text.first?.isWhitespace ?? false || text.last?.isWhitespace ?? false else { return text }
-        var part = text.drop { $0.isWhitespace }
-        while part.last?.isWhitespace ?? false { part = part.dropLast() }
-        return String(part)
+        func isBlank(_ byte: UInt8) -> Bool { byte == 32 || (9...13).contains(byte) }
+        guard text.utf8.first.map(isBlank) ?? false || text.utf8.last.map(isBlank) ?? false else { return text }
+        var part = text.utf8.drop(while: isBlank)
+        while part.last.map(isBlank) ?? false { part = part.dropLast() }
+        return String(decoding: part, as: UTF8.self)
     }
 
     /// In braces or not, with a dash behind any four digits.

@@ -1,4 +1,5 @@
 import CPgQuery
+import SQLText
 
 /// `CREATE TYPE … AS ENUM`. SQLite keeps it as a table without rows, whose text has the labels in their order; its values are texts.
 package struct Enumeration: Hashable, Sendable {
@@ -15,16 +16,11 @@ package struct Enumeration: Hashable, Sendable {
 
     /// Nil where the text is another relation's.
     package init?(_ name: String, definition: String) {
-        guard definition.contains("\" \(Self.mark) ("), let start = definition.firstRange(of: " IN (") else {
-            return nil
-        }
-        let tokens = TableDefinition.tokens(String(definition[start.upperBound...]))
-        self.init(
-            name: name,
-            labels: tokens.filter { $0.hasPrefix("'") }.map {
-                String($0.dropFirst().dropLast()).replacing("''", with: "'")
-            })
+        guard SQLPiece.markers(of: definition).contains(Self.mark) else { return nil }
+        self.init(name: name, labels: SQLPiece.all(in: definition).compactMap { content(ofLiteral: $0.text) })
     }
+
+    func place(of label: String) -> Int? { self.labels.firstIndex { $0.isExactly(label) } }
 
     var definition: String {
         let list = self.labels.map(literal).joined(separator: ", ")
@@ -68,6 +64,9 @@ extension Translator {
             throw LanguageError("42710", "type \"\(path.last ?? "")\" already exists")
         }
         let type = Enumeration(name: name, labels: strings(statement.vals, statement.n_vals))
+        guard Set(type.labels.map(ExactText.init)).count == type.labels.count else {
+            throw LanguageError("23505", "an enum label is given twice")
+        }
         guard !type.labels.isEmpty else { throw LanguageError.unsupported("an enum without labels") }
         return Statement(action: .run(writes: true), sql: [type.definition], tag: "CREATE TYPE", columns: [])
     }
@@ -77,12 +76,12 @@ extension Translator {
         var result = Statement(action: .run(writes: true), tag: "ALTER TYPE", columns: [])
         let (old, new) = (text(statement.old_val), text(statement.new_val))
         func place(of label: String) throws -> Int {
-            guard let place = type.labels.firstIndex(of: label) else {
+            guard let place = type.place(of: label) else {
                 throw LanguageError("22023", "\"\(label)\" is not an existing enum label")
             }
             return place
         }
-        if type.labels.contains(new) {
+        if type.place(of: new) != nil {
             guard statement.skip_if_new_val_exists == 0 else {
                 return Statement(skipping: "ALTER TYPE")
             }
@@ -119,8 +118,8 @@ extension Translator {
         // What a call has after its value.
         let (labels, newLabels) = (String(before.call("", "").dropFirst()), String(type.call("", "").dropFirst()))
         func refuse(_ name: String, _ text: String, isOfType: Bool) throws {
-            let hasLabel = renaming.map { isOfType && text.contains(literal($0.old)) } ?? false
-            guard hasLabel || text.contains("pg_label") && text.contains(labels) else { return }
+            let hasLabel = renaming.map { isOfType && text.containsExactly(literal($0.old)) } ?? false
+            guard hasLabel || text.contains("pg_label") && text.containsExactly(labels) else { return }
             throw LanguageError(
                 "0A000", "the definition of \"\(name)\" has labels of type \(QualifiedName.plain(type.name))",
                 hint: "Drop that view, index or constraint first, and make it anew afterwards.")
@@ -129,18 +128,19 @@ extension Translator {
             let columns = users.filter { $0.table == name }.map(\.column)
             for (index, content) in table.indexes {
                 try refuse(
-                    index, content.definition, isOfType: columns.contains { content.definition.contains(quoted($0)) })
+                    index, content.definition,
+                    isOfType: columns.contains { content.definition.containsExactly(quoted($0)) })
             }
             if table.isView {
                 let isOfType = table.reads.contains { source, read in
                     read.contains { self.schema.tables[source]?.column($0)?.type.enumeration == before }
                 }
-                try refuse(name, table.definition.replacing(labels, with: ")"), isOfType: isOfType)
-                guard table.definition.contains("pg_label"), table.definition.contains(labels) else { continue }
+                try refuse(name, table.definition.replacingExactly(labels, with: ")"), isOfType: isOfType)
+                guard table.definition.contains("pg_label"), table.definition.containsExactly(labels) else { continue }
                 let start = self.schema.temporary[name] == nil ? "CREATE" : "CREATE TEMP"
                 result.sql += [
                     "DROP VIEW \(quoted(name))",
-                    start + table.definition.replacing(labels, with: newLabels).dropFirst("CREATE".count),
+                    start + table.definition.replacingExactly(labels, with: newLabels).dropFirst("CREATE".count),
                 ]
             } else if var definition = TableDefinition(table.definition) {
                 for check in definition.listed(of: name) where check.kind == .check {
@@ -151,7 +151,8 @@ extension Translator {
                 for at in definition.columns.indices where columns.contains(definition.columns[at].name) {
                     guard
                         let place = definition.columns[at].constraints.firstIndex(where: { $0.kind == .defaultValue }),
-                        definition.columns[at].constraints[place].tokens.last == "(\(literal(renaming.old)))"
+                        definition.columns[at].constraints[place].tokens.last?.isExactly("(\(literal(renaming.old)))")
+                            ?? false
                     else { continue }
                     definition.columns[at].constraints[place].tokens = ["DEFAULT", "(\(literal(renaming.new)))"]
                     isChanged = true

@@ -1,3 +1,5 @@
+import SQLText
+
 /// What `jsonb`'s operators and functions make of a value.
 extension JSONDocument {
     package enum Change: Sendable {
@@ -21,12 +23,13 @@ extension JSONDocument {
     }
 
     package func without(names: [String]) throws(LanguageError) -> JSONDocument {
+        let names = Set(names.map(ExactText.init))
         switch self {
-        case .object(let members): return .object(members.filter { !names.contains($0.key) })
+        case .object(let members): return .object(members.filter { !names.contains(ExactText($0.key)) })
         case .array(let items):
             return .array(
                 items.filter { item in
-                    if case .text(let text) = item { !names.contains(text) } else { true }
+                    if case .text(let text) = item { !names.contains(ExactText(text)) } else { true }
                 })
         default: throw LanguageError("22023", "cannot delete from scalar")
         }
@@ -57,7 +60,7 @@ extension JSONDocument {
         let isLast = rest.isEmpty
         switch self {
         case .object(var members):
-            guard let index = members.firstIndex(where: { $0.key == first }) else {
+            guard let index = members.firstIndex(where: { $0.key.isExactly(first) }) else {
                 guard isLast, let value, change != .replace, change != .remove else { return self }
                 return .object(sorting: members + [Member(first, value)])
             }

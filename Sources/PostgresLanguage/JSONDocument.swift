@@ -1,3 +1,5 @@
+import SQLText
+
 /// A JSON value, taken apart. Numbers keep their digits.
 package indirect enum JSONDocument: Sendable {
     case null
@@ -111,14 +113,14 @@ package indirect enum JSONDocument: Sendable {
         switch (self, other) {
         case (.object(let one), .object(let other)):
             other.allSatisfy { member in
-                one.first { $0.key == member.key }.map { $0.value.contains(member.value) } ?? false
+                one.first { $0.key.isExactly(member.key) }.map { $0.value.contains(member.value) } ?? false
             }
         case (.array(let one), .array(let other)):
             other.allSatisfy { item in one.contains { $0.isContainer == item.isContainer && $0.contains(item) } }
         case (.array(let one), _) where !other.isContainer: one.contains { !$0.isContainer && $0.contains(other) }
         case (.null, .null): true
         case (.bool(let one), .bool(let other)): one == other
-        case (.text(let one), .text(let other)): one == other
+        case (.text(let one), .text(let other)): one.isExactly(other)
         case (.number, .number): self.sortingKey == other.sortingKey
         default: false
         }
@@ -157,12 +159,12 @@ package indirect enum JSONDocument: Sendable {
             return length == otherLength ? one.utf8.lexicographicallyPrecedes(other.utf8) : length < otherLength
         }
         let sorted = members.enumerated().sorted { one, other in
-            one.element.key == other.element.key
+            one.element.key.isExactly(other.element.key)
                 ? one.offset < other.offset : precedes(one.element.key, other.element.key)
         }
         var result: [Member] = []
         for (_, member) in sorted {
-            if result.last?.key == member.key { result.removeLast() }
+            if result.last?.key.isExactly(member.key) ?? false { result.removeLast() }
             result.append(member)
         }
         return .object(result)

@@ -1,3 +1,5 @@
+import SQLText
+
 /// A part of a JSON text that is known to be one, found without taking all of it apart: the text of `json` stays as it was
 /// written, and that of `jsonb` is in its form already.
 package struct JSONSlice: Sendable {
@@ -109,7 +111,10 @@ package struct JSONSlice: Sendable {
         self.forEach { range, colon in
             let key = Self.trimmed(range.lowerBound..<colon, self.bytes)
             let inner = self.bytes[key].dropFirst().dropLast()
-            guard inner.elementsEqual(wanted) || inner.contains(92) && JSONSlice(self.bytes, key).text == name else {
+            guard
+                inner.contains(92)
+                    ? JSONSlice(self.bytes, key).text?.isExactly(name) ?? false : inner.elementsEqual(wanted)
+            else {
                 return
             }
             found = colon + 1..<range.upperBound

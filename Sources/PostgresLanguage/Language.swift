@@ -1,4 +1,5 @@
 import CPgQuery
+import SQLText
 
 /// PostgreSQL's SQL as SQLite understands it.
 package enum PostgresLanguage {
@@ -52,22 +53,32 @@ package enum PostgresLanguage {
 
     /// The steps of a trigger in SQLite's language, up to its END, are one statement.
     private static func withTriggers(_ parts: [String]) -> [String] {
-        func words(_ text: some StringProtocol) -> [String] {
-            text.split { !$0.isLetter && $0 != "_" }.map { $0.uppercased() }
-        }
+        guard parts.count > 1 else { return parts }
+        func tokens(_ text: String) -> [PgQuery__Token] { Keywords.tokens(in: text).map(\.token) }
         var statements: [String] = []
         var isOpen = false
         for part in parts {
             if isOpen {
                 statements[statements.count - 1] += "; " + part
-                isOpen = words(part) != ["END"]
+                isOpen = tokens(part) != [PG_QUERY__TOKEN__END_P]
                 continue
             }
             statements.append(part)
-            let first = words(part.prefix(100)).prefix(3)
-            isOpen = first.first == "CREATE" && first.contains("TRIGGER") && words(part).contains("BEGIN")
+            // Most statements are not scanned at all.
+            guard String(decoding: part.utf8.prefix(1000), as: UTF8.self).uppercased().containsExactly("TRIGGER") else {
+                continue
+            }
+            let all = tokens(part)
+            isOpen =
+                all.first == PG_QUERY__TOKEN__CREATE && all.prefix(3).contains(PG_QUERY__TOKEN__TRIGGER)
+                && all.contains(PG_QUERY__TOKEN__BEGIN_P)
         }
         return statements
+    }
+
+    /// Whether the name of an encoding means UTF-8. Only its letters and digits count, as in PostgreSQL.
+    package static func isUTF8(_ encoding: String) -> Bool {
+        ["utf8", "unicode"].contains(encoding.lowercased().filter { $0.isLetter || $0.isNumber })
     }
 
     /// Whether an isolation level means one state for a whole transaction.
@@ -79,8 +90,10 @@ package enum PostgresLanguage {
     /// - Parameters:
     ///   - types: of parameters, as far as the client tells them.
     ///   - zone: the session's: constants are read by it, and what it asks of moments is asked of functions that know it.
+    ///   - isCancelled: asked now and then; true ends the translation with 57014.
     package static func translate(
-        _ text: String, _ schema: Schema, types: [Int: PostgresType] = [:], in zone: Zone = .utc
+        _ text: String, _ schema: Schema, types: [Int: PostgresType] = [:], in zone: Zone = .utc,
+        isCancelled: @escaping () -> Bool = { false }
     ) throws -> Statement? {
         guard Chains.longest(in: text) <= Chains.maxLength else {
             throw LanguageError("54001", "the statement is nested too deeply")
@@ -104,22 +117,46 @@ package enum PostgresLanguage {
         }
         let translator = Translator(schema, in: zone)
         translator.parameters = types
-        var statement = try translator.statement(first.pointee.stmt, text)
-        if translator.namesHidden { throw LanguageError.unsupported("a table that a temporary one hides") }
-        statement.parameters = translator.parameters
-        statement.isImpatient = translator.isImpatient
-        statement.redefinitions += translator.repairs.redefinitions()
-        if !translator.changes.isEmpty {
-            guard case .run = statement.action else { throw LanguageError.unsupported("a change in WITH here") }
-            statement.sql = translator.changes + statement.sql
-            statement.changes = translator.changes.count
-            statement.action = .run(writes: true)
-        }
-        return statement
+        translator.isCancelled = isCancelled
+        return try translator.translate(first.pointee.stmt, text)
     }
 }
 
 extension Translator {
+    fileprivate func translate(_ root: Node, _ source: String) throws -> Statement {
+        (self.root, self.topLevelWith) = (root, Self.topLevelWith(of: root))
+        var statement = try self.statement(root, source)
+        // Afterwards, as the translator has better words for what it refuses itself.
+        try FieldCheck.check(root, in: self.schema)
+        if self.namesHidden { throw LanguageError.unsupported("a table that a temporary one hides") }
+        statement.parameters = self.parameters
+        statement.parameterCount = max(self.parameterCount, self.parameters.keys.max() ?? 0)
+        statement.isImpatient = self.isImpatient
+        statement.redefinitions += self.repairs.redefinitions()
+        statement.formerTables = self.formerTables
+        statement.held = self.held
+        if !self.held.isEmpty { statement.action = .run(writes: true) }
+        return self.hasVolatileCalls ? try Self.withoutMarks(statement) : statement
+    }
+
+    private static func withoutMarks(_ marked: Statement) throws -> Statement {
+        var statement = marked
+        statement.sql = try marked.sql.map(Volatile.finished)
+        statement.held = try marked.held.map(self.withoutMarks)
+        for index in marked.redefinitions.indices {
+            statement.redefinitions[index].definition = try Volatile.finished(marked.redefinitions[index].definition)
+        }
+        switch marked.action {
+        case .execute(let name, let arguments):
+            statement.action = .execute(name: name, arguments: try arguments.map(Volatile.finished))
+        case .copy(var copy):
+            copy.sql = try Volatile.finished(copy.sql)
+            statement.action = .copy(copy)
+        default: break
+        }
+        return statement
+    }
+
     func statement(_ node: Node, _ source: String) throws -> Statement {
         let value = node.pointee
         switch node.kind {
@@ -179,6 +216,11 @@ extension Translator {
             var format = Statement.PlanFormat.text
             for node in list(explain.options, explain.n_options) {
                 let option = node.option
+                if text(option.defname) == "analyze", Self.isOn(option),
+                    explain.query.kind != PG_QUERY__NODE__NODE_SELECT_STMT
+                {
+                    throw LanguageError.unsupported("EXPLAIN ANALYZE of a statement that writes")
+                }
                 guard text(option.defname) == "format", let name = option.arg?.string ?? option.arg?.constant else {
                     continue
                 }
@@ -199,7 +241,8 @@ extension Translator {
     /// SQLite keeps no types of a view's expressions, but the comment.
     static func note(of columns: [OutputColumn]?) -> String {
         guard let columns, columns.contains(where: { $0.type != nil }) else { return "" }
-        return " \(Schema.typesMark)\(columns.map { $0.type?.declaration ?? "" }.joined(separator: "|")) */"
+        let types = columns.map { $0.type?.declaration ?? "" }.joined(separator: "|")
+        return " \(Schema.typesMark)\(CommentText.escaped(types)) */"
     }
 
     /// What concerns the client's session, not the tables.
@@ -212,6 +255,12 @@ extension Translator {
             let set = value.variable_set_stmt.pointee
             if set.kind == PG_QUERY__VARIABLE_SET_KIND__VAR_RESET_ALL {
                 return Statement(action: .resetAll, tag: "RESET", columns: [])
+            }
+            guard set.kind != PG_QUERY__VARIABLE_SET_KIND__VAR_SET_CURRENT else {
+                throw LanguageError.unsupported("SET … FROM CURRENT")
+            }
+            guard text(set.name) != "TRANSACTION SNAPSHOT" else {
+                throw LanguageError.unsupported("SET TRANSACTION SNAPSHOT")
             }
             if set.kind == PG_QUERY__VARIABLE_SET_KIND__VAR_SET_MULTI {
                 // SET TRANSACTION, SET SESSION CHARACTERISTICS.
@@ -226,7 +275,7 @@ extension Translator {
                 guard node.kind == PG_QUERY__NODE__NODE_TYPE_CAST,
                     let text = node.cast.arg.constant
                 else { return "" }
-                return "INTERVAL '\(text)'"
+                return "INTERVAL \(literal(text))"
             }
             let isReset =
                 set.kind == PG_QUERY__VARIABLE_SET_KIND__VAR_RESET
@@ -243,12 +292,14 @@ extension Translator {
         case PG_QUERY__NODE__NODE_PREPARE_STMT:
             let prepare = value.prepare_stmt.pointee
             // The text after AS, as it is: it is translated when it is used.
-            guard let range = source.range(ofWord: "as") else { throw LanguageError("42601", "PREPARE without AS") }
+            guard let query = Keywords.text(after: PG_QUERY__TOKEN__AS, in: source) else {
+                throw LanguageError("42601", "PREPARE without AS")
+            }
             let types = try list(prepare.argtypes, prepare.n_argtypes).map {
                 try self.type($0.typeName)
             }
             return Statement(
-                action: .prepare(name: text(prepare.name), text: String(source[range...]), types: types),
+                action: .prepare(name: text(prepare.name), text: query, types: types),
                 tag: "PREPARE",
                 columns: [])
         case PG_QUERY__NODE__NODE_EXECUTE_STMT:
@@ -272,12 +323,12 @@ extension Translator {
         case PG_QUERY__NODE__NODE_VACUUM_STMT:
             let isVacuum = value.vacuum_stmt.pointee.is_vacuumcmd != 0
             return isVacuum ? Statement(action: .vacuum, tag: "VACUUM", columns: []) : nothing("ANALYZE")
-        case PG_QUERY__NODE__NODE_CREATEDB_STMT:
-            return Statement(
-                action: .createDatabase(text(value.createdb_stmt.pointee.dbname)), tag: "CREATE DATABASE", columns: [])
+        case PG_QUERY__NODE__NODE_CREATEDB_STMT: return try Self.createDatabase(value.createdb_stmt.pointee)
         case PG_QUERY__NODE__NODE_DROPDB_STMT:
+            let drop = value.dropdb_stmt.pointee
             return Statement(
-                action: .dropDatabase(text(value.dropdb_stmt.pointee.dbname)), tag: "DROP DATABASE", columns: [])
+                action: .dropDatabase(text(drop.dbname), ifExists: drop.missing_ok != 0), tag: "DROP DATABASE",
+                columns: [])
         case PG_QUERY__NODE__NODE_CHECK_POINT_STMT: return nothing("CHECKPOINT")
         case PG_QUERY__NODE__NODE_LISTEN_STMT:
             let name = text(value.listen_stmt.pointee.conditionname)
@@ -292,14 +343,18 @@ extension Translator {
                 columns: [])
         case PG_QUERY__NODE__NODE_DECLARE_CURSOR_STMT:
             let cursor = value.declare_cursor_stmt.pointee
-            guard let start = source.range(ofWord: "for"), cursor.query.kind == PG_QUERY__NODE__NODE_SELECT_STMT else {
+            guard let query = Keywords.text(after: PG_QUERY__TOKEN__FOR, in: source),
+                cursor.query.kind == PG_QUERY__NODE__NODE_SELECT_STMT
+            else {
                 throw LanguageError("42601", "DECLARE without FOR and a query")
             }
             // For the types of its parameters; it is translated again when it runs.
             _ = try self.select(cursor.query.asSelect)
+            // The bits are those of PostgreSQL's `CURSOR_OPT_…`.
+            guard cursor.options & 0x1 == 0 else { throw LanguageError.unsupported("a BINARY cursor") }
             let isHeld = cursor.options & 0x20 != 0
             return Statement(
-                action: .declare(cursor: text(cursor.portalname), text: String(source[start...]), isHeld: isHeld),
+                action: .declare(cursor: text(cursor.portalname), text: query, isHeld: isHeld),
                 tag: "DECLARE CURSOR", columns: [])
         case PG_QUERY__NODE__NODE_FETCH_STMT:
             let fetch = value.fetch_stmt.pointee
@@ -335,11 +390,32 @@ extension Translator {
         case PG_QUERY__NODE__NODE_LOCK_STMT where value.lock_stmt.pointee.mode == 1: return nothing("LOCK TABLE")
         // The lane is the lock of all tables.
         case PG_QUERY__NODE__NODE_LOCK_STMT:
+            self.isImpatient = value.lock_stmt.pointee.nowait != 0
             return Statement(action: .run(writes: true), sql: [], tag: "LOCK TABLE", columns: [])
         default:
             let words = source.split { $0 == " " || $0 == "\n" || $0 == "\t" || $0 == ";" }.prefix(2)
             throw LanguageError.unsupported(words.joined(separator: " ").uppercased())
         }
+    }
+
+    private static func createDatabase(_ statement: PgQuery__CreatedbStmt) throws -> Statement {
+        for option in list(statement.options, statement.n_options).map(\.option) {
+            // Without a value it says DEFAULT.
+            guard let value = option.arg.map({ $0.string ?? self.plain($0) ?? "" }) else { continue }
+            switch text(option.defname) {
+            case "owner", "tablespace", "strategy", "connection_limit", "lc_ctype": continue
+            case "template" where ["template0", "template1"].contains(value): continue
+            case "encoding" where PostgresLanguage.isUTF8(value): continue
+            case "locale_provider" where value == "libc": continue
+            case "locale", "lc_collate": try FieldCheck.checkCollation(value)
+            case let name: throw LanguageError.unsupported("CREATE DATABASE with \(name.uppercased()) \(value)")
+            }
+        }
+        return Statement(action: .createDatabase(text(statement.dbname)), tag: "CREATE DATABASE", columns: [])
+    }
+
+    private static func isOn(_ option: PgQuery__DefElem) -> Bool {
+        option.arg.flatMap { $0.string ?? self.plain($0) }.flatMap(Constant.bool) ?? true
     }
 
     private func transaction(_ statement: PgQuery__TransactionStmt) throws -> Statement {
@@ -382,6 +458,9 @@ extension Translator {
         var copy = Statement.Copy(isFrom: statement.is_from != 0)
         for node in list(statement.options, statement.n_options) {
             let option = node.option
+            guard copy.options[text(option.defname)] == nil else {
+                throw LanguageError("42601", "conflicting or redundant options")
+            }
             copy.options[text(option.defname)] =
                 option.arg.flatMap { $0.constant ?? $0.string ?? Self.plain($0) } ?? "true"
         }
@@ -408,10 +487,12 @@ extension Translator {
                     }
                     return column
                 }
+            try Self.requireDistinct(wanted)
             copy.columns = columns.map { OutputColumn(name: $0.name, type: $0.type) }
             if copy.isFrom {
+                copy.table = name
                 let added = self.addedValues(of: table, without: columns)
-                let key = table.givenKey
+                let key = table.integerKey
                 let values = columns.enumerated().map { index, column in
                     let value = self.cast(
                         Expression("?\(index + 1)", column.type.enumeration == nil ? column.type : .text),
@@ -437,22 +518,5 @@ extension Translator {
         case PG_QUERY__NODE__NODE_INTEGER: "\(node.pointee.integer.pointee.ival)"
         default: nil
         }
-    }
-}
-
-extension String {
-    /// What comes after the first such word.
-    fileprivate func range(ofWord word: String) -> String.Index? {
-        var index = self.startIndex
-        while index < self.endIndex {
-            guard self[index].isLetter || self[index] == "_" else {
-                index = self.index(after: index)
-                continue
-            }
-            let end = self[index...].firstIndex { !$0.isLetter && !$0.isNumber && $0 != "_" } ?? self.endIndex
-            if self[index..<end].lowercased() == word { return end }
-            index = end
-        }
-        return nil
     }
 }

@@ -25,6 +25,8 @@ package struct LanguageError: Error, CustomStringConvertible {
             hint: "No function matches the given name and argument types. You might need to add explicit type casts.")
     }
 
+    static var tooComplex: LanguageError { LanguageError("54001", "statement is too complex") }
+
     static func unsupported(_ what: String) -> LanguageError {
         LanguageError("0A000", "\(what) is not supported", hint: "docs/sql.md lists what is.")
     }

@@ -1,4 +1,5 @@
 import CPgQuery
+import SQLText
 
 /// A materialized view is a table, and a view beside it that nobody sees, which makes its rows.
 enum MaterializedView {
@@ -9,7 +10,8 @@ enum MaterializedView {
 
     /// The table of a view that is such a source.
     static func table(of source: String) -> String? {
-        source.hasPrefix("$") && source.hasSuffix("..") ? String(source.dropFirst().dropLast(2)) : nil
+        guard source.startsExactly(with: "$"), source.utf8.suffix(2).elementsEqual("..".utf8) else { return nil }
+        return String(scalars: source.unicodeScalars.dropFirst().dropLast(2))
     }
 
     /// What drops a view: of a source its table goes, too.

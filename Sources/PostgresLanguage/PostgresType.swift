@@ -1,3 +1,5 @@
+import SQLText
+
 /// A type as PostgreSQL knows it.
 package struct PostgresType: Hashable, Sendable {
     package var kind: Kind
@@ -157,9 +159,10 @@ package struct PostgresType: Hashable, Sendable {
     /// From a column's declaration in SQLite: "varchar(20)", "numeric(10,2)", "int4[]", "json TEXT". Before `numeric` could be a
     /// text each of them was a number, whatever its length.
     package init(declaration: String) {
-        if declaration.hasPrefix("enum ") {
+        if declaration.startsExactly(with: "enum ") {
             self.init(.text)
-            self.enumeration = Enumeration(name: String(declaration.dropFirst(5).dropLast(5)), labels: [])
+            self.enumeration = Enumeration(
+                name: String(scalars: declaration.unicodeScalars.dropFirst(5).dropLast(5)), labels: [])
             return
         }
         var name = declaration[...]

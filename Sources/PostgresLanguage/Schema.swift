@@ -1,3 +1,5 @@
+import SQLText
+
 /// What the translator has to know of the tables.
 package struct Schema: Sendable {
     package struct Column: Sendable {
@@ -46,6 +48,10 @@ package struct Schema: Sendable {
         package var columns: [Column]
         /// As SQLite keeps it.
         package private(set) var definition = ""
+        /// The comments that the translator left in the definition.
+        private(set) var markers: [String] = []
+        /// SQLite numbers its key, and never gives a number twice.
+        private(set) var isAutoIncrement = false
         package private(set) var foreignKeys: [TableDefinition.Listed] = []
         /// By name; those that SQLite made itself begin with `sqlite_`.
         package var indexes: [String: Index] = [:]
@@ -56,6 +62,8 @@ package struct Schema: Sendable {
 
         package mutating func define(_ name: String, as definition: String) {
             self.definition = definition
+            self.markers = SQLPiece.markers(of: definition)
+            self.isAutoIncrement = SQLPiece.code(of: definition, contains: "AUTOINCREMENT")
             guard definition.contains("REFERENCES") else { return }
             self.foreignKeys =
                 TableDefinition(definition)?.listed(of: name).filter { $0.kind == .foreignKey } ?? []
@@ -67,14 +75,17 @@ package struct Schema: Sendable {
         }
 
         package var isView: Bool { self.definition.hasPrefix("CREATE VIEW") }
-        var isMaterialized: Bool { self.definition.contains("\" \(MaterializedView.mark) (") }
-        var isSequence: Bool { self.definition.contains(NumberSequence.mark) }
+        var isMaterialized: Bool { self.markers.contains(MaterializedView.mark) }
+        var isSequence: Bool { self.markers.contains { $0.startsExactly(with: NumberSequence.mark) } }
         func column(_ name: String) -> Column? { self.columns.first { $0.name == name } }
 
         /// Its key, where SQLite would number the rows and PostgreSQL has to be given a value. Tables that came from SQLite
         /// may rely on numbers.
-        var givenKey: Column? {
-            guard !self.definition.contains("AUTOINCREMENT"),
+        var givenKey: Column? { self.isAutoIncrement ? nil : self.integerKey }
+
+        /// A key that was declared in PostgreSQL's language, and is SQLite's rowid. SQLite makes a number where it is given NULL.
+        var integerKey: Column? {
+            guard
                 ["int2", "int4", "int8"].contains(where: {
                     self.definition.contains("INTEGER CONSTRAINT \"\($0)\" PRIMARY KEY")
                 })
@@ -137,13 +148,13 @@ package struct Schema: Sendable {
     package static func query(ofView definition: String) -> String {
         let (definition, source) = ViewSource.taken(from: definition)
         let tokens = TableDefinition.tokens(definition)
-        var place = definition.startIndex
+        var rest = definition
         for token in tokens {
-            place = definition[place...].firstRange(of: token)?.upperBound ?? place
+            rest = rest.splitExactly(at: token, maxSplits: 1).last ?? ""
             guard token.uppercased() == "AS" else { continue }
-            let query = source.map { $0[...] } ?? definition[place...].drop { $0.isWhitespace }
+            let query = source ?? String(scalars: rest.unicodeScalars.drop { $0.value <= 32 })
             // CREATE VIEW name (columns) AS …
-            guard tokens.count > 3, tokens[3].hasPrefix("(") else { return String(query) }
+            guard tokens.count > 3, tokens[3].startsExactly(with: "(") else { return query }
             return "SELECT * FROM (\(query)) AS \(tokens[2])\(tokens[3])"
         }
         return definition
@@ -151,11 +162,17 @@ package struct Schema: Sendable {
 
     /// The type of a view's column, from the view's text.
     package static func type(of column: Int, in view: String) -> String? {
-        let parts = view.split(separator: self.typesMark, maxSplits: 1)
-        guard parts.count == 2, let list = parts[1].split(separator: " */", maxSplits: 1).first else { return nil }
-        let types = list.split(separator: "|", omittingEmptySubsequences: false)
-        // An array's type stands in quotes there, as in a table.
-        return types.indices.contains(column) && !types[column].isEmpty ? types[column].filter { $0 != "\"" } : nil
+        guard let marker = SQLPiece.markers(of: view).first(where: { $0.startsExactly(with: self.typesMark) })
+        else { return nil }
+        let list = String(decoding: marker.utf8.dropFirst(self.typesMark.utf8.count).dropLast(3), as: UTF8.self)
+        var types = [""]
+        for piece in SQLPiece.all(in: CommentText.unescaped(list)) {
+            // The type of an array or an enum is quoted, as in a table.
+            let parts = content(ofQuoted: piece.text).map { [$0] } ?? piece.text.splitExactly(at: "|")
+            types[types.count - 1] += parts[0]
+            types += parts.dropFirst()
+        }
+        return types.indices.contains(column) && !types[column].isEmpty ? types[column] : nil
     }
 
     /// Where names without a schema are looked for.

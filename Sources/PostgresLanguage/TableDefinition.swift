@@ -1,3 +1,5 @@
+import SQLText
+
 /// The text that SQLite keeps of a table, taken apart: what its ALTER TABLE lacks is written into it.
 package struct TableDefinition {
     /// A clause of a column, or of the whole table.
@@ -21,7 +23,9 @@ package struct TableDefinition {
 
         /// Of a table's constraint, those that stand in its first brackets.
         package var columns: [String] {
-            guard self.kind != .check, let list = self.tokens.first(where: { $0.hasPrefix("(") }) else { return [] }
+            guard self.kind != .check, let list = self.tokens.first(where: { $0.startsExactly(with: "(") }) else {
+                return []
+            }
             return TableDefinition.names(in: list)
         }
     }
@@ -44,11 +48,11 @@ package struct TableDefinition {
     package init?(_ sql: String) {
         let tokens = Self.tokens(sql)
         guard tokens.first?.uppercased() == "CREATE", tokens.dropFirst().first?.uppercased() == "TABLE",
-            let place = tokens.firstIndex(where: { $0.hasPrefix("(") })
+            let place = tokens.firstIndex(where: { $0.startsExactly(with: "(") })
         else { return nil }
         self.start = tokens[..<place].joined(separator: " ")
         self.end = tokens[(place + 1)...].joined(separator: " ")
-        let inner = Self.tokens(String(tokens[place].dropFirst().dropLast()))
+        let inner = Self.tokens(Self.inner(tokens[place])).filter { !$0.startsExactly(with: "/*") }
         for part in inner.split(separator: ",", omittingEmptySubsequences: true) {
             let part = Array(part)
             let isTableConstraint = ["CONSTRAINT", "PRIMARY", "UNIQUE", "CHECK", "FOREIGN"].contains(
@@ -74,7 +78,7 @@ package struct TableDefinition {
         let end = rest.indices.first { self.isStart(rest, $0, ofTable: false) } ?? rest.count
         var type = ""
         for token in rest[..<end] {
-            type += type.isEmpty || token.hasPrefix("(") || token.hasPrefix("[") ? token : " " + token
+            type += type.isEmpty || token.startsExactly(with: "(") || token.hasPrefix("[") ? token : " " + token
         }
         return Column(
             name: self.plain(tokens[0]), type: type, constraints: self.clauses(Array(rest[end...]), ofTable: false))
@@ -134,17 +138,8 @@ package struct TableDefinition {
         var place = 0
         /// Where a quoted text ends that begins here, or brackets, or a comment.
         func end(from start: Int) -> Int {
+            if let (_, end) = SQLPiece.enclosed(in: bytes, at: start) { return end }
             switch bytes[start] {
-            case UInt8(ascii: "'"), UInt8(ascii: "\""), UInt8(ascii: "`"):
-                var place = start + 1
-                while place < bytes.count {
-                    if bytes[place] == bytes[start] {
-                        guard place + 1 < bytes.count, bytes[place + 1] == bytes[start] else { return place + 1 }
-                        place += 1
-                    }
-                    place += 1
-                }
-                return bytes.count
             case UInt8(ascii: "["): return (bytes[start...].firstIndex(of: UInt8(ascii: "]")) ?? bytes.count - 1) + 1
             case UInt8(ascii: "("):
                 var (place, depth) = (start + 1, 1)
@@ -152,13 +147,15 @@ package struct TableDefinition {
                     switch bytes[place] {
                     case UInt8(ascii: "("): (place, depth) = (place + 1, depth + 1)
                     case UInt8(ascii: ")"): (place, depth) = (place + 1, depth - 1)
-                    case UInt8(ascii: "'"), UInt8(ascii: "\""), UInt8(ascii: "`"): place = end(from: place)
-                    default: place += 1
+                    default: place = SQLPiece.enclosed(in: bytes, at: place)?.end ?? place + 1
                     }
                 }
                 return place
             default: return start + 1
             }
+        }
+        func isDelimiter(at place: Int) -> Bool {
+            "[(,".utf8.contains(bytes[place]) || SQLPiece.enclosed(in: bytes, at: place) != nil
         }
         while place < bytes.count {
             let byte = bytes[place]
@@ -167,10 +164,12 @@ package struct TableDefinition {
                 continue
             }
             let start = place
-            if "'\"`[(,".utf8.contains(byte) {
+            if isDelimiter(at: place) {
                 place = end(from: place)
+                // A comment that runs to the end of its line could not be joined with other tokens again.
+                if byte == UInt8(ascii: "-") { continue }
             } else {
-                while place < bytes.count, bytes[place] > 32, !"'\"`[(,".utf8.contains(bytes[place]) { place += 1 }
+                while place < bytes.count, bytes[place] > 32, !isDelimiter(at: place) { place += 1 }
             }
             tokens.append(String(decoding: bytes[start..<place], as: UTF8.self))
         }
@@ -179,28 +178,31 @@ package struct TableDefinition {
 
     /// A name without its quotes.
     static func plain(_ token: String) -> String {
-        guard let quote = token.first, "\"`[".contains(quote), token.count > 1 else { return token }
-        let inner = String(token.dropFirst().dropLast())
-        return quote == "["
-            ? inner
-            : inner.split(separator: "\(quote)\(quote)", omittingEmptySubsequences: false)
-                .joined(separator: "\(quote)")
+        switch token.utf8.first {
+        case UInt8(ascii: "\""): content(ofQuoted: token) ?? token
+        case UInt8(ascii: "`"): self.inner(token).replacingExactly("``", with: "`")
+        case UInt8(ascii: "["): self.inner(token)
+        default: token
+        }
     }
 
+    /// A token without its brackets or quotes.
+    static func inner(_ token: String) -> String { String(scalars: token.unicodeScalars.dropFirst().dropLast()) }
+
     static func names(in list: String) -> [String] {
-        self.tokens(String(list.dropFirst().dropLast())).split(separator: ",").compactMap { $0.first.map(self.plain) }
+        self.tokens(self.inner(list)).split(separator: ",").compactMap { $0.first.map(self.plain) }
     }
 }
 
 extension TableDefinition {
     /// What an index has at a place, from 1 on, from its definition.
     package static func part(_ place: Int, ofIndex definition: String) -> String? {
-        guard let list = self.tokens(definition).first(where: { $0.hasPrefix("(") }) else { return nil }
-        let parts = self.tokens(String(list.dropFirst().dropLast())).split(separator: ",")
+        guard let list = self.tokens(definition).first(where: { $0.startsExactly(with: "(") }) else { return nil }
+        let parts = self.tokens(self.inner(list)).split(separator: ",")
         guard parts.indices.contains(place - 1), let part = parts[place - 1].first else { return nil }
-        let isExpression = part.hasPrefix("(")
+        let isExpression = part.startsExactly(with: "(")
         // Names have quotes for SQLite, where PostgreSQL needs none.
-        return unquoted(isExpression ? String(part.dropFirst().dropLast()) : part)
+        return unquoted(isExpression ? self.inner(part) : part)
     }
 
     /// A constraint as PostgreSQL's catalog tells it.
@@ -228,7 +230,7 @@ extension TableDefinition {
                 // The translator's own, which keep values to their column's type.
                 guard !(constraint.name?.hasPrefix("type ") ?? false) else { return }
                 let text = QualifiedName.spread(constraint.tokens.joined(separator: " "))
-                let used = self.columns.map(\.name).filter { text.contains(quoted($0)) }
+                let used = self.columns.map(\.name).filter { text.containsExactly(quoted($0)) }
                 let only = column ?? (used.count == 1 ? used[0] : nil)
                 item = Listed(
                     name: ([table] + (only.map { [$0] } ?? []) + ["check"]).joined(separator: "_"), kind: .check,
@@ -239,7 +241,7 @@ extension TableDefinition {
                     place + 1 < tokens.count
                 else { return }
                 let columns = column.map { [$0] } ?? constraint.columns
-                let hasList = place + 2 < tokens.count && tokens[place + 2].hasPrefix("(")
+                let hasList = place + 2 < tokens.count && tokens[place + 2].startsExactly(with: "(")
                 item = Listed(
                     name: ([table] + columns + ["fkey"]).joined(separator: "_"), kind: .foreignKey, columns: columns,
                     target: Self.plain(tokens[place + 1]),
@@ -287,6 +289,16 @@ extension TableDefinition {
         }
         self.constraints = self.constraints.compactMap(changed)
         return places.sorted().map { listed[$0] }
+    }
+
+    /// The condition of a check, in its brackets.
+    func condition(of table: String, where isIt: (Listed) -> Bool) -> String? {
+        var (copy, condition) = (self, String?.none)
+        copy.change(of: table, where: isIt) { constraint in
+            if constraint.kind == .check { condition = constraint.tokens.dropFirst().first }
+            return constraint
+        }
+        return condition
     }
 
     /// Takes out checks and foreign keys.

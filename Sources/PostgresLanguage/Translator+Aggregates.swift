@@ -1,8 +1,9 @@
 import CPgQuery
+import SQLText
 
 /// Aggregates: SQLite's take any value and make a number of it, PostgreSQL's exist for some types alone.
 extension Translator {
-    private static func exists(_ name: String, for type: PostgresType) -> Bool? {
+    static func exists(_ name: String, for type: PostgresType) -> Bool? {
         switch name {
         case "sum", "avg":
             type.isNumber && type.kind != .oid || type == PostgresType(.interval) || type == PostgresType(.time)
@@ -40,9 +41,13 @@ extension Translator {
         let interval = PostgresType(.interval)
         switch name {
         case "sum" where !type.isNumber, "avg" where !type.isNumber:
-            let parts = try ["pg_months", "pg_days", "pg_microseconds"].map { try apply("sum", "\($0)(\(value.sql))") }
+            // Of a random value the parts come from different draws: the sum has the same mean.
+            let again = Volatile.probe(value.sql)
+            let parts = try ["pg_months(\(again))", "pg_days(\(again))", "pg_microseconds(\(value.sql))"].map {
+                try apply("sum", $0)
+            }
             let sum = "pg_interval(\(parts.joined(separator: ", ")))"
-            return Expression(name == "sum" ? sum : "pg_over(\(sum), \(try apply("count", value.sql)))", interval)
+            return Expression(name == "sum" ? sum : "pg_over(\(sum), \(try apply("count", again)))", interval)
         case "min" where type == interval, "max" where type == interval:
             return Expression("substr(\(try apply(name, "pg_spanned(\(value.sql))")), 21)", interval)
         case "bit_and", "bit_or", "bit_xor":
@@ -61,12 +66,37 @@ extension Translator {
         }
     }
 
-    func suffix(_ call: PgQuery__FuncCall) throws -> String {
+    /// An aggregate that gathers its values in the order that the call asks for.
+    /// - Parameter form: see `pg_collect`.
+    func collect(_ value: String, separatedBy separator: String, as form: String, _ call: PgQuery__FuncCall) throws
+        -> String
+    {
+        self.consume(.order, of: call)
+        // How each key sorts: ascending or descending, NULL first or last.
+        var flags = call.agg_distinct != 0 ? "D" : "-"
+        let keys = try list(call.agg_order, call.n_agg_order).map(\.sortKey).map { sort in
+            let isDescending = try Self.isDescending(sort)
+            let isNullFirst =
+                sort.sortby_nulls == PG_QUERY__SORT_BY_NULLS__SORTBY_NULLS_FIRST
+                || isDescending && sort.sortby_nulls != PG_QUERY__SORT_BY_NULLS__SORTBY_NULLS_LAST
+            flags += isDescending ? isNullFirst ? "d" : "e" : isNullFirst ? "b" : "a"
+            let key = try self.expression(sort.node)
+            // A function does not see the collation of its arguments.
+            if key.type?.isLong ?? false { return "pg_decimal_key(\(key.sql))" }
+            return key.type?.isCaseless ?? false ? "lower(\(key.sql))" : Self.sorting(key)
+        }
+        let arguments = [literal(form), literal(flags), value, separator] + keys
+        return "pg_collect(\(arguments.joined(separator: ", ")))" + (try self.suffix(call))
+    }
+
+    /// FILTER and OVER. Whoever calls this has dealt with DISTINCT.
+    func suffix(_ call: PgQuery__FuncCall, isRecomputed: Bool = false) throws -> String {
+        self.consume(.aggregation, of: call)
         var sql = ""
         if let filter = call.agg_filter {
             sql += " FILTER (WHERE \(try self.expression(filter, expecting: .bool).sql))"
         }
-        if let window = call.over { sql += " OVER \(try self.window(window.pointee))" }
+        if let window = call.over { sql += " OVER \(try self.window(window.pointee, isRecomputed: isRecomputed))" }
         return sql
     }
 
@@ -80,14 +110,24 @@ extension Translator {
         guard name != "percentile_cont" || value.type?.isNumber ?? true else {
             throw LanguageError.unsupported("percentile_cont of \(value.type!.description)")
         }
-        let isDescending = order[0].sortby_dir == PG_QUERY__SORT_BY_DIR__SORTBY_DESC
+        // `pg_statistic` sorts numbers and texts: intervals and enums go through a form that sorts, and back.
+        let (enumeration, isInterval) = (value.type?.enumeration, value.type == PostgresType(.interval))
+        let sorted = isInterval ? "pg_spanned(\(value.sql))" : enumeration != nil ? Self.sorting(value) : value.sql
+        guard name == "mode" || sorted != value.sql || value.type?.isLong ?? false || Self.sorting(value) == value.sql
+        else {
+            throw LanguageError.unsupported("\(name) of \(value.type!.description)")
+        }
+        self.consume(.order, of: call)
+        let isDescending = try Self.isDescending(order[0])
         let fraction = try nodes.first.map { try self.expression($0, expecting: .float8) }
         guard !(fraction?.type?.isArray ?? false) else {
             throw LanguageError.unsupported("\(name) of several fractions")
         }
         let isLong = value.type?.isLong ?? false
-        let arguments = "'\(name)', \(value.sql), \(fraction?.sql ?? "0"), \(isDescending ? 1 : 0), \(isLong ? 1 : 0)"
+        let arguments = "'\(name)', \(sorted), \(fraction?.sql ?? "0"), \(isDescending ? 1 : 0), \(isLong ? 1 : 0)"
+        let sql = "pg_statistic(\(arguments))" + (try self.suffix(call))
         return Expression(
-            "pg_statistic(\(arguments))" + (try self.suffix(call)), name == "percentile_cont" ? .float8 : value.type)
+            isInterval ? "substr(\(sql), 21)" : enumeration?.call("pg_label_at", sql) ?? sql,
+            name == "percentile_cont" ? .float8 : value.type)
     }
 }

@@ -1,4 +1,5 @@
 import CPgQuery
+import SQLText
 
 /// ALTER TABLE. SQLite adds, drops and renames columns; all else changes the table's text in its schema, and then the rows
 /// that do not fit it.
@@ -44,6 +45,20 @@ extension Translator {
                 """
                 SELECT pg_refuse('23503', \(literal(message))) FROM pragma_foreign_key_check(\(literal(self.table))) LIMIT 1
                 """)
+        }
+
+        /// Ends the statement where a row breaks a check or a foreign key.
+        mutating func validate(_ name: String) throws {
+            let names = [name, QualifiedName.beside(self.table, name)]
+            guard self.definition.listed(of: self.table).contains(where: { names.contains($0.name) }) else {
+                throw LanguageError("42704", "constraint \"\(name)\" of relation \"\(self.table)\" does not exist")
+            }
+            guard let condition = self.definition.condition(of: self.table, where: { names.contains($0.name) }) else {
+                return self.checkKeys(named: name)
+            }
+            self.refuse(
+                "23514", "check constraint \"\(name)\" of relation \"\(self.table)\" is violated by some row",
+                where: "NOT \(condition)")
         }
 
         /// - Parameter value: nil: none.
@@ -93,7 +108,7 @@ extension Translator {
         }
         self.scopes.append([])
         defer { self.scopes.removeLast() }
-        _ = try self.table(statement.relation.pointee)
+        _ = try self.table(statement.relation.pointee, isTarget: true)
         var alteration = Alteration(table: name, definition: definition)
         for command in commands { try self.alter(&alteration, table, command) }
         let values = alteration.values.joined(separator: ", ")
@@ -136,7 +151,9 @@ extension Translator {
             alteration.definition.constraints.removeAll { $0.columns.contains(name) }
             _ = alteration.definition.remove(of: target) { $0.kind == .check && $0.columns.contains(name) }
             for (index, content) in table.indexes.sorted(by: { $0.key < $1.key })
-            where content.columns.contains(name) || content.definition.drop(while: { $0 != "(" }).contains(quoted(name))
+            where content.columns.contains(name)
+                || SQLPiece.all(in: content.definition).filter({ $0.kind == .name }).dropFirst(2)
+                    .contains(where: { $0.text.isExactly(quoted(name)) })
             {
                 alteration.before.append("DROP INDEX \(quoted(index))")
             }
@@ -206,7 +223,8 @@ extension Translator {
                 throw LanguageError(
                     "42704", "constraint \"\(name)\" of relation \"\(alteration.table)\" does not exist")
             }
-        case PG_QUERY__ALTER_TABLE_TYPE__AT_ChangeOwner, PG_QUERY__ALTER_TABLE_TYPE__AT_ValidateConstraint: return
+        case PG_QUERY__ALTER_TABLE_TYPE__AT_ValidateConstraint: try alteration.validate(name)
+        case PG_QUERY__ALTER_TABLE_TYPE__AT_ChangeOwner: return
         default: throw LanguageError.unsupported("this form of ALTER TABLE")
         }
     }
@@ -228,7 +246,7 @@ extension Translator {
             full.constraints[place].tokens[full.constraints[place].tokens.count - 1] = "VIRTUAL"
         }
         alteration.definition.columns.append(full)
-        alteration.after += self.uniqueIndexes(column, of: alteration.table)
+        alteration.after += try self.uniqueIndexes(column, of: alteration.table)
         // SQLite adds it as it is where what stands in older rows is a constant; else it is added bare, and filled in.
         var bare = full
         let value = full.constraints.first { $0.kind == .defaultValue }?.tokens.last
@@ -252,9 +270,9 @@ extension Translator {
     /// A number, a text or NULL, in brackets or not.
     private static func isConstant(_ sql: String) -> Bool {
         let tokens = TableDefinition.tokens(sql)
-        guard tokens.count == 1, let token = tokens.first, let first = token.first else { return false }
-        if first == "(" { return self.isConstant(String(token.dropFirst().dropLast())) }
-        return first == "'" || first.isNumber || first == "-" || token.uppercased() == "NULL"
+        guard tokens.count == 1, let token = tokens.first, let first = token.unicodeScalars.first else { return false }
+        if first == "(" { return self.isConstant(TableDefinition.inner(token)) }
+        return first == "'" || ("0"..."9").contains(first) || first == "-" || token.uppercased() == "NULL"
     }
 
     private func alterType(
@@ -266,7 +284,7 @@ extension Translator {
         let type = try self.type(change.type_name.pointee)
         // They were translated for the type that it has.
         let isComputedFrom = alteration.definition.columns.flatMap(\.constraints).contains {
-            $0.tokens.first == "GENERATED" && $0.sql.contains(quoted(name))
+            $0.tokens.first == "GENERATED" && $0.sql.containsExactly(quoted(name))
         }
         if isComputedFrom
             || self.schema.tables.values.contains(where: { $0.reads[alteration.table]?.contains(name) ?? false })
@@ -329,7 +347,7 @@ extension Translator {
         }
         var value = self.cast(Expression(sql, column.type), to: type)
         if Self.isConstant(sql), column.type != .bool, type.enumeration == nil {
-            let text = sql.hasPrefix("'") ? String(sql.dropFirst().dropLast()).replacing("''", with: "'") : sql
+            let text = content(ofLiteral: sql) ?? sql
             if let constant = try? Constant(text, as: type, in: self.zone) { value = Expression(constant.sql, type) }
         }
         return type.isLong ? Self.exact(value) : value.sql

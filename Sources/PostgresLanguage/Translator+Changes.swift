@@ -1,4 +1,5 @@
 import CPgQuery
+import SQLText
 
 /// INSERT, UPDATE, DELETE.
 extension Translator {
@@ -15,6 +16,7 @@ extension Translator {
         defer { self.scopes.removeLast() }
         let prefix = try self.with(with)
         var text = prefix + (try sql())
+        self.noteWrite(to: self.name(table.pointee), tag)
         var columns: [OutputColumn]? = []
         if !returning.isEmpty {
             // RETURNING sees the table alone, and SQLite knows no alias there.
@@ -47,6 +49,7 @@ extension Translator {
             returning: list(statement.returning_list, statement.n_returning_list)
         ) {
             let named = list(statement.cols, statement.n_cols).map { text($0.target.name) }
+            try Self.requireDistinct(named)
             if let table, let wrong = named.first(where: { table.column($0) == nil }) {
                 throw LanguageError("42703", "column \"\(wrong)\" of relation \"\(name)\" does not exist")
             }
@@ -55,7 +58,9 @@ extension Translator {
             var sql = "INSERT INTO "
             var rows = " DEFAULT VALUES"
             if let source = statement.select_stmt?.pointee.select_stmt?.pointee {
-                if source.n_values_lists > 0, source.with_clause == nil, source.n_sort_clause == 0 {
+                if source.n_values_lists > 0, source.with_clause == nil, source.n_sort_clause == 0,
+                    source.limit_count == nil, source.limit_offset == nil
+                {
                     rows = try self.rows(source, &columns, isAll: named.isEmpty, of: table, numbered)
                     isChangedOnce = source.n_values_lists > 1
                 } else {
@@ -75,7 +80,7 @@ extension Translator {
                         throw Self.isNumbered(column.name)
                     }
                     let added = self.addedValues(of: table, without: columns)
-                    let key = columns.firstIndex { $0.name == table?.givenKey?.name }
+                    let key = columns.firstIndex { $0.name == table?.integerKey?.name }
                     let names = columns.indices.map { "c\($0)" }
                     // Each value in the form of its column.
                     let formed = try names.enumerated().map { index, name in
@@ -97,7 +102,7 @@ extension Translator {
                 columns = added.map(\.column)
                 if !added.isEmpty { rows = " VALUES (\(added.map(\.sql).joined(separator: ", ")))" }
             }
-            sql += try self.table(statement.relation.pointee)
+            sql += try self.table(statement.relation.pointee, isTarget: true)
             if !columns.isEmpty {
                 sql += " (\(columns.map { quoted($0.name) }.joined(separator: ", ")))"
             }
@@ -111,7 +116,7 @@ extension Translator {
             return sql
         }
         result.changesOnce = isChangedOnce
-        if let table, table.definition.contains("AUTOINCREMENT"),
+        if let table, table.isAutoIncrement,
             let key = table.columns.first(where: { $0.keyPlace == 1 })
         {
             result.draws = NumberSequence.name(name, key.name)
@@ -145,7 +150,7 @@ extension Translator {
         }
         // A generated column takes DEFAULT, which SQLite has no word for.
         let generated = columns.indices.filter { columns[$0].isGenerated }
-        let key = table?.givenKey
+        let key = table?.integerKey
         let added = columns.isEmpty ? [] : self.addedValues(of: table, without: columns)
         let rows = try lists.map { nodes in
             guard nodes.count == count else {
@@ -162,7 +167,9 @@ extension Translator {
                     return nil
                 }
                 if node.kind == PG_QUERY__NODE__NODE_SET_TO_DEFAULT {
-                    return column.flatMap { self.clockDefault($0) ?? $0.defaultValue } ?? "NULL"
+                    let value = column.flatMap { self.clockDefault($0) ?? $0.defaultValue } ?? "NULL"
+                    guard let key, key.name == column?.name, table?.isAutoIncrement == false else { return value }
+                    return Self.given(value, key)
                 }
                 if let column, numbered.contains(column.name) { throw Self.isNumbered(column.name) }
                 let value = try self.expression(node, expecting: column?.type)
@@ -173,6 +180,12 @@ extension Translator {
         }
         columns = columns.filter { !$0.isGenerated } + added.map(\.column)
         return " VALUES " + rows.joined(separator: ", ")
+    }
+
+    static func requireDistinct(_ columns: [String], code: String = "42701") throws {
+        var seen: Set<String> = []
+        guard let repeated = columns.first(where: { !seen.insert($0).inserted }) else { return }
+        throw LanguageError(code, "column \"\(repeated)\" specified more than once")
     }
 
     private static func wrongCount(isMore: Bool) -> LanguageError {
@@ -253,6 +266,7 @@ extension Translator {
         self.scopes[self.scopes.count - 1].append(
             Relation(name: "excluded", columns: table?.columns.map { OutputColumn(name: $0.name, type: $0.type) }))
         defer { self.scopes[self.scopes.count - 1].removeLast() }
+        self.noteWrite(to: name, "UPDATE")
         sql += " DO UPDATE SET " + (try self.assignments(list(clause.target_list, clause.n_target_list), table))
         var conditions = isChangedOnce ? ["pg_unchanged(\(target).rowid)"] : []
         if let condition = clause.where_clause {
@@ -262,6 +276,7 @@ extension Translator {
     }
 
     private func assignments(_ nodes: [Node], _ table: Schema.Table?) throws -> String {
+        try Self.requireDistinct(nodes.map { text($0.target.name) }, code: "42601")
         var parts: [String] = []
         var index = 0
         while index < nodes.count {
@@ -296,8 +311,8 @@ extension Translator {
                 }
                 parts.append(
                     """
-                    (\(names.joined(separator: ", "))) = (WITH q(\(found.joined(separator: ", "))) AS (\(query.sql)) \
-                    SELECT \(formed.joined(separator: ", ")) FROM q)
+                    (\(names.joined(separator: ", "))) = (WITH q(\(found.joined(separator: ", "))) AS (\(Self.atMostOneRow(query))) \
+                        SELECT \(formed.joined(separator: ", ")) FROM q)
                     """)
                 index += names.count
                 continue
@@ -313,7 +328,7 @@ extension Translator {
         if table != nil, column == nil { throw LanguageError("42703", "column \"\(name)\" does not exist") }
         if value.kind == PG_QUERY__NODE__NODE_SET_TO_DEFAULT {
             // SQLite makes a number for a new row alone.
-            let isNumbered = table?.definition.contains("AUTOINCREMENT") ?? false && column?.keyPlace == 1
+            let isNumbered = table?.isAutoIncrement ?? false && column?.keyPlace == 1
             let relation = self.scopes.last?.first?.table ?? ""
             let next = "nextval(\(literal(quoted(NumberSequence.name(relation, name)))))"
             return "\(quoted(name)) = \(column?.defaultValue ?? (isNumbered ? next : "NULL"))"
@@ -327,20 +342,26 @@ extension Translator {
         return "\(quoted(name)) = \(try column.map { try self.coerce(value, to: $0.type).sql } ?? value.sql)"
     }
 
+    /// Which rows of the target an UPDATE or a DELETE changes; nil: all.
+    private func condition(_ node: Node?) throws -> String? {
+        let own = try node.map { try self.expression($0, expecting: .bool).sql }
+        let parts = [self.isUntouched(self.scopes.last![0]), own].compactMap { $0 }
+        return parts.isEmpty ? nil : parts.joined(separator: " AND ")
+    }
+
     func update(_ statement: PgQuery__UpdateStmt) throws -> Statement {
         let table = self.schema.tables[self.name(statement.relation.pointee)]
         return try self.change(
             statement.relation, statement.with_clause, tag: "UPDATE",
             returning: list(statement.returning_list, statement.n_returning_list)
         ) {
-            let target = try self.table(statement.relation.pointee)
+            let target = try self.table(statement.relation.pointee, isTarget: true)
             let before = self.subqueries
-            let from = try list(statement.from_clause, statement.n_from_clause).map { try self.relation($0) }
+            let from = try self.relations(list(statement.from_clause, statement.n_from_clause))
             var sql =
                 "UPDATE \(target) SET "
                 + (try self.assignments(list(statement.target_list, statement.n_target_list), table))
-            let condition =
-                try statement.where_clause.map { " WHERE " + (try self.expression($0, expecting: .bool).sql) } ?? ""
+            let condition = try self.condition(statement.where_clause).map { " WHERE " + $0 } ?? ""
             if !from.isEmpty {
                 sql += " FROM " + from.joined(separator: ", ")
             } else if self.subqueries > before {
@@ -358,15 +379,22 @@ extension Translator {
             statement.relation, statement.with_clause, tag: "DELETE",
             returning: list(statement.returning_list, statement.n_returning_list)
         ) {
-            let target = try self.table(statement.relation.pointee)
-            let using = try list(statement.using_clause, statement.n_using_clause).map { try self.relation($0) }
-            let condition = try statement.where_clause.map { try self.expression($0, expecting: .bool).sql }
+            let target = try self.table(statement.relation.pointee, isTarget: true)
+            let table = self.scopes.last![0].table
+            let reads = self.reads[table]
+            let using = try self.relations(list(statement.using_clause, statement.n_using_clause), isFirst: false)
+            let condition = try self.condition(statement.where_clause)
             let name = quoted(self.scopes.last![0].name)
             self.scopes[self.scopes.count - 1].removeSubrange(1...)
-            guard using.isEmpty else {
+            // SQLite may have deleted rows already when it first evaluates a subquery.
+            let readsItself =
+                self.reads[table] != reads
+                && !SQLPiece.code(
+                    of: self.schema.tables[table]?.definition.uppercased() ?? "", contains: "WITHOUT ROWID")
+            guard using.isEmpty, !readsItself else {
                 return """
-                    DELETE FROM \(target) WHERE \(name).rowid IN (SELECT \(name).rowid FROM \(target), \
-                    \(using.joined(separator: ", "))\(condition.map { " WHERE " + $0 } ?? ""))
+                    DELETE FROM \(target) WHERE \(name).rowid IN (SELECT \(name).rowid FROM \
+                    \(([target] + using).joined(separator: ", "))\(condition.map { " WHERE " + $0 } ?? ""))
                     """
             }
             return "DELETE FROM \(target)" + (condition.map { " WHERE " + $0 } ?? "")

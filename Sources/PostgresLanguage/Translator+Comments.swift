@@ -1,4 +1,5 @@
 import CPgQuery
+import SQLText
 
 /// `COMMENT ON`. All comments of a database are in one table, which the first of them makes; the catalog shows it to nobody.
 extension Translator {

@@ -1,4 +1,5 @@
 import CPgQuery
+import SQLText
 
 /// DROP and TRUNCATE: what others depend on.
 extension Translator {

@@ -1,18 +1,24 @@
 import CPgQuery
+import SQLText
 
 extension Translator {
     /// - Parameter expected: the type that the place asks for, where the expression itself tells none.
     func expression(_ node: Node, expecting expected: PostgresType? = nil) throws -> Expression {
+        let isOutermost = self.operands == nil
+        if isOutermost { self.operands = [:] }
+        defer { if isOutermost { self.operands = nil } }
+        if let known = self.operands?[node]?.first(where: { $0.expected == expected }) { return known.result }
         let before = self.grouping.columns.count
-        let result = try self.nested { try self.translate(node, expected) }
-        try Self.checkLength(result.sql.utf8.count)
+        var result = try self.nested { try self.translate(node, expected) }
+        try self.spend(bytes: result.sql.utf8.count)
         if self.grouping.keys.contains(result.sql) { self.grouping.columns.removeSubrange(before...) }
-        return self.ungrouped?.contains(result.sql) ?? false ? Expression("NULL", result.type) : result
-    }
-
-    /// What stands twice in its translation grows exponentially where it is nested.
-    private static func checkLength(_ bytes: Int) throws {
-        guard bytes <= 32 << 20 else { throw LanguageError("54001", "statement is too complex") }
+        if self.ungrouped?.contains(result.sql) ?? false { result.sql = "NULL" }
+        // A leaf costs nothing, and the type of a parameter may become known later.
+        let isLeaf =
+            node.isParameter || node.kind == PG_QUERY__NODE__NODE_A_CONST
+            || node.kind == PG_QUERY__NODE__NODE_COLUMN_REF
+        if !isOutermost, !isLeaf { self.operands?[node, default: []].append((expected, result)) }
+        return result
     }
 
     private func translate(_ node: Node, _ expected: PostgresType?) throws -> Expression {
@@ -21,7 +27,11 @@ extension Translator {
         case PG_QUERY__NODE__NODE_A_CONST: return try self.constant(node, expected)
         case PG_QUERY__NODE__NODE_PARAM_REF:
             let number = Int(value.param_ref.pointee.number)
-            guard number > 0 else { throw LanguageError("42P02", "there is no parameter $\(number)") }
+            // The protocol counts them in 16 bits.
+            guard (1...65_535).contains(number) else {
+                throw LanguageError("42P02", "there is no parameter $\(number)")
+            }
+            self.parameterCount = max(self.parameterCount, number)
             // A column's digits are not those of what it is compared with.
             if self.parameters[number] == nil, let expected {
                 let isNumeric = expected.isNumber && expected.kind == .numeric
@@ -82,6 +92,16 @@ extension Translator {
             let expression = value.min_max_expr.pointee
             let arguments = try self.alike(list(expression.args, expression.n_args), expected)
             let name = expression.op == PG_QUERY__MIN_MAX_OP__IS_GREATEST ? "pg_greatest" : "pg_least"
+            if arguments.type == PostgresType(.interval) {
+                let values = arguments.sql.map { "pg_spanned(\($0))" }.joined(separator: ", ")
+                return Expression("substr(\(name)(\(values)), 21)", arguments.type)
+            }
+            let keys = arguments.sql.map { Self.sorting(Expression($0, arguments.type)) }
+            if keys != arguments.sql, arguments.type?.order == nil {
+                // Enums, arrays and their like sort by a key.
+                let branches = zip(keys, arguments.sql).map { " WHEN \($0) THEN \($1)" }.joined()
+                return Expression("(CASE \(name)(\(keys.joined(separator: ", ")))\(branches) END)", arguments.type)
+            }
             let form = arguments.type?.isLong ?? false ? "_number" : ""
             return Expression("\(name)\(form)(\(arguments.sql.joined(separator: ", ")))", arguments.type)
         case PG_QUERY__NODE__NODE_SQLVALUE_FUNCTION: return self.currentValue(value.sqlvalue_function.pointee)
@@ -105,7 +125,7 @@ extension Translator {
             let items = try list(row.args, row.n_args).map { try self.expression($0).sql }
             return Expression("(\(items.joined(separator: ", ")))", PostgresType(.record))
         case PG_QUERY__NODE__NODE_COLLATE_CLAUSE:
-            // Text compares by its bytes, as with COLLATE "C".
+            // `FieldCheck` accepts only collations that compare bytes.
             return try self.expression(value.collate_clause.pointee.arg, expecting: expected)
         case PG_QUERY__NODE__NODE_A_INDIRECTION:
             let access = value.a_indirection.pointee
@@ -261,7 +281,11 @@ extension Translator {
         }
         let table = fields.dropLast().last
         for (depth, scope) in self.scopes.enumerated().reversed() {
-            for relation in scope where table == nil || relation.name == table {
+            // In the condition of a join, its own relations come before those earlier in FROM.
+            let start = min(scope.count, self.joinStarts[depth] ?? 0)
+            for offset in scope.indices {
+                let relation = scope[(start + offset) % scope.count]
+                guard table == nil || relation.name == table else { continue }
                 guard let place = relation.columns?.firstIndex(where: { $0.name == name }) else { continue }
                 let type = relation.columns![place].type
                 if self.grouping.isOpen, depth == self.scopes.count - 1 {
@@ -294,13 +318,22 @@ extension Translator {
         var start = subject.map { " \($0.sql)" } ?? ""
         // Numbers of two forms SQLite does not compare itself.
         if let subject, ([subject] + conditions).contains(where: { $0.type?.isLong ?? false }) {
-            try Self.checkLength(subject.sql.utf8.count * conditions.count)
+            try self.spend(bytes: subject.sql.utf8.count * conditions.count)
             conditions = conditions.map { Expression(self.comparable([subject, $0]).joined(separator: " = "), .bool) }
             start = ""
         }
         let parts = zip(conditions, values.sql).map { " WHEN \($0.sql) THEN \($1)" }.joined()
         let end = expression.defresult != nil ? " ELSE \(values.sql.last!)" : ""
         return Expression("(CASE\(start)\(parts)\(end) END)", values.type)
+    }
+
+    /// A query that is used as a value. SQLite would take its first row.
+    static func atMostOneRow(_ query: Query) -> String {
+        guard !query.isSingle else { return query.sql }
+        return """
+            SELECT * FROM (\(query.sql)\(query.takesLimit ? " LIMIT 2" : "")) GROUP BY NULL HAVING count(*) = 1 \
+            OR pg_refuse('21000', 'more than one row returned by a subquery used as an expression')
+            """
     }
 
     private func subquery(_ link: PgQuery__SubLink) throws -> Expression {
@@ -312,7 +345,7 @@ extension Translator {
         switch link.sub_link_type {
         case PG_QUERY__SUB_LINK_TYPE__EXISTS_SUBLINK: return Expression("EXISTS (\(query.sql))", .bool)
         case PG_QUERY__SUB_LINK_TYPE__EXPR_SUBLINK:
-            return Expression("(\(query.sql))", query.columns?.first?.type)
+            return Expression("(\(Self.atMostOneRow(query)))", query.columns?.first?.type)
         case PG_QUERY__SUB_LINK_TYPE__ANY_SUBLINK, PG_QUERY__SUB_LINK_TYPE__ALL_SUBLINK:
             let subject = try self.expression(link.testexpr, expecting: query.columns?.first?.type)
             let name = strings(link.oper_name, link.n_oper_name).last ?? "="

@@ -1,6 +1,24 @@
 import CPgQuery
+import SQLText
 
 extension Translator {
+    /// The items of FROM. SQLite joins from left to right, also across commas: it would take `a, b RIGHT JOIN c` for
+    /// `(a, b) RIGHT JOIN c`.
+    /// - Parameter isFirst: nothing stands before them.
+    func relations(_ nodes: [Node], isFirst: Bool = true) throws -> [String] {
+        try nodes.enumerated().map { index, node in
+            let sql = try self.relation(node)
+            return (index > 0 || !isFirst) && Self.hasRightJoin(node) ? "(\(sql))" : sql
+        }
+    }
+
+    private static func hasRightJoin(_ node: Node) -> Bool {
+        guard node.kind == PG_QUERY__NODE__NODE_JOIN_EXPR else { return false }
+        let join = node.pointee.join_expr.pointee
+        return join.jointype == PG_QUERY__JOIN_TYPE__JOIN_RIGHT || join.jointype == PG_QUERY__JOIN_TYPE__JOIN_FULL
+            || self.hasRightJoin(join.larg)
+    }
+
     /// One item of FROM, in SQLite's SQL. What it is called goes into the innermost scope.
     func relation(_ node: Node) throws -> String {
         try self.nested {
@@ -21,6 +39,11 @@ extension Translator {
                 else { throw LanguageError.unsupported("this function as a relation") }
                 let call = node.call
                 let name = strings(call.funcname, call.n_funcname).last ?? ""
+                try CallClauses(of: call).requireNone(of: name)
+                let definitions = list(item.list.items, item.list.n_items).dropFirst().first
+                guard definitions?.list.n_items ?? 0 == 0, part.n_coldeflist == 0 || part.ordinality == 0 else {
+                    throw LanguageError.unsupported("this list of columns")
+                }
                 // An alias without columns names the column, too.
                 let alias = part.alias.map { text($0.pointee.aliasname) } ?? name
                 let names = part.alias.map { strings($0.pointee.colnames, $0.pointee.n_colnames) } ?? []
@@ -130,6 +153,8 @@ extension Translator {
         let start = "\(left) \(join.is_natural != 0 ? "NATURAL " : "")\(word) "
         let other = join.rarg.kind == PG_QUERY__NODE__NODE_JOIN_EXPR ? "(\(right))" : right
         if let condition = join.quals {
+            self.joinStarts[self.scopes.count - 1] = before
+            defer { self.joinStarts[self.scopes.count - 1] = nil }
             return "\(start)\(other) ON \(try self.expression(condition, expecting: .bool).sql)"
         }
         let names = strings(join.using_clause, join.n_using_clause)
@@ -191,19 +216,14 @@ extension Translator {
         return result
     }
 
-    func table(_ table: PgQuery__RangeVar) throws -> String {
+    /// - Parameter isTarget: the table is written or defined, not read: its name never means a query of a WITH.
+    func table(_ table: PgQuery__RangeVar, isTarget: Bool = false) throws -> String {
         let name = text(table.relname)
         let alias = table.alias.map { text($0.pointee.aliasname) }
         let schema = text(table.schemaname)
         var relation = Relation(name: alias ?? name)
         var sql: String
-        if schema.isEmpty, let place = self.changed[name], let columns = self.commonTables[name] ?? nil {
-            relation.columns = columns
-            relation.expressions = columns.indices.map { "(\(quoted(relation.name)).value ->> \($0))" }
-            self.scopes[self.scopes.count - 1].append(relation)
-            return "json_each(pg_changed(\(place))) AS \(quoted(relation.name))"
-        }
-        if schema.isEmpty, let common = self.commonTables[name] {
+        if !isTarget, schema.isEmpty, let common = self.commonTables[name] {
             relation.columns = common
             sql = quoted(name)
         } else {
@@ -228,6 +248,13 @@ extension Translator {
                 relation.neverNull = Set(known.columns.filter { $0.isNotNull || $0.keyPlace > 0 }.map(\.name))
             }
             sql = quoted(full)
+            if self.shadowed.contains(full.lowercased()) {
+                sql = (self.schema.temporary[full] == nil ? "main." : "temp.") + sql
+            }
+            if !isTarget {
+                self.reads[full, default: 0] += 1
+                sql = try self.formerRows(of: full, sql) ?? sql
+            }
         }
         let names = table.alias.map { strings($0.pointee.colnames, $0.pointee.n_colnames) } ?? []
         if !names.isEmpty { return self.add("(SELECT * FROM \(sql))", relation.columns, as: table.alias, else: name) }
@@ -262,18 +289,15 @@ extension Translator {
 
     /// PostgreSQL sorts NULL as the greatest value, SQLite as the least.
     func order(
-        _ nodes: [Node], leading: String = "", _ targets: [OutputColumn]? = nil, meaning: (Node) -> Node = { $0 }
+        _ nodes: [Node], leading: String = "", _ targets: [OutputColumn]? = nil, meaning: (Node) -> Node = { $0 },
+        form: (String) -> String = { $0 }
     ) throws -> String {
         guard !nodes.isEmpty else { return "" }
         let parts = try nodes.map { node in
             let sort = node.sortKey
             let key = try self.sortKey(meaning(sort.node), targets)
-            let using = strings(sort.use_op, sort.n_use_op).last
-            guard using == nil || using == "<" || using == ">" else {
-                throw LanguageError.unsupported("ORDER BY … USING \(using!)")
-            }
-            let isDescending = sort.sortby_dir == PG_QUERY__SORT_BY_DIR__SORTBY_DESC || using == ">"
-            var sql = key.sql + (isDescending ? " DESC" : "")
+            let isDescending = try Self.isDescending(sort)
+            var sql = form(key.sql) + (isDescending ? " DESC" : "")
             switch sort.sortby_nulls {
             case PG_QUERY__SORT_BY_NULLS__SORTBY_NULLS_FIRST: sql += isDescending ? " NULLS FIRST" : ""
             case PG_QUERY__SORT_BY_NULLS__SORTBY_NULLS_LAST: sql += isDescending ? "" : " NULLS LAST"
@@ -284,9 +308,18 @@ extension Translator {
         return "\(leading)ORDER BY \(parts.joined(separator: ", "))"
     }
 
+    static func isDescending(_ sort: PgQuery__SortBy) throws -> Bool {
+        let using = strings(sort.use_op, sort.n_use_op).last
+        guard using == nil || using == "<" || using == ">" else {
+            throw LanguageError.unsupported("ORDER BY … USING \(using!)")
+        }
+        return sort.sortby_dir == PG_QUERY__SORT_BY_DIR__SORTBY_DESC || using == ">"
+    }
+
     /// A name in ORDER BY or GROUP BY means a column of the result first, then one of a relation.
     func sortKey(_ node: Node, _ targets: [OutputColumn]? = nil) throws -> (sql: String, isNeverNull: Bool) {
         if let place = node.constantInteger {
+            guard place > 0 else { throw LanguageError("42P10", "position \(place) is not in select list") }
             guard let target = targets?.dropFirst(place - 1).first else { return ("\(place)", false) }
             let key = target.key ?? Self.sorting(Expression(quoted(target.name), target.type))
             return (key == quoted(target.name) ? "\(place)" : key, false)
@@ -305,6 +338,7 @@ extension Translator {
     /// In GROUP BY a name means a column of a relation first, then one of the result.
     func groupKey(_ node: Node, _ targets: [OutputColumn]?) throws -> String {
         if let place = node.constantInteger {
+            guard place > 0 else { throw LanguageError("42P10", "position \(place) is not in select list") }
             return targets?.dropFirst(place - 1).first?.key ?? "\(place)"
         }
         if node.kind == PG_QUERY__NODE__NODE_COLUMN_REF {

@@ -1,4 +1,5 @@
 import CPgQuery
+import SQLText
 
 extension Translator {
     /// Functions that SQLite has, or that the server adds, under PostgreSQL's name; and what they return (nil: what their
@@ -51,7 +52,20 @@ extension Translator {
 
     func call(_ call: PgQuery__FuncCall, _ expected: PostgresType?) throws -> Expression {
         let name = strings(call.funcname, call.n_funcname).last ?? ""
-        let nodes = list(call.args, call.n_args)
+        var result = try self.function(name, call)
+        var ignored = CallClauses(of: call).subtracting(self.consumed[call.location] ?? [])
+        // The order of its rows means nothing to an aggregate that only computes.
+        if name == "count" || Self.exists(name, for: .int4) != nil { ignored.remove(.order) }
+        try ignored.requireNone(of: name)
+        if let mark = Volatile.mark(name, at: call.location) {
+            self.hasVolatileCalls = true
+            result.sql = mark + result.sql
+        }
+        return result
+    }
+
+    private func function(_ name: String, _ call: PgQuery__FuncCall) throws -> Expression {
+        let nodes = name == "concat" ? Self.concatenated(call) : list(call.args, call.n_args)
         if call.over != nil || call.agg_star != 0 || Self.aggregates.contains(name),
             !(nodes.count > 1 && name.hasPrefix("m"))
         {
@@ -91,8 +105,9 @@ extension Translator {
         case "sum" where type?.isInteger ?? false: type = .int8
         // NaN is a text, which SQLite would count as nothing.
         case "sum" where type?.isReal ?? false, "avg" where arguments.first?.type?.isReal ?? false:
-            let (sql, most) = (try self.called(name, call, arguments), try self.called("max", call, arguments))
-            let count = try self.called("count", call, arguments)
+            let sql = try self.called(name, call, arguments, isRecomputed: true)
+            let most = Volatile.probe(try self.called("max", call, arguments))
+            let count = Volatile.probe(try self.called("count", call, arguments))
             return Expression(
                 "iif(\(most) = 'NaN', 'NaN', coalesce(\(sql), iif(\(count) > 0, 'NaN', NULL)))",
                 name == "avg" ? .float8 : type)
@@ -118,13 +133,33 @@ extension Translator {
     }
 
     /// With all that may stand in and after the brackets.
-    private func called(_ name: String, _ call: PgQuery__FuncCall, _ arguments: [Expression]) throws -> String {
+    private func called(
+        _ name: String, _ call: PgQuery__FuncCall, _ arguments: [Expression], isRecomputed: Bool = false
+    ) throws -> String {
         var sql = call.agg_star != 0 ? "*" : arguments.map(\.sql).joined(separator: ", ")
         if call.agg_distinct != 0 {
             // Those that are alike count once.
             sql = "DISTINCT " + (name == "count" && arguments.count == 1 ? Self.sorting(arguments[0]) : sql)
         }
-        return "\(name)(\(sql))" + (try self.suffix(call))
+        return "\(name)(\(sql))" + (try self.suffix(call, isRecomputed: isRecomputed))
+    }
+
+    /// The arguments of `concat`, with those of the `concat` calls among them: frameworks nest it in pairs, and SQLite's parser
+    /// takes few levels.
+    private static func concatenated(_ call: PgQuery__FuncCall) -> [Node] {
+        var (nodes, place) = (list(call.args, call.n_args), 0)
+        // SQLite's functions take 127 arguments.
+        while place < nodes.count, nodes.count + nodes[place].call.n_args <= 127, call.func_variadic == 0 {
+            let inner = nodes[place].call
+            guard strings(inner.funcname, inner.n_funcname).last == "concat", inner.n_args > 0,
+                CallClauses(of: inner).isEmpty
+            else {
+                place += 1
+                continue
+            }
+            nodes.replaceSubrange(place...place, with: list(inner.args, inner.n_args))
+        }
+        return nodes
     }
 
     private static func argument(_ nodes: [Node], _ index: Int, of name: String) throws -> Node {
@@ -134,7 +169,8 @@ extension Translator {
 
     private func quotedFunction(_ name: String) -> String {
         // In SQLite these two are words of joins.
-        !["left", "right"].contains(name) && name.allSatisfy { $0.isLetter || $0.isNumber || $0 == "_" }
+        !["left", "right"].contains(name) && name.utf8.first.map { $0 > 57 } ?? false
+            && name.utf8.allSatisfy { (97...122).contains($0 | 0x20) || "0123456789_".utf8.contains($0) }
             ? name : quoted(name)
     }
 
@@ -165,7 +201,10 @@ extension Translator {
             }
             let whole = try self.expression(try Self.argument(nodes, 0, of: name), expecting: .text)
             let places = try nodes.dropFirst().map { try self.expression($0, expecting: .int4) }
-            guard !places.contains(where: { $0.type?.isText ?? false || $0.type == nil && $0.sql.hasPrefix("'") })
+            guard
+                !places.contains(where: {
+                    $0.type?.isText ?? false || $0.type == nil && $0.sql.startsExactly(with: "'")
+                })
             else {
                 guard places.count == 1 else { throw LanguageError.unsupported("substring with SIMILAR") }
                 return Expression("pg_substring(\(whole.sql), \(places[0].sql))", .text)
@@ -304,23 +343,9 @@ extension Translator {
                 value = Expression(self.json(value), PostgresType(.json))
                 type = PostgresType(name == "json_agg" ? .json : .jsonb)
             }
-            let order = list(call.agg_order, call.n_agg_order).map { $0.sortKey }
-            // How each key sorts: ascending or descending, NULL first or last.
-            var flags = call.agg_distinct != 0 ? "D" : "-"
-            for sort in order {
-                let isDescending = sort.sortby_dir == PG_QUERY__SORT_BY_DIR__SORTBY_DESC
-                let isNullFirst =
-                    sort.sortby_nulls == PG_QUERY__SORT_BY_NULLS__SORTBY_NULLS_FIRST
-                    || isDescending && sort.sortby_nulls != PG_QUERY__SORT_BY_NULLS__SORTBY_NULLS_LAST
-                flags += isDescending ? isNullFirst ? "d" : "e" : isNullFirst ? "b" : "a"
-            }
             let separator =
                 nodes.count > 1
                 ? try self.expression(nodes[1], expecting: type.kind == .bytea ? type : .text).sql : "''"
-            let keys = try order.map {
-                let key = try self.expression($0.node)
-                return key.type?.isLong ?? false ? "pg_decimal_key(\(key.sql))" : key.sql
-            }
             let form =
                 switch name {
                 case "array_agg": "\(type.kind.rawValue)\(type.scale.map { "(0,\($0))" } ?? "")[]"
@@ -328,10 +353,7 @@ extension Translator {
                 case "json_agg" where self.isRow(first): "rows"
                 default: type.kind.rawValue
                 }
-            var sql =
-                "pg_collect(\((["'\(form)'", "'\(flags)'", value.sql, separator] + keys).joined(separator: ", ")))"
-            sql += try self.suffix(call)
-            return Expression(sql, type)
+            return Expression(try self.collect(value.sql, separatedBy: separator, as: form, call), type)
         default:
             guard let elements = try self.elements(name, nodes) else { return nil }
             let fields = elements.columns(self.hoist(elements.source))
@@ -406,6 +428,19 @@ extension Translator {
             }
             return try self.expression(nodes[at], expecting: at == 2 && end.isMoment ? PostgresType(.interval) : end)
         }
+        guard arguments.contains(where: { self.isVolatile($0.sql) }) else { return try self.series(name, arguments) }
+        // A series looks at its bounds for each row.
+        let columns = arguments.indices.map { "c\($0)" }
+        let series = try self.series(
+            name, zip(columns, arguments).map { Expression("(SELECT \($0) FROM \"$bounds\")", $1.type) })
+        return Expression(
+            """
+            (WITH "$bounds"(\(columns.joined(separator: ", "))) AS MATERIALIZED (SELECT \(arguments.map(\.sql).joined(separator: ", "))) \
+            SELECT * FROM \(series.sql))
+            """, series.type)
+    }
+
+    private func series(_ name: String, _ arguments: [Expression]) throws -> Expression {
         switch name {
         case "generate_series" where arguments.count == 2 || arguments.count == 3:
             let step = arguments.count == 3 ? arguments[2].sql : "1"
@@ -425,40 +460,4 @@ extension Translator {
         }
     }
 
-    func window(_ window: PgQuery__WindowDef) throws -> String {
-        if !text(window.name).isEmpty { return quoted(text(window.name)) }
-        var parts: [String] = []
-        if !text(window.refname).isEmpty { parts.append(quoted(text(window.refname))) }
-        let partition = try list(window.partition_clause, window.n_partition_clause).map {
-            Self.sorting(try self.expression($0))
-        }
-        if !partition.isEmpty { parts.append("PARTITION BY " + partition.joined(separator: ", ")) }
-        let order = try self.order(list(window.order_clause, window.n_order_clause))
-        if !order.isEmpty { parts.append(order) }
-        if let frame = try self.frame(window) { parts.append(frame) }
-        return "(\(parts.joined(separator: " ")))"
-    }
-
-    /// The bits are those of PostgreSQL's `FRAMEOPTION_…`.
-    private func frame(_ window: PgQuery__WindowDef) throws -> String? {
-        let options = Int(window.frame_options)
-        guard options & 0x1 != 0 else { return nil }
-        let unit = options & 0x2 != 0 ? "RANGE" : options & 0x4 != 0 ? "ROWS" : "GROUPS"
-        func bound(_ preceding: Int, _ following: Int, _ current: Int, _ offsetPreceding: Int, _ offset: Node?) throws
-            -> String
-        {
-            if options & preceding != 0 { return "UNBOUNDED PRECEDING" }
-            if options & following != 0 { return "UNBOUNDED FOLLOWING" }
-            if options & current != 0 { return "CURRENT ROW" }
-            guard let offset else { return "CURRENT ROW" }
-            return "\(try self.expression(offset).sql) \(options & offsetPreceding != 0 ? "PRECEDING" : "FOLLOWING")"
-        }
-        let start = try bound(0x20, 0x80, 0x200, 0x800, window.start_offset)
-        let end = try bound(0x40, 0x100, 0x400, 0x1000, window.end_offset)
-        let exclusion =
-            options & 0x8000 != 0
-            ? " EXCLUDE CURRENT ROW"
-            : options & 0x10000 != 0 ? " EXCLUDE GROUP" : options & 0x20000 != 0 ? " EXCLUDE TIES" : ""
-        return "\(unit) BETWEEN \(start) AND \(end)\(exclusion)"
-    }
 }

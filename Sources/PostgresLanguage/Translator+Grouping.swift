@@ -26,6 +26,12 @@ extension Translator {
                 let isResult = key.constantInteger != nil || isColumn && !isKnown
                 return try self.expression(isResult ? Self.meant(key, targets) : key).sql
             })
+        // SQLite would compute it once to group the rows, and again to show it.
+        guard !self.grouping.keys.contains(where: self.isVolatile) else {
+            throw LanguageError(
+                "0A000", "GROUP BY a volatile expression is not supported",
+                hint: "Compute the value in a subquery, and use its column.")
+        }
         self.grouping.isOpen = true
     }
 
@@ -68,9 +74,10 @@ extension Translator {
         guard statement.group_distinct == 0 else { throw LanguageError.unsupported("GROUP BY DISTINCT") }
         let targets = list(statement.target_list, statement.n_target_list).map(\.target)
         let sets = try list(statement.group_clause, statement.n_group_clause).map(Self.sets).reduce([[]]) { all, more in
-            all.flatMap { one in more.map { one + $0 } }
+            guard all.count * more.count <= 64 else { throw Self.tooManySets }
+            return all.flatMap { one in more.map { one + $0 } }
         }.map { $0.map { Self.key($0, targets) } }
-        guard sets.count <= 64 else { throw LanguageError("54001", "more than 64 grouping sets are not supported") }
+
         var part = statement
         (part.n_sort_clause, part.sort_clause) = (0, nil)
         let queries = try sets.map {
@@ -92,6 +99,10 @@ extension Translator {
         return Query(sql: parts.joined(separator: word) + order, columns: columns)
     }
 
+    private static var tooManySets: LanguageError {
+        LanguageError("54001", "more than 64 grouping sets are not supported")
+    }
+
     /// The sets of keys that one part of GROUP BY stands for.
     private static func sets(_ node: Node) throws -> [[Node]] {
         guard node.kind == PG_QUERY__NODE__NODE_GROUPING_SET else { return [self.keys(node)] }
@@ -100,6 +111,7 @@ extension Translator {
         switch set.kind {
         case PG_QUERY__GROUPING_SET_KIND__GROUPING_SET_EMPTY: return [[]]
         case PG_QUERY__GROUPING_SET_KIND__GROUPING_SET_ROLLUP:
+            guard content.count < 64 else { throw self.tooManySets }
             return (0...content.count).reversed().map { content.prefix($0).flatMap(self.keys) }
         case PG_QUERY__GROUPING_SET_KIND__GROUPING_SET_CUBE:
             guard content.count <= 6 else { throw LanguageError("54001", "CUBE of more than 6 keys is not supported") }

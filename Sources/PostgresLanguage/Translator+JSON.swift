@@ -1,4 +1,5 @@
 import CPgQuery
+import SQLText
 
 /// Functions and operators of `json` and `jsonb`. SQLite's own give truth values as numbers and lose digits.
 extension Translator {
@@ -92,7 +93,10 @@ extension Translator {
                 throw LanguageError("42804", "could not determine polymorphic type because input has type unknown")
             }
             let sql = self.json(value)
-            return formed(self.isRow(nodes[0]) ? sql : "iif(\(value.sql) ISNULL, NULL, \(sql))")
+            guard !self.isRow(nodes[0]) else { return formed(sql) }
+            // Only NULL becomes `null`, unless the value is JSON already.
+            let isJSON = value.type == PostgresType(.json) || value.type == PostgresType(.jsonb)
+            return formed(isJSON ? value.sql : "nullif(\(sql), 'null')")
         case "json_build_object", "jsonb_build_object", "json_build_array", "jsonb_build_array":
             let isObject = name.hasSuffix("object")
             let arguments = try self.spread(nodes, call).enumerated().map { index, node in
@@ -106,6 +110,11 @@ extension Translator {
             guard nodes.count == 2 else { return nil }
             let key = self.element(try self.expression(nodes[0], expecting: .text))
             let value = self.json(try self.row(nodes[1]))
+            guard call.agg_distinct == 0 && call.n_agg_order == 0 else {
+                let name = "pg_json(coalesce(\(key), pg_refuse('22023', 'field name must not be null')) || '', 'text')"
+                let members = try self.collect("\(name) || ' : ' || \(value)", separatedBy: "', '", as: "text", call)
+                return formed("('{ ' || \(members) || ' }')")
+            }
             return Expression(
                 "pg_json_object_agg('\(isBinary ? "jsonb" : "agg")', \(key), \(value))" + (try self.suffix(call)), type)
         case "json_object", "jsonb_object":
@@ -139,6 +148,7 @@ extension Translator {
     /// The arguments of a call; of `VARIADIC ARRAY[…]` the elements.
     func spread(_ nodes: [Node], _ call: PgQuery__FuncCall) throws -> [Node] {
         guard call.func_variadic != 0, let last = nodes.last else { return nodes }
+        self.consume(.variadic, of: call)
         guard last.kind == PG_QUERY__NODE__NODE_A_ARRAY_EXPR else {
             throw LanguageError.unsupported("VARIADIC with another array than ARRAY[…]")
         }

@@ -1,4 +1,5 @@
 import CPgQuery
+import SQLText
 
 /// MERGE: what is to become of each row is found first, with all new values, and kept in a temporary table; then a statement for each
 /// clause does it.
@@ -22,7 +23,10 @@ extension Translator {
         defer { self.scopes.removeLast() }
         let with = try self.with(statement.with_clause)
         let source = try self.relation(statement.source_relation)
-        let target = try self.table(statement.relation.pointee)
+        guard self.writes.tables[name] == nil else {
+            throw LanguageError.unsupported("MERGE into a table that its WITH changes")
+        }
+        let target = try self.table(statement.relation.pointee, isTarget: true)
         let row = "\(quoted(self.scopes.last!.last!.name)).rowid"
         let join = try self.expression(statement.join_condition, expecting: .bool).sql
         var columns = ["\(row) AS r"]
@@ -72,7 +76,8 @@ extension Translator {
         let targets = list(clause.target_list, clause.n_target_list).map(\.target)
         func value(_ node: Node, _ column: Schema.Column) throws -> String {
             guard node.kind != PG_QUERY__NODE__NODE_SET_TO_DEFAULT else { return column.defaultValue ?? "NULL" }
-            return try self.coerce(try self.expression(node, expecting: column.type), to: column.type).sql
+            let sql = try self.coerce(try self.expression(node, expecting: column.type), to: column.type).sql
+            return column.name == table.integerKey?.name ? Self.given(sql, column) : sql
         }
         func column(_ name: String) throws -> Schema.Column {
             guard let column = table.column(name) else {

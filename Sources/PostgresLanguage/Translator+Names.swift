@@ -1,11 +1,12 @@
 import CPgQuery
+import SQLText
 
 /// Schemas. SQLite has none: what belongs to another one than "public" has it in its name, `app.account`, and that a schema is there
 /// tells a table without rows, `app.`.
 package enum QualifiedName {
     package static func parts(_ name: String) -> (schema: String, name: String) {
-        guard let point = name.firstIndex(of: "."), point != name.startIndex else { return ("public", name) }
-        return (String(name[..<point]), String(name[name.index(after: point)...]))
+        let parts = name.splitExactly(at: ".", maxSplits: 1)
+        return parts.count == 2 && !parts[0].isEmpty ? (parts[0], parts[1]) : ("public", name)
     }
 
     package static func plain(_ name: String) -> String { self.parts(name).name }
@@ -21,34 +22,45 @@ package enum QualifiedName {
     /// SQL of a definition as PostgreSQL has it: `"app.account"` as `"app"."account"`, and without the orders that its types have
     /// themselves.
     package static func spread(_ sql: String) -> String {
-        let sql = sql.replacing(" COLLATE \(DecimalOrder.name)", with: "").replacing(" COLLATE NOCASE", with: "")
-        guard sql.contains(".") else { return sql }
-        var parts = sql.split(separator: "\"", omittingEmptySubsequences: false).map(String.init)
-        for index in parts.indices where index % 2 == 1 && index + 1 < parts.count {
-            let (schema, name) = self.parts(parts[index])
-            if schema != "public", !name.isEmpty { parts[index] = "\(schema)\".\"\(name)" }
-        }
-        return parts.joined(separator: "\"")
+        SQLPiece.all(in: sql).map { piece in
+            if piece.kind == .code {
+                return piece.text.replacingExactly(" COLLATE \(DecimalOrder.name)", with: "")
+                    .replacingExactly(" COLLATE NOCASE", with: "")
+            }
+            guard let (schema, name) = content(ofQuoted: piece.text).map(self.parts), schema != "public", !name.isEmpty
+            else { return piece.text }
+            return "\(quoted(schema)).\(quoted(name))"
+        }.joined()
     }
 
     /// A relation as SQL has it, with its schema or without: `app."My_table"`.
     package static func read(_ text: String) -> (schema: String, name: String) {
-        var (schema, name, isQuoted) = ("", "", false)
-        for character in text {
-            switch character {
-            case "\"": isQuoted.toggle()
-            case "." where !isQuoted: (schema, name) = (name, "")
-            default: name += isQuoted ? String(character) : character.lowercased()
+        let names = self.names(in: text, separatedBy: ".")
+        return (names.dropLast().last ?? "", names.last ?? "")
+    }
+
+    /// Names that are not quoted have their ASCII letters folded to lower case, as PostgreSQL does it.
+    private static func names(in text: String, separatedBy separator: Unicode.Scalar) -> [String] {
+        var (names, isQuoted, previous) = ([""], false, Unicode.Scalar?.none)
+        for scalar in text.unicodeScalars {
+            defer { previous = scalar }
+            if scalar == "\"" {
+                if !isQuoted, previous == "\"" { names[names.count - 1].unicodeScalars.append(scalar) }
+                isQuoted.toggle()
+            } else if scalar == separator, !isQuoted {
+                names.append("")
+            } else {
+                names[names.count - 1] += isQuoted || !scalar.isASCII ? String(scalar) : String(scalar).lowercased()
             }
         }
-        return (schema, name)
+        return names
     }
 
     /// The schemas in which names without one are looked for, from a `search_path`.
     package static func path(_ setting: String, user: String) -> [String] {
-        setting.split(separator: ",").map { part in
-            let name = part.drop { $0 == " " }.filter { $0 != "\"" && $0 != "'" }
-            return name == "$user" ? user : String(name)
+        setting.unicodeScalars.split(separator: ",").map { part in
+            let name = String(scalars: part.drop { $0 == " " }.filter { $0 != "\"" && $0 != "'" })
+            return name == "$user" ? user : name
         }
     }
 }
@@ -135,7 +147,7 @@ extension Translator {
         guard !name.hasPrefix("pg_"), name != "information_schema", !name.isEmpty else {
             throw LanguageError("42939", "unacceptable schema name \"\(name)\"")
         }
-        guard !name.contains(".") else { throw LanguageError.unsupported("a point in the name of a schema") }
+        guard !name.containsExactly(".") else { throw LanguageError.unsupported("a point in the name of a schema") }
         return Statement(
             action: .run(writes: true), sql: ["CREATE TABLE \(quoted(name + ".")) (name text)"], tag: tag, columns: [])
     }

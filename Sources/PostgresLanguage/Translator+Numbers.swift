@@ -1,4 +1,5 @@
 import CPgQuery
+import SQLText
 
 /// `numeric` has two forms. Columns of up to 15 digits, and constants, are numbers of SQLite's, which it compares and finds by an
 /// index itself. Longer ones, and all that is computed, are texts with all their digits, in the order of `DecimalOrder`.
@@ -12,7 +13,7 @@ extension Translator {
         let scale = plain.firstIndex(of: ".").map { plain[$0...].utf8.count - 1 } ?? 0
         let type = PostgresType.shortNumeric(scale: scale)
         let isShort = scale <= DecimalNumber.maxScale && (try? Constant(plain, as: type)) != nil
-        return isShort ? Expression(plain, type) : Expression("'\(plain)'", .numeric)
+        return isShort ? Expression(plain, type) : Expression(literal(plain), .numeric)
     }
 
     /// SQL of a number with all its digits, and how many places it shows at least.
@@ -50,7 +51,7 @@ extension Translator {
     func comparableNumbers(_ values: [Expression], isSorting: Bool) -> [String]? {
         guard values.contains(where: { $0.type?.isLong ?? false }) else { return nil }
         if values.contains(where: { $0.type?.isReal ?? false }) { return values.map { self.cast($0, to: .float8).sql } }
-        func isColumn(_ value: Expression) -> Bool { value.sql.hasSuffix("\"") }
+        func isColumn(_ value: Expression) -> Bool { value.isColumn }
         func isLong(_ value: Expression) -> Bool { value.type?.isLong ?? false }
         // Beside a column of SQLite's numbers what is computed becomes one, so that the column's index serves.
         if values.contains(where: { isColumn($0) && !isLong($0) }),
@@ -138,7 +139,7 @@ extension Translator {
         case ("to_hex", 1):
             let value = try self.expression(nodes[0])
             let bits = value.type?.kind == .int8 ? value.sql : "(\(value.sql) & 4294967295)"
-            return Expression("nullif(printf('%x', \(bits)), iif(\(bits) ISNULL, '0', ''))", .text)
+            return Expression("nullif(printf('%x', \(bits)), iif(\(Volatile.probe(bits)) ISNULL, '0', ''))", .text)
         case ("factorial", 1):
             return self.number("pg_factorial(\(try self.expression(nodes[0]).sql))")
         case ("scale", 1), ("min_scale", 1):

@@ -1,4 +1,5 @@
 import CPgQuery
+import SQLText
 
 extension Translator {
     static let comparisons: Set<String> = ["=", "<>", "!=", "<", ">", "<=", ">="]
@@ -161,7 +162,7 @@ extension Translator {
                 // Of an array and an element, or of two.
                 func part(_ side: Expression, _ node: Node) throws -> String {
                     if side.type?.isArray ?? false || side.sql == "NULL" { return side.sql }
-                    let isArray = node.constantText?.hasPrefix("{") ?? false
+                    let isArray = node.constantText?.startsExactly(with: "{") ?? false
                     return isArray ? try self.expression(node, expecting: array).sql : "pg_array(\(self.element(side)))"
                 }
                 return Expression("pg_join(\(try part(left, leftNode)), \(try part(right, rightNode)))", array)
@@ -305,7 +306,7 @@ extension Translator {
             throw LanguageError.unsupported("\(name) \(isAny ? "ANY" : "ALL")")
         }
         // One comparison that is not known leaves the whole unknown, unless another one decides it.
-        let test = "\(sides[0]) \(name == "~~" ? "LIKE" : name) \(sides[1])"
+        let test = name == "~~" ? "\(sides[0]) LIKE \(sides[1]) ESCAPE '\\'" : "\(sides[0]) \(name) \(sides[1])"
         return Expression(
             """
             (SELECT CASE WHEN \(array.sql) ISNULL THEN NULL WHEN \(isAny ? "max" : "min")(\(test)) = \(isAny ? 1 : 0) \

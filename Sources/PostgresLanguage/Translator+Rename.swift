@@ -1,4 +1,5 @@
 import CPgQuery
+import SQLText
 
 /// `ALTER … RENAME`. SQLite renames tables and columns; indexes and views are made anew under their new names.
 extension Translator {
@@ -30,9 +31,9 @@ extension Translator {
                 if kind == .sequence, !self.schema.hidden.isEmpty { self.namesHidden = true }
                 let (old, new) = ("nextval(\(literal(quoted(name))))", "nextval(\(literal(quoted(target))))")
                 for (user, table) in self.schema.tables.sorted(by: { $0.key < $1.key })
-                where kind == .sequence && !table.isView && table.definition.contains(old) {
+                where kind == .sequence && !table.isView && table.definition.containsExactly(old) {
                     result.redefinitions.append(
-                        .init(table: user, definition: table.definition.replacing(old, with: new), place: 1))
+                        .init(table: user, definition: table.definition.replacingExactly(old, with: new), place: 1))
                 }
                 return result
             }
@@ -70,7 +71,7 @@ extension Translator {
         guard let definition = self.index(name)?.index.definition, !definition.isEmpty else {
             throw LanguageError.unsupported("RENAME of a primary key that was made with its table")
         }
-        let text = definition.replacing(quoted(name), with: quoted(new), maxReplacements: 1)
+        let text = definition.replacingExactly(quoted(name), with: quoted(new), maxReplacements: 1)
         return Statement(
             action: .run(writes: true),
             sql: ["DROP INDEX \(quoted(name))", text] + self.renameComments(on: name, to: new), tag: tag, columns: [])
@@ -81,7 +82,8 @@ extension Translator {
         guard !self.schema.tables.values.contains(where: { $0.reads[name] != nil }) else {
             throw LanguageError.unsupported("RENAME of a view that others read")
         }
-        let text = self.schema.tables[name]!.definition.replacing(quoted(name), with: quoted(new), maxReplacements: 1)
+        let text = self.schema.tables[name]!.definition.replacingExactly(
+            quoted(name), with: quoted(new), maxReplacements: 1)
         return Statement(
             action: .run(writes: true),
             sql: ["DROP VIEW \(quoted(name))", text] + self.renameComments(on: name, to: new), tag: "ALTER VIEW",

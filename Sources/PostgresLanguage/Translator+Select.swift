@@ -1,4 +1,5 @@
 import CPgQuery
+import SQLText
 
 /// A query in SQLite's SQL, and its columns; nil where they are not known.
 struct Query {
@@ -6,11 +7,18 @@ struct Query {
     var columns: [OutputColumn]?
     /// It may stand in a UNION as it is.
     var isPlain = true
+    /// It cannot have more than one row.
+    var isSingle = false
+    /// LIMIT may be appended to it.
+    var takesLimit = true
 }
 
 extension Translator {
-    func select(_ statement: PgQuery__SelectStmt) throws -> Query {
+    /// - Parameter isPart: of a UNION or its like.
+    func select(_ statement: PgQuery__SelectStmt, isPart: Bool = false) throws -> Query {
         try self.nested {
+            let operands = self.operands.take()
+            defer { self.operands = operands }
             let common = self.commonTables
             let isRecursive = self.isRecursive
             self.isRecursive = false
@@ -31,79 +39,33 @@ extension Translator {
             {
                 query.isPlain = false
             }
-            query.sql = with + query.sql + (try self.limits(statement))
+            let hasTies = statement.limit_option == PG_QUERY__LIMIT_OPTION__LIMIT_OPTION_WITH_TIES
+            if !hasTies, let count = statement.limit_count?.constantInteger, (0...1).contains(count) {
+                query.isSingle = true
+            }
+            var limits = try self.limits(statement)
+            if self.isVolatile(query.sql), !(isPart && query.isPlain) {
+                // SQLite neither merges a query that has an OFFSET into the one around it, nor moves conditions into it. Both
+                // would copy its expressions.
+                if limits.isEmpty { limits = " LIMIT -1" }
+                if statement.limit_offset == nil || hasTies { limits += " OFFSET 0" }
+                query.isPlain = false
+            }
+            if !limits.isEmpty {
+                if !query.takesLimit { query.sql = "SELECT * FROM (\(query.sql))" }
+                query.takesLimit = false
+            }
+            query.sql = with + query.sql + limits
+            try self.spend(bytes: isPart ? 0 : query.sql.utf8.count)
             return query
         }
     }
 
-    func with(_ clause: UnsafeMutablePointer<PgQuery__WithClause>?) throws -> String {
-        guard let clause = clause?.pointee else { return "" }
-        var parts: [String] = []
-        for node in list(clause.ctes, clause.n_ctes) {
-            let table = node.commonTable
-            let name = text(table.ctename)
-            guard table.search_clause == nil, table.cycle_clause == nil else {
-                throw LanguageError.unsupported("\(table.cycle_clause == nil ? "SEARCH" : "CYCLE") in WITH")
-            }
-            let names = strings(table.aliascolnames, table.n_aliascolnames)
-            if let change = try self.change(in: table.ctequery) {
-                let before = parts.isEmpty ? "" : "WITH \(parts.joined(separator: ", ")) "
-                self.changed[name] = self.changes.count
-                self.changes.append(before + change.sql[0])
-                self.commonTables[name] = .some(
-                    (change.columns ?? []).enumerated().map { index, column in
-                        OutputColumn(name: index < names.count ? names[index] : column.name, type: column.type)
-                    })
-                continue
-            }
-            func called(_ columns: [OutputColumn]) -> [OutputColumn] {
-                columns.enumerated().map { index, column in
-                    OutputColumn(name: index < names.count ? names[index] : column.name, type: column.type)
-                }
-            }
-            let statement = try table.ctequery.asSelect
-            if clause.recursive != 0 {
-                self.commonTables[name] = .some(names.isEmpty ? nil : names.map { OutputColumn(name: $0) })
-                // Where it speaks of itself its types are those of the part that it begins with.
-                if let first = statement.larg, statement.op == PG_QUERY__SET_OPERATION__SETOP_UNION {
-                    self.isRecursive = true
-                    self.commonTables[name] = .some(try self.select(first.pointee).columns.map(called))
-                    self.isRecursive = true
-                }
-            }
-            let query = try self.select(statement)
-            self.commonTables[name] = .some(query.columns.map(called))
-            let list = names.isEmpty ? "" : "(\(names.map(quoted).joined(separator: ", ")))"
-            let hint =
-                switch table.ctematerialized {
-                case PG_QUERY__CTEMATERIALIZE__CTEMaterializeAlways: " MATERIALIZED"
-                case PG_QUERY__CTEMATERIALIZE__CTEMaterializeNever: " NOT MATERIALIZED"
-                default: ""
-                }
-            parts.append("\(quoted(name))\(list) AS\(hint) (\(query.sql))")
-        }
-        guard !parts.isEmpty else { return "" }
-        return "WITH \(clause.recursive != 0 ? "RECURSIVE " : "")\(parts.joined(separator: ", ")) "
-    }
-
-    private func change(in node: Node) throws -> Statement? {
-        let change: Statement
-        switch node.kind {
-        case PG_QUERY__NODE__NODE_INSERT_STMT: change = try self.insert(node.pointee.insert_stmt.pointee)
-        case PG_QUERY__NODE__NODE_UPDATE_STMT: change = try self.update(node.pointee.update_stmt.pointee)
-        case PG_QUERY__NODE__NODE_DELETE_STMT: change = try self.delete(node.pointee.delete_stmt.pointee)
-        default: return nil
-        }
-        guard !change.sql[0].hasPrefix("WITH ") else { throw LanguageError.unsupported("WITH in a change in WITH") }
-        guard change.columns != nil else { throw LanguageError.unsupported("RETURNING * of this relation in WITH") }
-        return change
-    }
-
     private func combination(_ statement: PgQuery__SelectStmt, _ isRecursive: Bool) throws -> Query {
         self.isRecursive = isRecursive
-        var left = try self.select(statement.larg.pointee)
+        var left = try self.select(statement.larg.pointee, isPart: true)
         self.isRecursive = isRecursive
-        var right = try self.select(statement.rarg.pointee)
+        var right = try self.select(statement.rarg.pointee, isPart: true)
         let word =
             switch statement.op {
             case PG_QUERY__SET_OPERATION__SETOP_INTERSECT: "INTERSECT"
@@ -123,7 +85,7 @@ extension Translator {
             statement.rarg.pointee.op == PG_QUERY__SET_OPERATION__SETOP_NONE
             || statement.rarg.pointee.op == PG_QUERY__SET_OPERATION__SET_OPERATION_UNDEFINED
         let first = left.isPlain ? left.sql : "SELECT * FROM (\(left.sql))"
-        let second = right.isPlain && isSimple ? right.sql : "SELECT * FROM (\(right.sql))"
+        let second = right.isPlain && right.takesLimit && isSimple ? right.sql : "SELECT * FROM (\(right.sql))"
         self.scopes.append([Relation(name: "", columns: columns)])
         defer { self.scopes.removeLast() }
         return Query(
@@ -172,7 +134,10 @@ extension Translator {
             self.scopes.removeLast()
             self.selecting = selecting
         }
-        var from = try list(statement.from_clause, statement.n_from_clause).map { try self.relation($0) }
+        let windows = self.windows
+        defer { self.windows = windows }
+        try self.defineWindows(list(statement.window_clause, statement.n_window_clause))
+        var from = try self.relations(list(statement.from_clause, statement.n_from_clause))
         let condition =
             try statement.where_clause.map { " WHERE \(try self.expression($0, expecting: .bool).sql)" } ?? ""
         let distinct = list(statement.distinct_clause, statement.n_distinct_clause)
@@ -224,13 +189,6 @@ extension Translator {
             // All rows are one group, and nothing is gathered of them.
             sql = "SELECT \(selection) FROM (SELECT count(*) FROM \(from.joined(separator: ", "))\(condition))"
         }
-        let windows = try list(statement.window_clause, statement.n_window_clause).map { node in
-            var window = node.window
-            let name = quoted(text(window.name))
-            window.name = nil
-            return "\(name) AS \(try self.window(window))"
-        }
-        if !windows.isEmpty { sql += " WINDOW " + windows.joined(separator: ", ") }
         try self.checkGrouping(statement)
         guard firstOf.isEmpty else { return try self.numbered(sql, targets.columns, where: "same = 1") }
         if hasTies {
@@ -247,7 +205,8 @@ extension Translator {
             column.key = nil
             return column
         }
-        return Query(sql: sql, columns: columns)
+        let isOneGroup = self.grouping.isGathered && groups.isEmpty && self.hoisted.isEmpty
+        return Query(sql: sql, columns: columns, isSingle: from.isEmpty || isOneGroup)
     }
 
     /// Where a function of the select list gives many rows, they have to be what is grouped by.
@@ -266,7 +225,7 @@ extension Translator {
         let partition = try keys.map { Self.sorting(try self.expression(Self.meant($0, targets))) }
         let sorting = try self.order(order, leading: "") { Self.meant($0, targets) }
         return
-            ", row_number() OVER (PARTITION BY \(partition.joined(separator: ", ")) \(sorting)), row_number() OVER (\(sorting))"
+            ", row_number() OVER (PARTITION BY \(partition.joined(separator: ", ")) \(sorting)), row_number() OVER (\(Volatile.probe(sorting)))"
     }
 
     /// `FETCH FIRST … WITH TIES`: two more columns, the first place of those that sort alike, and a row's own.
@@ -323,7 +282,8 @@ extension Translator {
         return Query(
             sql: "VALUES " + rows.joined(separator: ", ")
                 + (try self.order(list(statement.sort_clause, statement.n_sort_clause), leading: " ")),
-            columns: types.enumerated().map { OutputColumn(name: "column\($0 + 1)", type: $1) }, isPlain: true)
+            columns: types.enumerated().map { OutputColumn(name: "column\($0 + 1)", type: $1) },
+            isSingle: rows.count == 1, takesLimit: false)
     }
 
     /// A select list, or what RETURNING asks for.
@@ -360,10 +320,11 @@ extension Translator {
             let name = given.isEmpty ? Self.name(of: target.val) ?? "?column?" : given
             let key = Self.sorting(value)
             // Also where rows that are alike become one. A column has its order.
-            let isOrdered = value.type?.order != nil && !value.sql.hasSuffix("\"")
+            let isOrdered = value.type?.order != nil && !value.isColumn
             parts.append("\(isOrdered ? key : value.sql) AS \(quoted(name))")
             var column = OutputColumn(name: name, type: value.type)
-            if key != value.sql { column.key = key }
+            // Where only the collation differs, a volatile value is sorted by its name, and not computed again.
+            if key != value.sql, !(isOrdered && self.isVolatile(key)) { column.key = key }
             if target.val.kind == PG_QUERY__NODE__NODE_COLUMN_REF {
                 let reference = target.val.columnReference
                 column.isNeverNull = self.isNeverNull(strings(reference.fields, reference.n_fields))

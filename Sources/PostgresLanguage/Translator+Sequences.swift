@@ -1,4 +1,5 @@
 import CPgQuery
+import SQLText
 
 /// A sequence is a table with one row, as in PostgreSQL. SQLite keeps the comment in its text, by which it is known, and whose
 /// column it numbers. The key that SQLite numbers itself has none: the functions know its count by the name that it would have.
@@ -11,40 +12,52 @@ package struct NumberSequence {
     var least: Int64?
     var greatest: Int64?
     var cycles = false
+    /// The greatest value of the type that `AS` names.
+    var typeLimit = Int64.max
 
     init(_ name: String, of owner: (table: String, column: String)? = nil) {
         self.name = name
         self.owner = owner
     }
 
+    /// 1, 2, 3 and so on, up to the end of an integer type: as SQLite numbers a key itself.
+    var countsFromOne: Bool {
+        (self.start ?? 1) == 1 && (self.least ?? 1) == 1 && self.increment == 1 && !self.cycles
+            && [32_767, 2_147_483_647, .max].contains(self.greatest ?? .max)
+    }
+
     /// As PostgreSQL calls that of a numbered column.
     package static func name(_ table: String, _ column: String) -> String { "\(table)_\(column)_seq" }
 
-    package static let mark = "/* SEQUENCE"
+    static let mark = "/* SEQUENCE"
+    /// The condition that a row of `sqlite_schema` is a sequence.
+    package static let isMarked = Catalog.isMarked(Self.mark)
 
     package static func mark(of table: String, _ column: String) -> String {
-        "\(self.mark) OF \(quoted(table)).\(quoted(column)) */"
+        "\(self.mark) OF \(CommentText.escaped("\(quoted(table)).\(quoted(column))")) */"
     }
 
     /// From a sequence's text.
     package static func owner(in definition: String) -> (table: String, column: String)? {
-        let parts = definition.split(separator: "\(self.mark) OF \"", maxSplits: 1)
-        let names =
-            parts.count == 2 ? parts[1].split(separator: "\" */", maxSplits: 1)[0].split(separator: "\".\"") : []
-        return names.count == 2 ? (String(names[0]), String(names[1])) : nil
+        guard let marker = SQLPiece.markers(of: definition).first(where: { $0.startsExactly(with: self.mark) })
+        else { return nil }
+        let pieces = SQLPiece.all(in: CommentText.unescaped(String(marker.dropFirst(2))))
+        let names = pieces.compactMap { content(ofQuoted: $0.text) }
+        return names.count == 2 ? (names[0], names[1]) : nil
     }
 
     /// The sequence that a column's default draws from.
     static func drawn(by defaultValue: String) -> String? {
-        guard let start = defaultValue.firstRange(of: "nextval('") else { return nil }
-        return self.relation(String(defaultValue[start.upperBound...].prefix { $0 != "'" }))
+        let pieces = SQLPiece.all(in: defaultValue)
+        let call = zip(pieces, pieces.dropFirst()).first { $0.0.kind == .code && $0.0.text.hasSuffix("nextval(") }
+        return call.flatMap { content(ofLiteral: $0.1.text) }.map(self.relation)
     }
 
     /// A default that draws from a sequence, as PostgreSQL has it.
     package static func shown(_ defaultValue: String) -> String {
         guard let name = self.drawn(by: defaultValue) else { return defaultValue }
         let (schema, plain) = QualifiedName.parts(name)
-        return "nextval('\(identifier(schema)).\(identifier(plain))'::regclass)"
+        return "nextval(\(literal("\(identifier(schema)).\(identifier(plain))"))::regclass)"
     }
 
     /// The relation that a text names.
@@ -64,8 +77,8 @@ package struct NumberSequence {
     func sql() throws -> [String] {
         guard self.increment != 0 else { throw LanguageError("22023", "INCREMENT must not be zero") }
         let isDown = self.increment < 0
-        let least = self.least ?? (isDown ? .min : 1)
-        let greatest = self.greatest ?? (isDown ? -1 : .max)
+        let least = self.least ?? (isDown ? -self.typeLimit - 1 : 1)
+        let greatest = self.greatest ?? (isDown ? -1 : self.typeLimit)
         let start = self.start ?? (isDown ? greatest : least)
         guard least < greatest else {
             throw LanguageError("22023", "MINVALUE (\(least)) must be less than MAXVALUE (\(greatest))")
@@ -85,7 +98,7 @@ package struct NumberSequence {
     /// What CREATE SEQUENCE, or a column's GENERATED … AS IDENTITY, says in brackets.
     /// - Returns: whom the sequence is to belong to, where that is said: nil within for nobody.
     @discardableResult
-    mutating func take(_ options: [Node]) throws -> (table: String, column: String)?? {
+    mutating func take(_ options: [Node], isAltered: Bool = false) throws -> (table: String, column: String)?? {
         var owner: (table: String, column: String)??
         for node in options where node.kind == PG_QUERY__NODE__NODE_DEF_ELEM {
             let option = node.option
@@ -107,7 +120,19 @@ package struct NumberSequence {
                 // Both are in one schema.
                 owner =
                     path.count < 2 ? .some(nil) : (QualifiedName.beside(self.name, path[path.count - 2]), path.last!)
-            default: continue
+            case "as":
+                let type = option.arg.map { strings($0.typeName.names, $0.typeName.n_names) }?.last ?? ""
+                guard let limit = ["int2": 32_767, "int4": 2_147_483_647, "int8": Int64.max][type] else {
+                    throw LanguageError("22023", "sequence type must be smallint, integer, or bigint")
+                }
+                self.typeLimit = limit
+            case "sequence_name":
+                let name = option.arg.flatMap { strings($0.list.items, $0.list.n_items).last }
+                self.name = name.map { QualifiedName.beside(self.name, $0) } ?? self.name
+            case "restart" where isAltered: continue
+            // Numbers are drawn one at a time.
+            case "cache": continue
+            case let name: throw LanguageError.unsupported("\(name.uppercased()) of a sequence here")
             }
         }
         if let owner { self.owner = owner }
@@ -117,6 +142,9 @@ package struct NumberSequence {
 
 extension Translator {
     func createSequence(_ statement: PgQuery__CreateSeqStmt) throws -> Statement {
+        guard text(statement.sequence.pointee.relpersistence) != "t" else {
+            throw LanguageError.unsupported("a temporary sequence")
+        }
         var sequence = NumberSequence(try self.newName(statement.sequence.pointee))
         if statement.if_not_exists != 0, self.schema.tables[sequence.name] != nil {
             return Statement(skipping: "CREATE SEQUENCE")
@@ -127,11 +155,12 @@ extension Translator {
 
     func alterSequence(_ statement: PgQuery__AlterSeqStmt) throws -> Statement {
         let name = self.name(statement.sequence.pointee)
+        if statement.missing_ok != 0, self.kind(of: name) == nil { return Statement(skipping: "ALTER SEQUENCE") }
         let options = list(statement.options, statement.n_options)
         var result = Statement(action: .run(writes: true), tag: "ALTER SEQUENCE", columns: [])
         var changes: [String] = []
         var sequence = NumberSequence(name)
-        if let owner = try sequence.take(options), self.schema.tables[name] != nil {
+        if let owner = try sequence.take(options, isAltered: true), self.schema.tables[name] != nil {
             result.redefinitions = [
                 .init(table: name, definition: NumberSequence.definition(name, of: owner), place: 0)
             ]
@@ -146,6 +175,10 @@ extension Translator {
             case "increment": changes.append("increment_by = \(sequence.increment)")
             case "minvalue": changes.append("min_value = \(sequence.least ?? 1)")
             case "maxvalue": changes.append("max_value = \(sequence.greatest ?? .max)")
+            // A key that SQLite numbers is bounded by its column's type. Of several assignments SQLite takes the last.
+            case "as" where self.schema.tables[name] != nil:
+                let isAtLimit = "max_value IN (32767, 2147483647, 9223372036854775807)"
+                changes.insert("max_value = iif(\(isAtLimit), \(sequence.typeLimit), max_value)", at: 0)
             case "cycle": changes.append("cycle = \(sequence.cycles ? 1 : 0)")
             default: continue
             }
@@ -157,21 +190,23 @@ extension Translator {
     /// What begins a table's numbers anew.
     func restarts(of table: String) -> [String] {
         let columns = self.schema.tables[table]?.columns ?? []
-        let isNumbered = self.schema.tables[table]?.definition.contains("AUTOINCREMENT") ?? false
+        let isNumbered = self.schema.tables[table]?.isAutoIncrement ?? false
         let own = isNumbered ? columns.filter { $0.keyPlace == 1 }.map { NumberSequence.name(table, $0.name) } : []
         return (own + self.sequences(of: table)).map { "SELECT setval(\(literal(quoted($0))), NULL, 0)" }
     }
 
     /// Those that go with a table.
     func sequences(of table: String) -> [String] {
-        let mark = "\(NumberSequence.mark) OF \(quoted(table))."
-        return self.schema.tables.filter { $0.value.definition.contains(mark) }.map(\.key).sorted()
+        self.schema.tables.filter {
+            $0.value.isSequence && NumberSequence.owner(in: $0.value.definition)?.table == table
+        }
+        .map(\.key).sorted()
     }
 
     /// What would be in the sequence of a key that SQLite numbers.
     func ownSequence(_ name: String) -> Query? {
         let table = self.schema.tables.first { table in
-            table.value.definition.contains("AUTOINCREMENT")
+            table.value.isAutoIncrement
                 && table.value.columns.contains { $0.keyPlace == 1 && NumberSequence.name(table.key, $0.name) == name }
         }
         guard let table else { return nil }

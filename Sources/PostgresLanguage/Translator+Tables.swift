@@ -1,4 +1,5 @@
 import CPgQuery
+import SQLText
 
 /// CREATE TABLE, and what changes tables.
 extension Translator {
@@ -18,9 +19,7 @@ extension Translator {
         let constraints = elements.filter { $0.kind == PG_QUERY__NODE__NODE_CONSTRAINT }.map {
             $0.constraint
         }
-        let models = elements.filter { $0.kind == PG_QUERY__NODE__NODE_TABLE_LIKE_CLAUSE }.map {
-            $0.pointee.table_like_clause.pointee
-        }
+        let models = elements.filter { $0.kind == PG_QUERY__NODE__NODE_TABLE_LIKE_CLAUSE }
         guard columns.count + constraints.count + models.count == elements.count else {
             throw LanguageError.unsupported("this part of CREATE TABLE")
         }
@@ -48,26 +47,31 @@ extension Translator {
         ])
         defer { self.scopes.removeLast() }
         var (indexes, sequences) = ([String](), [String]())
-        var parts = try columns.map { column in
+        var (parts, copiedConstraints) = ([String](), [String]())
+        for element in elements where element.kind != PG_QUERY__NODE__NODE_CONSTRAINT {
+            guard element.kind == PG_QUERY__NODE__NODE_COLUMN_DEF else {
+                let copied = try self.parts(of: element.pointee.table_like_clause.pointee, for: name)
+                parts += copied.columns
+                copiedConstraints += copied.constraints
+                indexes += copied.indexes
+                continue
+            }
+            let column = element.columnDefinition
             let isPart = keyColumns.contains(text(column.colname))
             let definition = try self.columnDefinition(
-                column, of: name, isKey: isPart && keyColumns.count == 1, isPart: isPart)
+                column, of: name, isKey: isPart && keyColumns.count == 1 && tableKey?.deferrable == 0, isPart: isPart)
             sequences += try definition.sequence?.sql() ?? []
             if isPart, definition.isOwnKey { hasOwnKey = true }
-            indexes += self.uniqueIndexes(column, of: name)
-            return definition.sql
+            indexes += try self.uniqueIndexes(column, of: name)
+            parts.append(definition.sql)
         }
-        for model in models {
-            let copied = try self.parts(of: model, for: name)
-            parts += copied.columns
-            indexes += copied.indexes
-        }
+        parts += copiedConstraints
         guard !isTemporary || sequences.isEmpty else {
             throw LanguageError.unsupported("a numbered column of a temporary table, but its key,")
         }
         for constraint in constraints {
             if hasOwnKey, constraint.contype == PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY { continue }
-            if constraint.contype == PG_QUERY__CONSTR_TYPE__CONSTR_UNIQUE {
+            if Self.needsIndex(constraint) {
                 indexes.append(
                     self.index(for: constraint, strings(constraint.keys, constraint.n_keys), of: name))
             } else {
@@ -77,7 +81,7 @@ extension Translator {
         if statement.if_not_exists != 0, self.has(name, isTemporary: isTemporary) {
             return Statement(skipping: "CREATE TABLE")
         }
-        let end = Self.end(statement.oncommit).rawValue
+        let end = try Self.end(statement.oncommit, isTemporary: isTemporary).rawValue
         var result = Statement(
             action: .run(writes: true),
             sql: sequences + [
@@ -92,8 +96,11 @@ extension Translator {
         isTemporary ? self.schema.temporary[name] != nil : self.schema.tables[name] != nil
     }
 
-    private static func end(_ action: PgQuery__OnCommitAction) -> Schema.TemporaryEnd {
-        switch action {
+    private static func end(_ action: PgQuery__OnCommitAction, isTemporary: Bool) throws -> Schema.TemporaryEnd {
+        guard isTemporary || action == PG_QUERY__ON_COMMIT_ACTION__ONCOMMIT_NOOP else {
+            throw LanguageError("42P16", "ON COMMIT can only be used on temporary tables")
+        }
+        return switch action {
         case PG_QUERY__ON_COMMIT_ACTION__ONCOMMIT_DROP: .drop
         case PG_QUERY__ON_COMMIT_ACTION__ONCOMMIT_DELETE_ROWS: .empty
         default: .keep
@@ -145,7 +152,9 @@ extension Translator {
         if isMaterialized, self.namesTemporary {
             throw LanguageError("0A000", "materialized views must not use temporary tables or views")
         }
-        let mark = isMaterialized ? MaterializedView.mark + " " : Self.end(into.on_commit).rawValue
+        let mark =
+            isMaterialized
+            ? MaterializedView.mark + " " : try Self.end(into.on_commit, isTemporary: isTemporary).rawValue
         let isEmpty = into.skip_data != 0
         let create =
             "CREATE \(isTemporary ? "TEMP " : "")TABLE \(quoted(name)) \(mark)(\(columns.joined(separator: ", ")))"
@@ -160,26 +169,40 @@ extension Translator {
     /// `LIKE other INCLUDING …`: its columns, and what else is asked for.
     private func parts(
         of clause: PgQuery__TableLikeClause, for name: String
-    ) throws -> (columns: [String], indexes: [String]) {
+    ) throws -> (columns: [String], constraints: [String], indexes: [String]) {
         let other = self.name(clause.relation.pointee)
         guard let table = self.schema.tables[other] else {
             throw LanguageError("42P01", "relation \"\(other)\" does not exist")
         }
         // The bits are those of PostgreSQL's `CREATE_TABLE_LIKE_…`.
         let (hasDefaults, hasIndexes) = (clause.options & 1 << 3 != 0, clause.options & 1 << 6 != 0)
+        let (hasChecks, hasGenerated) = (clause.options & 1 << 2 != 0, clause.options & 1 << 4 != 0)
+        let definition = TableDefinition(table.definition)
+        let all = (definition?.columns.flatMap(\.constraints) ?? []) + (definition?.constraints ?? [])
+        var constraints = all.filter { hasChecks && $0.kind == .check && !($0.name?.hasPrefix("type ") ?? false) }.map(
+            \.sql)
         let key = table.key
         let isOwnKey = key.count == 1 && table.column(key[0])!.type.isInteger
-        var columns = table.columns.map { column in
+        let columns = table.columns.map { column in
             if hasIndexes, isOwnKey, column.name == key[0] {
                 return "\(quoted(column.name)) INTEGER CONSTRAINT \(quoted(column.type.kind.rawValue)) PRIMARY KEY"
             }
             var sql = "\(quoted(column.name)) \(column.type.ofNewColumn.column)"
             if column.isNotNull || column.keyPlace > 0 { sql += " NOT NULL" }
             if hasDefaults, let value = column.defaultValue { sql += " DEFAULT (\(value))" }
+            let own = definition?.columns.first { $0.name == column.name }?.constraints
+            if hasGenerated, let generated = own?.first(where: { $0.tokens.first == "GENERATED" }) {
+                sql += " " + generated.sql
+            }
             return sql + (Self.check(quoted(column.name), column.type).map { " " + $0 } ?? "")
         }
-        guard hasIndexes else { return (columns, []) }
-        if !isOwnKey, !key.isEmpty { columns.append("PRIMARY KEY (\(key.map(quoted).joined(separator: ", ")))") }
+        guard hasIndexes else { return (columns, constraints, []) }
+        for (name, index) in table.indexes where index.constraint != nil || index.definition.hasPrefix("CREATE UNIQUE ")
+        {
+            guard !index.isUnique || index.columns.contains("") else { continue }
+            throw LanguageError.unsupported("copying the partial, deferrable or expression index \"\(name)\" with LIKE")
+        }
+        if !isOwnKey, !key.isEmpty { constraints.append("PRIMARY KEY (\(key.map(quoted).joined(separator: ", ")))") }
         let indexes = table.indexes.values.filter { $0.constraint != .primaryKey && !$0.columns.contains("") }.map {
             index in
             let ending = index.constraint == .unique ? "key" : "idx"
@@ -190,19 +213,15 @@ extension Translator {
                 (\(index.columns.map(quoted).joined(separator: ", ")))
                 """
         }
-        return (columns, indexes.sorted())
+        return (columns, constraints, indexes.sorted())
     }
 
     /// UNIQUE and later keys are indexes with the constraint's name, so that they can be dropped by it. SQLite keeps the
     /// comment, and the catalog tells by it that the index is a constraint's.
     ///
     /// Of one that is DEFERRABLE the index is not unique: see the server.
-    func index(
-        for constraint: PgQuery__Constraint, _ columns: [String], of table: String, isDeferrable: Bool = false,
-        isDeferred: Bool = false
-    ) -> String {
-        let isDeferrable = isDeferrable || constraint.deferrable != 0
-        let isDeferred = isDeferred || constraint.initdeferred != 0
+    func index(for constraint: PgQuery__Constraint, _ columns: [String], of table: String) -> String {
+        let (isDeferrable, isDeferred) = (constraint.deferrable != 0, constraint.initdeferred != 0)
         let isKey = constraint.contype == PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY
         let given = text(constraint.conname)
         let name =
@@ -216,21 +235,39 @@ extension Translator {
             """
     }
 
-    func uniqueIndexes(_ column: PgQuery__ColumnDef, of table: String) -> [String] {
-        let constraints = list(column.constraints, column.n_constraints).map { $0.constraint }
-        return constraints.indices.filter { constraints[$0].contype == PG_QUERY__CONSTR_TYPE__CONSTR_UNIQUE }.map {
-            place in
-            // What follows a constraint of a column says when it holds.
-            let kinds = constraints[(place + 1)...].map(\.contype).prefix {
-                $0 == PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRABLE || $0 == PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRED
-                    || $0 == PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_IMMEDIATE
-            }
-            let isDeferred = kinds.contains(PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRED)
-            return self.index(
-                for: constraints[place], [text(column.colname)], of: table,
-                isDeferrable: isDeferred || kinds.contains(PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRABLE),
-                isDeferred: isDeferred)
+    /// SQLite's own primary key holds for each row, so a deferrable one is an index like any UNIQUE.
+    private static func needsIndex(_ constraint: PgQuery__Constraint) -> Bool {
+        constraint.contype == PG_QUERY__CONSTR_TYPE__CONSTR_UNIQUE
+            || constraint.contype == PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY && constraint.deferrable != 0
+    }
+
+    func uniqueIndexes(_ column: PgQuery__ColumnDef, of table: String) throws -> [String] {
+        try Self.constraints(of: column).filter(Self.needsIndex).map {
+            self.index(for: $0, [text(column.colname)], of: table)
         }
+    }
+
+    /// The parser lists DEFERRABLE and INITIALLY as constraints of their own, after the one that they belong to.
+    private static func constraints(of column: PgQuery__ColumnDef) throws -> [PgQuery__Constraint] {
+        let deferrable = [
+            PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY, PG_QUERY__CONSTR_TYPE__CONSTR_UNIQUE,
+            PG_QUERY__CONSTR_TYPE__CONSTR_FOREIGN,
+        ]
+        var result: [PgQuery__Constraint] = []
+        for constraint in list(column.constraints, column.n_constraints).map(\.constraint) {
+            switch constraint.contype {
+            case PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRABLE, PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRED:
+                guard let last = result.indices.last, deferrable.contains(result[last].contype) else {
+                    throw LanguageError("42601", "misplaced DEFERRABLE clause")
+                }
+                result[last].deferrable = 1
+                if constraint.contype == PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRED { result[last].initdeferred = 1 }
+            case PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_NOT_DEFERRABLE, PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_IMMEDIATE:
+                continue
+            default: result.append(constraint)
+            }
+        }
+        return result
     }
 
     /// - Parameters:
@@ -243,24 +280,28 @@ extension Translator {
         let name = text(column.colname)
         let typeName = strings(column.type_name.pointee.names, column.type_name.pointee.n_names).last ?? ""
         let type = try self.type(column.type_name.pointee)
-        let constraints = list(column.constraints, column.n_constraints).map { $0.constraint }
+        let constraints = try Self.constraints(of: column)
         let identity = constraints.first { $0.contype == PG_QUERY__CONSTR_TYPE__CONSTR_IDENTITY }
         let isNumbered = Self.serials.contains(typeName) || identity != nil
-        let isDeclared = constraints.contains { $0.contype == PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY }
+        let key = constraints.first { $0.contype == PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY }
+        let isDeclared = key?.deferrable == 0
         let isOwnKey = (isKey || isDeclared) && type.isInteger
         var sequence: NumberSequence?
-        if isNumbered, !isOwnKey {
+        if isNumbered {
             sequence = NumberSequence(self.freeName(NumberSequence.name(table, name), for: table), of: (table, name))
             if let identity { try sequence!.take(list(identity.options, identity.n_options)) }
+            if isOwnKey, sequence!.countsFromOne { sequence = nil }
         }
+        let drawn = sequence.map { " DEFAULT (nextval(\(literal(quoted($0.name)))))" }
         var sql = quoted(name) + " "
         if isOwnKey {
             // SQLite's own key has to be called INTEGER; the constraint's name keeps which one it was. Numbers that were
             // given are not given again.
-            sql += "INTEGER CONSTRAINT \(quoted(type.kind.rawValue)) PRIMARY KEY\(isNumbered ? " AUTOINCREMENT" : "")"
+            sql += "INTEGER CONSTRAINT \(quoted(type.kind.rawValue)) PRIMARY KEY"
+            sql += drawn ?? (isNumbered ? " AUTOINCREMENT" : "")
         } else {
-            sql += type.column + (isDeclared ? " NOT NULL PRIMARY KEY" : isPart ? " NOT NULL" : "")
-            if let sequence { sql += " NOT NULL DEFAULT (nextval(\(literal(quoted(sequence.name)))))" }
+            sql += type.column + (isDeclared ? " NOT NULL PRIMARY KEY" : isPart || key != nil ? " NOT NULL" : "")
+            if let drawn { sql += " NOT NULL" + drawn }
         }
         for constraint in constraints {
             switch constraint.contype {
@@ -273,8 +314,7 @@ extension Translator {
             case PG_QUERY__CONSTR_TYPE__CONSTR_DEFAULT:
                 sql += " DEFAULT \(try self.defaultValue(constraint.raw_expr, type))"
             default:
-                let more = try self.constraint(constraint, onTable: false)
-                if !more.isEmpty { sql += " " + more }
+                sql += " " + (try self.constraint(constraint, onTable: false))
             }
         }
         if let identity, text(identity.generated_when) == "a" { sql += " " + Schema.Table.alwaysNumbered }
@@ -309,7 +349,7 @@ extension Translator {
             return "(\(type.isLong ? Self.exact(folded) : folded.sql))"
         }
         let value = try self.expression(node, expecting: type)
-        let sql = try self.coerce(value, to: type).sql
+        let sql = Volatile.unmarked(try self.coerce(value, to: type).sql)
         switch sql {
         case "pg_now()": return "(\(Catalog.defaults["now()"]!))"
         case "substr(pg_now(), 1, 10)": return "(\(Catalog.defaults["CURRENT_DATE"]!))"
@@ -342,10 +382,6 @@ extension Translator {
                 sql += " DEFERRABLE INITIALLY \(constraint.initdeferred != 0 ? "DEFERRED" : "IMMEDIATE")"
             }
             return sql
-        // On a column these follow the constraint that they are of.
-        case PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRABLE: return "DEFERRABLE"
-        case PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRED: return "INITIALLY DEFERRED"
-        case PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_NOT_DEFERRABLE, PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_IMMEDIATE: return ""
         default: throw LanguageError.unsupported("this constraint")
         }
     }
@@ -380,7 +416,7 @@ extension Translator {
         let table = self.name(statement.relation.pointee)
         self.scopes.append([])
         defer { self.scopes.removeLast() }
-        _ = try self.table(statement.relation.pointee)
+        _ = try self.table(statement.relation.pointee, isTarget: true)
         var names: [String] = []
         let parts = try list(statement.index_params, statement.n_index_params).map { node in
             let element = node.indexElement

@@ -1,4 +1,5 @@
 import CPgQuery
+import SQLText
 
 /// Functions that are told by SQL of SQLite's: `$1` stands for the first argument.
 extension Translator {
@@ -14,7 +15,7 @@ extension Translator {
         "set_byte": (3, "set_byte($1, $2, $3)", bytes), "set_bit": (3, "set_bit($1, $2, $3)", bytes),
         "convert_from": (2, "convert_from($1, $2)", .text), "convert_to": (2, "convert_to($1, $2)", bytes),
         "bit_length": (1, "(8 * length(CAST($1 AS BLOB)))", .int4),
-        "starts_with": (2, "(substr($1, 1, length($2)) = $2)", .bool),
+        "starts_with": (2, "(instr($1, $2) = 1)", .bool),
         "quote_nullable": (1, "coalesce(quote_literal($1), 'NULL')", .text),
         "array_cat": (2, "pg_join($1, $2)", nil),
     ]
@@ -25,7 +26,9 @@ extension Translator {
     ]
 
     private static func filled(_ template: String, _ arguments: [Expression]) -> String {
-        arguments.enumerated().reduce(template) { $0.replacing("$\($1.offset + 1)", with: $1.element.sql) }
+        // Only the template is searched: an argument may contain `$2` as text.
+        let parts = template.splitExactly(at: "$")
+        return parts[0] + parts.dropFirst().map { arguments[Int($0.prefix(1))! - 1].sql + $0.dropFirst() }.joined()
     }
 
     func templateCall(_ name: String, _ all: [Node], _ call: PgQuery__FuncCall) throws -> Expression? {
@@ -73,7 +76,12 @@ extension Translator {
             }
             return Expression("(\(tests.joined(separator: " + ")))", .int4)
         case "pg_typeof" where nodes.count == 1:
-            return Expression(literal(try self.expression(nodes[0]).type?.description ?? "unknown"), .text)
+            let gatherings = self.gatherings
+            let value = try self.expression(nodes[0])
+            let type = literal(value.type?.description ?? "unknown")
+            // An aggregate has to stay: it makes one row of many.
+            let isKept = self.gatherings > gatherings || self.isVolatile(value.sql)
+            return Expression(isKept ? "iif(\(value.sql) ISNULL, \(type), \(type))" : type, .text)
         default: return nil
         }
     }

@@ -1,4 +1,5 @@
 import CPgQuery
+import SQLText
 
 /// Dates, times and lengths of time: texts to SQLite, which knows nothing of them.
 extension Translator {

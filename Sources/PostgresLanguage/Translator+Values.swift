@@ -1,9 +1,11 @@
+import SQLText
+
 /// Constants and casts: values are brought into the form that they are kept in.
 extension Translator {
     /// A constant text as a value of a type.
     func value(_ text: String, as type: PostgresType) throws -> Expression {
         if let enumeration = type.enumeration {
-            guard enumeration.labels.contains(text) else { throw enumeration.wrong(text) }
+            guard enumeration.place(of: text) != nil else { throw enumeration.wrong(text) }
             return Expression(literal(text), type)
         }
         if type.isMoment {
@@ -41,18 +43,19 @@ extension Translator {
         switch type.kind {
         case .regclass where isNumber: return Expression(look("pg_class", "name_", "oid"), .text)
         case .regclass:
-            let name = value.sql.filter { $0 != "'" }.split(separator: ".").last.map(String.init) ?? ""
-            if let oid = Catalog.oids[name] { return Expression("\(oid)", PostgresType(.oid)) }
-            let isConstant = value.sql.hasPrefix("'") && value.sql.dropFirst().dropLast().allSatisfy { $0 != "'" }
-            let wanted = isConstant ? self.named(String(value.sql.dropFirst().dropLast())) : value.sql
+            let constant = content(ofLiteral: value.sql)
+            if let constant, let oid = Catalog.oids[QualifiedName.read(constant).name] {
+                return Expression("\(oid)", PostgresType(.oid))
+            }
+            let wanted = constant.map(self.named) ?? value.sql
             let found = Self.look(
                 "oid", in: Catalog.relations["pg_class"]!.sql, where: "q.name_", is: "pg_relation(\(wanted))")
             return Expression("pg_object(\(value.sql), \(found))", PostgresType(.oid))
         case .regnamespace where isNumber: return Expression(look("pg_namespace", "nspname", "oid"), .text)
         case .regnamespace: return Expression(look("pg_namespace", "oid", "nspname"), PostgresType(.oid))
         case .regtype where isNumber: return Expression("format_type(\(value.sql), NULL)", .text)
-        case .regtype where value.sql.hasPrefix("'"):
-            let (schema, name) = QualifiedName.read(String(value.sql.dropFirst().dropLast()))
+        case .regtype where content(ofLiteral: value.sql) != nil:
+            let (schema, name) = QualifiedName.read(content(ofLiteral: value.sql)!)
             let full = self.name(schema, name)
             let isOwn = self.schema.enumeration(full) != nil
             return Expression(
@@ -147,7 +150,8 @@ extension Translator {
                 return Expression(value.sql, type)
             case (.date, .timestamp), (.date, .timestamptz):
                 // Infinity is one for both.
-                return Expression("(\(value.sql) || substr(' 00:00:00', 1, 9 * (\(value.sql) GLOB '[0-9]*')))", type)
+                return Expression(
+                    "(\(value.sql) || substr(' 00:00:00', 1, 9 * (\(Volatile.probe(value.sql)) GLOB '[0-9]*')))", type)
             case (.timestamp, .time), (.timestamptz, .time): return Expression("substr(\(value.sql), 12)", type)
             case (.timetz, .time): return Expression("pg_cast(\(value.sql), 'time')", type)
             case (.interval, .time): return Expression("pg_time(\(value.sql))", type)
@@ -178,7 +182,7 @@ extension Translator {
         if type.isShort, type.length ?? .max > DecimalNumber.maxDigits, value.type!.isLong {
             // A column from before `numeric` could be a text. Of what is computed, such as a quotient, it keeps the first 15 digits;
             // what is given, or comes from another column, is refused where it has more.
-            let isGiven = value.sql.first.map { "?'\"".contains($0) } ?? false
+            let isGiven = value.sql.utf8.first.map { "?'\"".utf8.contains($0) } ?? false
             value = Expression("pg_kept(\(value.sql), \(isGiven ? 0 : 1))", PostgresType.shortNumeric())
         }
         guard let length = type.length else {
@@ -212,24 +216,39 @@ extension Translator {
         }
     }
 
+    /// Whether PostgreSQL stores a value of one type in a column of another without a cast. SQLite would store anything.
+    private static func isAssignable(_ from: PostgresType, to type: PostgresType) -> Bool {
+        if type.isText { return true }
+        guard from.isArray == type.isArray else { return from.kind == .int2vector || from.kind == .oidvector }
+        if from.kind == type.kind || from.isNumeric && type.isNumeric || type.isTextual { return true }
+        let moments: [PostgresType.Kind] = [.date, .timestamp, .timestamptz]
+        return switch type.kind {
+        case .date, .timestamp, .timestamptz: moments.contains(from.kind)
+        case .time: [.timestamp, .timestamptz, .timetz, .interval].contains(from.kind)
+        case .timetz: [.timestamptz, .time].contains(from.kind)
+        case .interval: from.kind == .time
+        case .json, .jsonb: from.kind == .json || from.kind == .jsonb
+        case .regclass, .regtype, .regproc, .regnamespace, .xid: true
+        default: false
+        }
+    }
+
     /// A value for a column: what has another form than the column's is brought into it.
     func coerce(_ value: Expression, to type: PostgresType) throws -> Expression {
         guard let from = value.type, value.sql != "NULL" else { return value }
         if type.enumeration != nil { return self.cast(value, to: type) }
         if type.isNumber, type.kind == .numeric {
-            let digits = value.sql.hasPrefix("'") ? String(value.sql.dropFirst().dropLast()) : value.sql
+            let digits = content(ofLiteral: value.sql) ?? value.sql
             if Double(digits)?.isFinite ?? false { return Expression(try Constant(digits, as: type).sql, type) }
             if from.isNumber {
                 let number = self.cast(value, to: type)
                 return type.isLong ? Expression(Self.exact(number), type) : number
             }
         }
-        func isOther(_ one: PostgresType, _ other: PostgresType) -> Bool {
-            one.isNumber
-                && (other.isMoment || other.isArray
-                    || [.bool, .uuid, .bytea, .time, .timetz, .interval].contains(other.kind))
-        }
-        guard !isOther(from, type), !isOther(type, from) else {
+        // Text is converted only where the statement asks for it, or a driver has sent a parameter as text.
+        let isParameter = value.sql.startsExactly(with: "?")
+        if from.isText, !type.isText, isParameter { return self.cast(value, to: type) }
+        guard Self.isAssignable(from, to: type) else {
             throw LanguageError(
                 "42804", "a column of type \(type.description) takes no expression of type \(from.description)",
                 hint: "You will need to rewrite or cast the expression.")
@@ -237,14 +256,17 @@ extension Translator {
         if type.isMoment, from.kind != type.kind || from.kind == .timestamptz && type.kind == .date {
             return self.cast(value, to: type)
         }
-        if type.withoutPrecision != type, !value.sql.hasPrefix("'") { return self.cast(value, to: type) }
+        if type.withoutPrecision != type, !value.sql.startsExactly(with: "'") { return self.cast(value, to: type) }
         if type.isInteger, !from.isInteger, from.isNumber { return self.cast(value, to: type) }
         if type.kind == .float8, from.kind == .numeric { return self.cast(value, to: type) }
         if type.isArray, type.isNumeric, from.kind != type.kind || type.length != nil {
             return self.array(value, type)
         }
-        if type == PostgresType(.time), from.kind == .timetz { return self.cast(value, to: type) }
-        if type.isText, from.kind == .bool { return self.cast(value, to: .text) }
+        if type == PostgresType(.time), from.kind != .time { return self.cast(value, to: type) }
+        // SQLite would write these in its own way.
+        if type.isText, !from.isArray, [.bool, .numeric, .float4, .float8, .timestamptz, .bytea].contains(from.kind) {
+            return self.cast(value, to: .text)
+        }
         if !type.isArray, [.json, .jsonb, .float4, .bpchar].contains(type.kind), from.kind != type.kind {
             return self.cast(value, to: PostgresType(type.kind))
         }

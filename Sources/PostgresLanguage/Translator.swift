@@ -1,4 +1,5 @@
 import CPgQuery
+import SQLText
 
 /// One column of a result.
 package struct OutputColumn: Equatable, Sendable {
@@ -53,7 +54,7 @@ package struct Statement: Sendable {
         /// How `sql` would run.
         case explain(PlanFormat)
         case createDatabase(String)
-        case dropDatabase(String)
+        case dropDatabase(String, ifExists: Bool)
         /// Has no meaning here, and does no harm.
         case nothing
         /// PostgreSQL's grammar refuses it: SQLite's may not.
@@ -73,6 +74,8 @@ package struct Statement: Sendable {
 
     package struct Copy: Sendable, Equatable {
         package var isFrom = false
+        /// The one that is written.
+        package var table = ""
         /// To: the query's SQL; from: the INSERT's.
         package var sql = ""
         package var columns: [OutputColumn] = []
@@ -89,11 +92,21 @@ package struct Statement: Sendable {
         package var place: Int
     }
 
+    /// A table whose rows from before the statement are read after a part of it has written to the table.
+    package struct FormerTable: Sendable {
+        package var name: String
+        /// SQL that makes the triggers which save its rows, and SQL that drops them.
+        package var begin: [String] = []
+        package var end: [String] = []
+    }
+
     package var action: Action
     /// Run one after the other; the last one's rows are the result.
     package var sql: [String] = []
-    /// So many of `sql`, the first ones, are changes within WITH: the others find their rows by `pg_changed(place)`.
-    package var changes = 0
+    /// The parts of a WITH that writes, each with one text in its `sql`. They run first, and the others read their rows by
+    /// `pg_held(place, …)`.
+    package var held: [Statement] = []
+    package var formerTables: [FormerTable] = []
     /// The temporary table or view that it makes.
     package var temporary: String?
     /// What SQLite's ALTER TABLE lacks.
@@ -113,6 +126,8 @@ package struct Statement: Sendable {
     package var columns: [OutputColumn]?
     /// By number, from 1.
     package var parameters: [Int: PostgresType] = [:]
+    /// The highest number of a parameter, with a known type or not.
+    package var parameterCount = 0
 
     package init(
         action: Action, sql: [String] = [], tag: String, countsRows: Bool = false, columns: [OutputColumn]? = nil,
@@ -143,6 +158,8 @@ final class Translator {
     var selecting: Set<Int> = []
     /// What `*` shows of joins with USING, by the relations of the innermost scope that they join.
     var joins: [(relations: Range<Int>, columns: [ShownColumn])] = []
+    /// By scope: the first relation of the join whose condition is being translated.
+    var joinStarts: [Int: Int] = [:]
     /// Functions in a select list that give more than one row: they become relations.
     var hoisted: [(source: String, alias: String)] = []
     /// Arrays whose elements a select list gives side by side, with their types, as `pg_zip` takes them.
@@ -162,15 +179,34 @@ final class Translator {
     var ungrouped: Set<String>?
     /// The next query is a part of a recursive one: its numbers have the form that those computed of them have.
     var isRecursive = false
-    /// Statements in WITH that change data: SQLite has no such thing, so they run first.
-    var changes: [String] = []
-    /// Which of them a name in WITH stands for.
-    var changed: [String: Int] = [:]
+    /// The whole statement, and its WITH.
+    var root: Node?
+    var topLevelWith: UnsafeMutablePointer<PgQuery__WithClause>?
+    /// See `Statement.held`.
+    var held: [Statement] = []
+    var writes = Writes()
+    /// Names, in lower case, that SQLite may take for a query of a WITH where a table is meant. The translator's own are called q.
+    var shadowed: Set<String> = ["q"]
+    /// How often each table is read.
+    var reads: [String: Int] = [:]
+    /// Those of the innermost query's WINDOW clause.
+    var windows: [String: PgQuery__WindowDef] = [:]
+    /// The clauses of function calls that have been translated, by the call's location.
+    var consumed: [Int32: CallClauses] = [:]
+    var hasVolatileCalls = false
+    var parameterCount = 0
+    /// The translated operands of the outermost expression that is under way. An operand is often looked at for its type first, and
+    /// then translated in another way: without this, each level of nesting would double the work.
+    var operands: [Node: [(expected: PostgresType?, result: Expression)]]?
+    /// Asked now and then whether the client still waits.
+    var isCancelled: () -> Bool = { false }
     /// Of the table that is being created: columns whose values tell its rows apart.
     var newKeys: (table: String, primary: [String], unique: [[String]])?
     /// Tables that are changed, with foreign keys to what is gone.
     lazy var repairs = Removal(self.schema)
     private var depth = 0
+    private var steps = 0
+    private var bytes = 0
 
     struct Relation {
         var name: String
@@ -202,12 +238,30 @@ final class Translator {
 
     /// SQLite takes expressions up to this depth, and so does the thread's stack.
     static let maxDepth = 900
+    /// Several times what the longest text has of expressions, relations and queries.
+    private static let maxSteps = 2_000_000
+    /// Of one expression's SQL, and of all that is produced along the way.
+    private static let maxBytes = 32 << 20
+    private static let maxTotalBytes = 256 << 20
+
+    /// Counts SQL that is produced. What stands twice in its translation grows exponentially where it is nested.
+    func spend(bytes: Int) throws {
+        self.bytes += bytes
+        guard bytes <= Self.maxBytes, self.bytes <= Self.maxTotalBytes else { throw LanguageError.tooComplex }
+    }
+
+    func isVolatile(_ sql: String) -> Bool { self.hasVolatileCalls && Volatile.occurs(in: sql) }
 
     func nested<Result>(_ body: () throws -> Result) throws -> Result {
         self.depth += 1
         defer { self.depth -= 1 }
         guard self.depth <= Self.maxDepth else {
             throw LanguageError("54001", "the statement is nested more than \(Self.maxDepth) levels deep")
+        }
+        self.steps += 1
+        guard self.steps <= Self.maxSteps else { throw LanguageError.tooComplex }
+        if self.steps % 256 == 0, self.isCancelled() {
+            throw LanguageError("57014", "canceling statement due to user request")
         }
         return try body()
     }
@@ -218,6 +272,9 @@ struct Expression {
     var sql: String
     /// Nil: not known, as of a text constant or NULL.
     var type: PostgresType?
+
+    /// It is a column's name, and nothing is computed.
+    var isColumn: Bool { self.sql.utf8.last == UInt8(ascii: "\"") }
 
     init(_ sql: String, _ type: PostgresType?) {
         self.sql = sql

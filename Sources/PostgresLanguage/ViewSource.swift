@@ -1,4 +1,5 @@
 import CPgQuery
+import SQLText
 
 /// A view's query as PostgreSQL has it, for dumps and `pg_get_viewdef`. SQLite keeps it in a comment, beside the text that it runs. It
 /// holds as long as that is the same: where a table or a column is renamed SQLite writes the new name into its own text alone.
@@ -10,22 +11,20 @@ enum ViewSource {
     }
 
     static func note(_ source: String, of query: String) -> String {
-        let escaped = source.replacing("%", with: "%25").replacing("*", with: "%2A")
-        return " \(self.mark)\(self.hash(query)) \(escaped) */"
+        let escaped = source.replacingExactly("%", with: "%25").replacingExactly("*", with: "%2A")
+        return " \(self.mark)\(self.hash(Volatile.unmarked(query))) \(escaped) */"
     }
 
     /// - Returns: the definition without the note, and the query that this holds, if it is still the one that SQLite runs.
     static func taken(from definition: String) -> (definition: String, source: String?) {
-        guard let start = definition.firstRange(of: " " + self.mark),
-            let end = definition[start.upperBound...].firstRange(of: " */")
+        guard let marker = SQLPiece.markers(of: definition).first(where: { $0.startsExactly(with: self.mark) }),
+            case let parts = definition.splitExactly(at: " " + marker, maxSplits: 1), parts.count == 2
         else { return (definition, nil) }
-        let (note, rest) = (definition[start.upperBound..<end.lowerBound], definition[end.upperBound...])
-        let plain = definition[..<start.lowerBound] + rest
-        guard let space = note.firstIndex(of: " "), rest.hasPrefix(" AS "),
-            UInt64(note[..<space]) == self.hash(rest.dropFirst(4))
-        else { return (String(plain), nil) }
-        let source = String(note[note.index(after: space)...])
-        return (String(plain), source.replacing("%2A", with: "*").replacing("%25", with: "%"))
+        let note = String(decoding: marker.utf8.dropFirst(self.mark.utf8.count).dropLast(3), as: UTF8.self)
+            .splitExactly(at: " ", maxSplits: 1)
+        guard note.count == 2, parts[1].startsExactly(with: " AS "), UInt64(note[0]) == self.hash(parts[1].dropFirst(4))
+        else { return (parts.joined(), nil) }
+        return (parts.joined(), note[1].replacingExactly("%2A", with: "*").replacingExactly("%25", with: "%"))
     }
 }
 

@@ -1,4 +1,5 @@
 import Digests
+import SQLText
 
 /// SCRAM-SHA-256 (RFC 5802, RFC 7677): client and server prove to each other that they know the password, and a listener
 /// learns nothing of it.
@@ -20,11 +21,9 @@ extension PostgresSession {
         let length = Int(try reader.int32())
         let clientFirst = String(decoding: try reader.bytes(length), as: UTF8.self)
         // "n,,n=user,r=nonce": no channel binding, as there is no TLS.
-        guard clientFirst.hasPrefix("n,") || clientFirst.hasPrefix("y,"),
-            let bareStart = clientFirst.dropFirst(2).firstIndex(of: ",")
-        else { throw failure }
-        let header = String(clientFirst[...bareStart])
-        let bare = String(clientFirst[clientFirst.index(after: bareStart)...])
+        let parts = clientFirst.splitExactly(at: ",", maxSplits: 2)
+        guard parts.count == 3, parts[0] == "n" || parts[0] == "y" else { throw failure }
+        let (header, bare) = ("\(parts[0]),\(parts[1]),", parts[2])
         guard let clientNonce = Self.attribute("r", of: bare) else { throw failure }
 
         var random = SystemRandomNumberGenerator()
@@ -39,16 +38,19 @@ extension PostgresSession {
 
         let clientFinal = String(decoding: try self.readPassword().body, as: UTF8.self)
         guard let proofText = Self.attribute("p", of: clientFinal), let proof = Base64.decode(proofText),
-            Self.attribute("r", of: clientFinal) == nonce,
+            Self.attribute("r", of: clientFinal)?.isExactly(nonce) ?? false,
             Self.attribute("c", of: clientFinal) == Base64.encode(Array(header.utf8)),
             clientFinal.utf8.count > proofText.utf8.count + 3
         else { throw failure }
-        let withoutProof = String(clientFinal.dropLast(proofText.count + 3))
+        let withoutProof = String(decoding: clientFinal.utf8.dropLast(proofText.utf8.count + 3), as: UTF8.self)
         let message = Array("\(bare),\(serverFirst),\(withoutProof)".utf8)
-        let salted = SHA256.salted(Array(password.utf8), salt: salt, iterations: Self.iterations)
-        let clientKey = HMACSHA256.code(of: Array("Client Key".utf8), key: salted)
-        let signature = HMACSHA256.code(of: message, key: SHA256.digest(of: clientKey))
-        guard areEqualInConstantTime(proof, zip(clientKey, signature).map { $0 ^ $1 }) else { throw failure }
+        let keys = SASLprep.forms(of: password).map { SHA256.salted($0, salt: salt, iterations: Self.iterations) }
+        let proved = keys.filter { salted in
+            let clientKey = HMACSHA256.code(of: Array("Client Key".utf8), key: salted)
+            let signature = HMACSHA256.code(of: message, key: SHA256.digest(of: clientKey))
+            return areEqualInConstantTime(proof, zip(clientKey, signature).map { $0 ^ $1 })
+        }
+        guard let salted = proved.first else { throw failure }
         let serverKey = HMACSHA256.code(of: Array("Server Key".utf8), key: salted)
         self.out.message("R") { buffer in
             buffer.int32(12)
@@ -64,9 +66,9 @@ extension PostgresSession {
         return message
     }
 
-    private static func attribute(_ name: Character, of message: String) -> String? {
-        message.split(separator: ",").first { $0.first == name && $0.dropFirst().first == "=" }.map {
-            String($0.dropFirst(2))
+    private static func attribute(_ name: String, of message: String) -> String? {
+        message.splitExactly(at: ",").first { $0.startsExactly(with: name + "=") }.map {
+            String(scalars: $0.unicodeScalars.dropFirst(2))
         }
     }
 }

@@ -21,7 +21,7 @@ struct BinaryCopyParser {
 
     /// - Parameter take: is given the fields of each row; nil is NULL.
     mutating func add(_ bytes: [UInt8], _ take: ([ArraySlice<UInt8>?]) throws -> Void) throws {
-        guard !self.isEnded else { return }
+        guard !self.isEnded || bytes.isEmpty else { throw Self.wrong("received copy data after EOF marker") }
         self.rest += bytes
         var reader = MessageReader(self.rest)
         var place = 0
@@ -42,13 +42,15 @@ struct BinaryCopyParser {
         }
         while case .some(let row) = try Self.row(&reader, of: self.rest.count) {
             guard case .fields(let fields) = row else {
-                self.isEnded = true
+                guard reader.isAtEnd else { throw Self.wrong("received copy data after EOF marker") }
+                (self.isEnded, place) = (true, reader.place)
                 break
             }
             try take(fields)
             place = reader.place
         }
         self.rest.removeSubrange(..<place)
+        guard self.rest.count <= CopyFormat.maxRowBytes else { throw CopyFormat.rowTooLong }
     }
 
     func finish() throws {
@@ -66,11 +68,13 @@ struct BinaryCopyParser {
     private static func row(_ reader: inout MessageReader, of count: Int) throws -> Row? {
         guard count - reader.place >= 2 else { return nil }
         let number = Int(try reader.int16())
-        guard number >= 0 else { return .end }
+        guard number != -1 else { return .end }
+        guard number >= 0 else { throw self.wrong("invalid row field count") }
         var fields: [ArraySlice<UInt8>?] = []
         for _ in 0..<number {
             guard count - reader.place >= 4 else { return nil }
             let length = Int(try reader.int32())
+            guard length >= -1 else { throw self.wrong("invalid field size") }
             guard length >= 0 else {
                 fields.append(nil)
                 continue

@@ -1,3 +1,4 @@
+import Database
 import Glibc
 import Synchronization
 import TLS
@@ -30,6 +31,15 @@ final class ClientStream: @unchecked Sendable {
 
     /// The connection has ended.
     struct Closed: Error {}
+
+    /// What is left for a client that has not logged in yet.
+    struct Allowance {
+        var end: Deadline
+        var bytes: Int
+    }
+
+    /// Nil: no limit. Beyond it, reading throws.
+    var allowance: Allowance?
 
     /// Waits for one.
     func byte() throws -> UInt8 {
@@ -82,15 +92,29 @@ final class ClientStream: @unchecked Sendable {
 
     /// - Returns: 0 where the time is over first.
     private func receive(into room: UnsafeMutableRawBufferPointer, within limit: Int) throws -> Int {
-        if limit > 0 { self.limit = limit }
         while true {
-            let count = recv(self.socket, room.baseAddress, room.count, 0)
-            if count > 0 { return count }
+            let patience = try self.patience()
+            let wait = limit > 0 && patience > 0 ? min(limit, patience) : max(limit, patience)
+            if wait > 0 { self.limit = wait }
+            let count = recv(self.socket, room.baseAddress, min(room.count, self.allowance?.bytes ?? .max), 0)
+            if count > 0 {
+                self.allowance?.bytes -= count
+                return count
+            }
             guard count < 0, errno == EINTR || errno == EAGAIN else { throw Closed() }
             guard errno == EAGAIN else { continue }
-            if limit > 0 { return 0 }
+            if limit > 0, wait == limit { return 0 }
             self.limit = 0
         }
+    }
+
+    /// The milliseconds that are left of the allowance; 0 if there is none.
+    private func patience() throws -> Int {
+        guard let allowance else { return 0 }
+        guard allowance.bytes > 0 else { throw ProtocolViolation(message: "too much data before authentication") }
+        let now = Deadline.now
+        guard now < allowance.end else { throw PostgresError("57014", "canceling authentication due to timeout") }
+        return Int((allowance.end.nanoseconds - now.nanoseconds) / 1_000_000) + 1
     }
 
     /// What the socket waits for at most. Left as it was where none is wanted, until it strikes: messages of transactions, which

@@ -1,5 +1,6 @@
 import Database
 import PostgresLanguage
+import SQLText
 
 /// Arrays. They are kept in PostgreSQL's text form; SQLite's JSON functions take them apart.
 extension Functions {
@@ -86,12 +87,14 @@ extension Functions {
             return .text("[" + rows.joined(separator: ",") + "]")
         }
         try self.strict(connection, "pg_array_contains", 2) { arguments in
-            let whole = Set(try Self.items(arguments[0]))
-            return .integer(try Self.items(arguments[1]).allSatisfy { $0 != nil && whole.contains($0) } ? 1 : 0)
+            let whole = Set(try Self.items(arguments[0]).compactMap { $0.map(ExactText.init) })
+            return .integer(
+                try Self.items(arguments[1]).allSatisfy { $0.map { whole.contains(ExactText($0)) } ?? false } ? 1 : 0)
         }
         try self.strict(connection, "pg_overlaps", 2) { arguments in
-            let whole = Set(try Self.items(arguments[0]))
-            return .integer(try Self.items(arguments[1]).contains { $0 != nil && whole.contains($0) } ? 1 : 0)
+            let whole = Set(try Self.items(arguments[0]).compactMap { $0.map(ExactText.init) })
+            return .integer(
+                try Self.items(arguments[1]).contains { $0.map { whole.contains(ExactText($0)) } ?? false } ? 1 : 0)
         }
         try self.addArraySearch(connection)
     }
@@ -99,6 +102,9 @@ extension Functions {
     /// NULL is found, too.
     private func addArraySearch(_ connection: SQLiteConnection) throws {
         func wanted(_ value: SQLValue) -> String? { WireValue.text(value, as: .text) }
+        func isSame(_ item: String?, _ value: SQLValue) -> Bool {
+            item.map(ExactText.init) == wanted(value).map(ExactText.init)
+        }
         func define(_ name: String, atLeast count: Int, _ body: @escaping ([String?], [SQLValue]) throws -> SQLValue)
             throws
         {
@@ -107,18 +113,18 @@ extension Functions {
             }
         }
         try define("array_remove", atLeast: 2) { items, arguments in
-            .text(ArrayText.encode(items.filter { $0 != wanted(arguments[1]) }))
+            .text(ArrayText.encode(items.filter { !isSame($0, arguments[1]) }))
         }
         try define("array_replace", atLeast: 3) { items, arguments in
-            .text(ArrayText.encode(items.map { $0 == wanted(arguments[1]) ? wanted(arguments[2]) : $0 }))
+            .text(ArrayText.encode(items.map { isSame($0, arguments[1]) ? wanted(arguments[2]) : $0 }))
         }
         try define("array_position", atLeast: 2) { items, arguments in
             let start = arguments.count > 2 ? max(1, Self.integer(arguments[2])) : 1
-            let place = items.indices.dropFirst(start - 1).first { items[$0] == wanted(arguments[1]) }
+            let place = items.indices.dropFirst(start - 1).first { isSame(items[$0], arguments[1]) }
             return place.map { .integer(Int64($0) + 1) } ?? .null
         }
         try define("array_positions", atLeast: 2) { items, arguments in
-            .text(ArrayText.encode(items.indices.filter { items[$0] == wanted(arguments[1]) }.map { "\($0 + 1)" }))
+            .text(ArrayText.encode(items.indices.filter { isSame(items[$0], arguments[1]) }.map { "\($0 + 1)" }))
         }
         try define("trim_array", atLeast: 2) { items, arguments in
             let count = Self.integer(arguments[1])
@@ -133,14 +139,8 @@ extension Functions {
             let none = arguments.count > 2 ? wanted(arguments[2]) : nil
             guard !text.isEmpty else { return .text("{}") }
             // Without a separator each character is one.
-            let parts =
-                switch wanted(arguments[1]) {
-                case nil: text.map { String($0) }
-                case "": [text]
-                case let separator?:
-                    text.split(separator: separator, omittingEmptySubsequences: false).map { String($0) }
-                }
-            return .text(ArrayText.encode(parts.map { none != nil && $0 == none ? nil : $0 }))
+            let parts = wanted(arguments[1]).map { text.splitExactly(at: $0) } ?? text.unicodeScalars.map { String($0) }
+            return .text(ArrayText.encode(parts.map { none?.isExactly($0) ?? false ? nil : $0 }))
         }
     }
 

@@ -22,8 +22,8 @@ extension Functions {
             if form == "text" || form == "bytea" { rows.removeAll { $0[2] == .null } }
             if flags[0] == "D" {
                 // PostgreSQL sorts them to find those that are alike.
-                var seen: Set<String> = []
-                rows = rows.filter { seen.insert("\(key($0[2]))").inserted }
+                var seen: Set<SQLValue> = []
+                rows = rows.filter { seen.insert(key($0[2])).inserted }
                 if flags.count == 1 { rows.sort { Self.isBefore(key($0[2]), key($1[2]), "a") ?? false } }
             }
             if flags.count > 1 {

@@ -1,28 +1,9 @@
 import Database
 import PostgresLanguage
+import SQLText
 
 /// What SQLite's JSON functions lack.
 extension Functions {
-    /// All rows of a statement as arrays in an array.
-    static func rows(of statement: SQLiteStatement) throws -> String {
-        var out = "["
-        while try statement.step() {
-            guard out.utf8.count < 64 << 20 else { throw PostgresError("54000", "a change in WITH returns too much") }
-            let values = try (0..<statement.columnCount).map { column in
-                switch statement[column: column] {
-                case .null: "null"
-                case .integer(let value): "\(value)"
-                // JSON has no infinity, but SQLite reads a number that is too large as one.
-                case .real(let value): value.isInfinite ? (value < 0 ? "-9e999" : "9e999") : "\(value)"
-                case .text(let value): self.jsonString(value)
-                case .blob: throw PostgresError("0A000", "bytea that a change in WITH returns is not supported")
-                }
-            }
-            out += (out.utf8.count > 1 ? ",[" : "[") + values.joined(separator: ",") + "]"
-        }
-        return out + "]"
-    }
-
     func addJSON(_ connection: SQLiteConnection) throws {
         try self.addJSONAccess(connection)
         try self.addJSONChanges(connection)
@@ -132,10 +113,10 @@ extension Functions {
         }
         try self.strict(connection, "pg_json_has", 2) { arguments in
             let (whole, key) = (slice(arguments[0]), Self.text(arguments[1]))
+            func isKey(_ part: JSONSlice) -> Bool { part.kind == "string" && part.text?.isExactly(key) ?? false }
             let isThere =
                 whole.isArray
-                ? whole.elements.contains { $0.kind == "string" && $0.text == key }
-                : whole.member(key) != nil || whole.kind == "string" && whole.text == key
+                ? whole.elements.contains(where: isKey) : whole.member(key) != nil || isKey(whole)
             return .integer(isThere ? 1 : 0)
         }
         // As SQLite's `json_each` takes it: `[[name, JSON text, text], …]`.

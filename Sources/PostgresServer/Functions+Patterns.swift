@@ -1,12 +1,13 @@
 import Database
 import PostgresLanguage
+import SQLText
 
 /// Compiled patterns of one connection: a statement uses the same for each row.
 final class Patterns {
-    private var known: [String: Pattern] = [:]
+    private var known: [ExactText: Pattern] = [:]
 
     func compiled(_ text: String, flags: String = "") throws -> Pattern {
-        let key = flags + "/" + text
+        let key = ExactText(flags + "/" + text)
         if let pattern = self.known[key] { return pattern }
         let pattern = try Pattern(text, flags: flags)
         if self.known.count >= 64 { self.known = [:] }
@@ -33,8 +34,11 @@ extension Functions {
             guard let match = try patterns.compiled(Self.text(arguments[1])).match(in: subject) else { return .null }
             return match[match.count > 1 ? 1 : 0].map { .text(text(subject[$0])) } ?? .null
         }
-        func parts(_ match: [Range<Int>?], of subject: [UInt8]) -> String {
-            ArrayText.encode((match.count > 1 ? match.dropFirst() : match[...]).map { $0.map { text(subject[$0]) } })
+        func parts(_ match: [Range<Int>?], of subject: [UInt8]) throws -> String {
+            // Groups may nest, and each have the whole text.
+            let groups = match.count > 1 ? match.dropFirst() : match[...]
+            try Self.checkLength(groups.reduce(0) { $0 + ($1?.count ?? 0) })
+            return ArrayText.encode(groups.map { $0.map { text(subject[$0]) } })
         }
         try self.strict(connection, "pg_match", nil, atLeast: 2) { arguments in
             let subject = bytes(arguments[0])
@@ -43,25 +47,31 @@ extension Functions {
                 throw FunctionError("22023", "regexp_match() does not support the \"global\" option")
             }
             let pattern = try patterns.compiled(Self.text(arguments[1]), flags: flags)
-            return try pattern.match(in: subject).map { .text(parts($0, of: subject)) } ?? .null
+            return try pattern.match(in: subject).map { .text(try parts($0, of: subject)) } ?? .null
         }
         // The rows of `regexp_matches`, as a JSON array.
         try self.strict(connection, "pg_match_rows", nil, atLeast: 2) { arguments in
             let subject = bytes(arguments[0])
             let flags = arguments.count > 2 ? Self.text(arguments[2]) : ""
-            let found = try patterns.compiled(Self.text(arguments[1]), flags: flags).matches(
-                in: subject, atMost: flags.contains("g") ? .max : 1, isCancelled: isCancelled)
-            return .text("[" + found.map { Self.jsonString(parts($0, of: subject)) }.joined(separator: ",") + "]")
+            var rows = ""
+            try patterns.compiled(Self.text(arguments[1]), flags: flags).matches(
+                in: subject, atMost: flags.contains("g") ? .max : 1, isCancelled: isCancelled
+            ) { match, number in
+                rows += (number > 1 ? "," : "") + Self.jsonString(try parts(match, of: subject))
+                try Self.checkLength(rows.utf8.count)
+            }
+            return .text("[\(rows)]")
         }
         try self.strict(connection, "regexp_split_to_array", nil, atLeast: 2) { arguments in
             let subject = bytes(arguments[0])
             let flags = arguments.count > 2 ? Self.text(arguments[2]) : ""
             var (parts, end) = ([String?](), 0)
             let pattern = try patterns.compiled(Self.text(arguments[1]), flags: flags)
-            for match in try pattern.matches(in: subject, isCancelled: isCancelled) {
+            try pattern.matches(in: subject, isCancelled: isCancelled) { match, _ in
                 let all = match[0]!
                 // One without any character is none at the ends, nor right behind another.
-                guard !all.isEmpty || all.lowerBound > end && all.lowerBound < subject.count else { continue }
+                guard !all.isEmpty || all.lowerBound > end && all.lowerBound < subject.count else { return }
+                try Self.checkLength(parts.count * MemoryLayout<String?>.stride)
                 parts.append(text(subject[end..<all.lowerBound]))
                 end = all.upperBound
             }
@@ -85,7 +95,7 @@ extension Functions {
             let text = Self.text(arguments[0])
             return Search(
                 subject: Array(text.utf8), pattern: try patterns.compiled(Self.text(arguments[1]), flags: flags),
-                start: text.prefix(start - 1).utf8.count)
+                start: text.unicodeScalars.prefix(start - 1).reduce(0) { $0 + UTF8.width($1) })
         }
         func number(_ arguments: [SQLValue], _ index: Int, else other: Int) -> Int {
             arguments.count > index ? Self.integer(arguments[index]) : other
@@ -100,10 +110,12 @@ extension Functions {
         /// The part that a match, or one of its groups, covers.
         func found(_ search: Search, number: Int, group: Int) throws -> Range<Int>? {
             guard number > 0, group >= 0 else { throw FunctionError("22023", "invalid value for parameter \"n\"") }
-            let matches = try search.pattern.matches(
-                in: search.subject, from: search.start, atMost: number, isCancelled: isCancelled)
-            guard matches.count == number, group < matches[number - 1].count else { return nil }
-            return matches[number - 1][group]
+            var range: Range<Int>?
+            try search.pattern.matches(in: search.subject, from: search.start, atMost: number, isCancelled: isCancelled)
+            {
+                if $1 == number, group < $0.count { range = $0[group] }
+            }
+            return range
         }
         // Text, pattern, replacement; then flags, or a place, the number of a match and flags.
         try self.strict(connection, "regexp_replace", nil, atLeast: 3) { arguments in
@@ -122,7 +134,7 @@ extension Functions {
             let search = try search(arguments, from: number(arguments, 2, else: 1), flags: flags(arguments, 3))
             return .integer(
                 Int64(
-                    try search.pattern.matches(in: search.subject, from: search.start, isCancelled: isCancelled).count))
+                    try search.pattern.matches(in: search.subject, from: search.start, isCancelled: isCancelled)))
         }
         try self.strict(connection, "regexp_like", nil, atLeast: 2) { arguments in
             let search = try search(arguments, from: 1, flags: flags(arguments, 2))
@@ -138,7 +150,7 @@ extension Functions {
             let range = try found(search, number: number(arguments, 3, else: 1), group: number(arguments, 6, else: 0))
             guard let range else { return .integer(0) }
             let place = number(arguments, 4, else: 0) == 0 ? range.lowerBound : range.upperBound
-            return .integer(Int64(String(decoding: search.subject[..<place], as: UTF8.self).count + 1))
+            return .integer(Int64(String(decoding: search.subject[..<place], as: UTF8.self).unicodeScalars.count + 1))
         }
     }
 }

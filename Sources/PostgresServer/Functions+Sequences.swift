@@ -1,5 +1,6 @@
 import Database
 import PostgresLanguage
+import SQLText
 
 /// Numbers that a client has drawn in this session.
 struct DrawnNumbers {
@@ -62,7 +63,8 @@ extension Functions {
                     .text(NumberSequence.name(table, column)),
                 ], connection)
             guard case .text(let name) = found.first?.first else { return .null }
-            return .text(QualifiedName.parts(name).schema == "public" ? "public.\(name)" : name)
+            let (schema, plain) = QualifiedName.parts(name)
+            return .text("\(identifier(schema)).\(identifier(plain))")
         }
         try self.strict(connection, "pg_relation", 1) { .text(NumberSequence.relation(Self.text($0[0]))) }
         // For the catalog: its limits, whose number it is, and how closely.
@@ -81,7 +83,7 @@ extension Functions {
             let owner = NumberSequence.owner(in: Self.text(definition))
             let query = """
                 SELECT json_array(start_value, min_value, max_value, increment_by, cycle, CASE WHEN is_called THEN last_value \
-                END, ?1, ?2, 'a') FROM \(quoted(name))
+                END, ?1, ?2, 'a') FROM \(SQLText.quoted(name))
                 """
             let names = [owner?.table, owner?.column].map { $0.map { SQLValue.text($0) } ?? .null }
             return try Self.rows(query, names, connection).first?.first ?? .null
@@ -100,8 +102,8 @@ extension Functions {
 
     private static func isSequence(_ name: String, _ connection: SQLiteConnection) throws -> Bool {
         let found = try self.rows(
-            "SELECT 1 FROM main.sqlite_schema WHERE type = 'table' AND name = ?1 AND instr(sql, ?2)",
-            [.text(name), .text(NumberSequence.mark)], connection)
+            "SELECT 1 FROM main.sqlite_schema WHERE type = 'table' AND name = ?1 AND \(NumberSequence.isMarked)",
+            [.text(name)], connection)
         return !found.isEmpty
     }
 
@@ -127,7 +129,7 @@ extension Functions {
             return 1
         }
         let row = try self.rows(
-            "SELECT last_value, is_called, increment_by, min_value, max_value, cycle FROM \(quoted(name))", [],
+            "SELECT last_value, is_called, increment_by, min_value, max_value, cycle FROM \(SQLText.quoted(name))", [],
             connection)
         let numbers = (row.first ?? []).map { value in if case .integer(let value) = value { value } else { Int64(0) } }
         guard numbers.count == 6 else { throw FunctionError("55000", "sequence \"\(name)\" has no row") }
@@ -145,7 +147,7 @@ extension Functions {
             }
         }
         _ = try self.rows(
-            "UPDATE \(quoted(name)) SET last_value = ?1, is_called = 1", [.integer(number)], connection)
+            "UPDATE \(SQLText.quoted(name)) SET last_value = ?1, is_called = 1", [.integer(number)], connection)
         return number
     }
 
@@ -166,7 +168,7 @@ extension Functions {
         let bound: SQLValue = number.map { .integer($0) } ?? .null
         let changed = try self.rows(
             """
-            UPDATE \(quoted(name)) SET last_value = coalesce(?1, start_value), is_called = ?2 \
+            UPDATE \(SQLText.quoted(name)) SET last_value = coalesce(?1, start_value), is_called = ?2 \
             WHERE coalesce(?1, start_value) BETWEEN min_value AND max_value RETURNING last_value
             """, [bound, .integer(isCalled ? 1 : 0)], connection)
         guard let value = changed.first?.first else {

@@ -1,5 +1,6 @@
 import Database
 import PostgresLanguage
+import SQLText
 
 /// Texts.
 extension Functions {
@@ -15,12 +16,12 @@ extension Functions {
                         arguments.dropFirst().filter { $0 != .null }.map(Self.text), by: Self.text(arguments[0])))
         }
         try self.strict(connection, "left", 2) { arguments in
-            let (text, count) = (Self.text(arguments[0]), Self.integer(arguments[1]))
-            return .text(String(count >= 0 ? text.prefix(count) : text.dropLast(-count)))
+            let (text, count) = (Self.text(arguments[0]).unicodeScalars, Self.integer(arguments[1]))
+            return .text(String(scalars: count >= 0 ? text.prefix(count) : text.dropLast(-count)))
         }
         try self.strict(connection, "right", 2) { arguments in
-            let (text, count) = (Self.text(arguments[0]), Self.integer(arguments[1]))
-            return .text(String(count >= 0 ? text.suffix(count) : text.dropFirst(-count)))
+            let (text, count) = (Self.text(arguments[0]).unicodeScalars, Self.integer(arguments[1]))
+            return .text(String(scalars: count >= 0 ? text.suffix(count) : text.dropFirst(-count)))
         }
         try self.strict(connection, "repeat", 2) { arguments in
             let (text, count) = (Self.text(arguments[0]), max(0, Self.integer(arguments[1])))
@@ -28,11 +29,11 @@ extension Functions {
             try Self.checkLength(text.utf8.count * count)
             return .text(String(repeating: text, count: count))
         }
-        try self.strict(connection, "reverse", 1) { .text(String(Self.text($0[0]).reversed())) }
+        try self.strict(connection, "reverse", 1) { .text(String(scalars: Self.text($0[0]).unicodeScalars.reversed())) }
         try self.strict(connection, "initcap", 1) { arguments in
             var isFirst = true
             return .text(
-                Self.text(arguments[0]).reduce(into: "") { out, character in
+                Self.text(arguments[0]).unicodeScalars.lazy.map { Character($0) }.reduce(into: "") { out, character in
                     out += isFirst ? character.uppercased() : character.lowercased()
                     isFirst = !character.isLetter && !character.isNumber
                 })
@@ -42,10 +43,12 @@ extension Functions {
                 let (text, length) = (Self.text(arguments[0]), max(0, Self.integer(arguments[1])))
                 guard length <= 64 << 20 else { throw FunctionError("54000", "requested length too large") }
                 let fill = arguments.count > 2 ? Self.text(arguments[2]) : " "
-                guard text.count < length, !fill.isEmpty else { return .text(String(text.prefix(length))) }
-                let missing = length - text.count
-                try Self.checkLength(fill.utf8.count * (missing / fill.count))
-                let padding = String(String(repeating: fill, count: missing / fill.count + 1).prefix(missing))
+                let (missing, width) = (length - text.unicodeScalars.count, fill.unicodeScalars.count)
+                guard missing > 0, width > 0 else { return .text(String(scalars: text.unicodeScalars.prefix(length))) }
+                try Self.checkLength(fill.utf8.count * (missing / width))
+                let padding =
+                    String(repeating: fill, count: missing / width)
+                    + String(scalars: fill.unicodeScalars.prefix(missing % width))
                 return .text(isLeft ? padding + text : text + padding)
             }
         }
@@ -54,10 +57,9 @@ extension Functions {
                 Self.text(arguments[0]), Self.text(arguments[1]), Self.integer(arguments[2])
             )
             guard index != 0 else { throw FunctionError("22023", "field position must not be zero") }
-            let parts =
-                separator.isEmpty ? [text[...]] : text.split(separator: separator, omittingEmptySubsequences: false)
+            let parts = text.splitExactly(at: separator)
             let place = index > 0 ? index - 1 : parts.count + index
-            return .text(parts.indices.contains(place) ? String(parts[place]) : "")
+            return .text(parts.indices.contains(place) ? parts[place] : "")
         }
         try self.strict(connection, "chr", 1) { arguments in
             let code = Self.integer(arguments[0])
@@ -71,15 +73,16 @@ extension Functions {
         try self.strict(connection, "quote_ident", 1) { .text(identifier(Self.text($0[0]))) }
         try self.strict(connection, "quote_literal", 1) { .text(Self.constant(Self.text($0[0]))) }
         try self.strict(connection, "translate", 3) { arguments in
-            let to = Array(Self.text(arguments[2]))
+            let to = Array(Self.text(arguments[2]).unicodeScalars)
             // The first of equal ones counts.
             let places = Dictionary(
-                Self.text(arguments[1]).enumerated().map { ($1, $0) }, uniquingKeysWith: { first, _ in first })
+                Self.text(arguments[1]).unicodeScalars.enumerated().map { ($1, $0) },
+                uniquingKeysWith: { first, _ in first })
             return .text(
-                try Self.text(arguments[0]).reduce(into: "") { out, character in
+                try Self.text(arguments[0]).unicodeScalars.reduce(into: "") { out, scalar in
                     try Self.checkLength(out.utf8.count)
-                    guard let place = places[character] else { return out.append(character) }
-                    if place < to.count { out.append(to[place]) }
+                    guard let place = places[scalar] else { return out.unicodeScalars.append(scalar) }
+                    if place < to.count { out.unicodeScalars.append(to[place]) }
                 })
         }
         // Characters, or bytes, from a place on, which may lie before the first.
@@ -95,7 +98,7 @@ extension Functions {
             let first = max(1, start)
             let count = max(0, end - first)
             if case .blob(let bytes) = arguments[0] { return .blob(Array(bytes.dropFirst(first - 1).prefix(count))) }
-            return .text(String(Self.text(arguments[0]).dropFirst(first - 1).prefix(count)))
+            return .text(String(scalars: Self.text(arguments[0]).unicodeScalars.dropFirst(first - 1).prefix(count)))
         }
         try connection.define("pg_format", atLeast: 1) { arguments in
             guard arguments[0] != .null else { return .null }
@@ -115,13 +118,13 @@ extension Functions {
 
     /// A constant as PostgreSQL reads it whatever it is told of backslashes.
     private static func constant(_ text: String) -> String {
-        text.contains("\\")
-            ? "E" + literal(text.replacing("\\", with: "\\\\")) : literal(text)
+        text.containsExactly("\\")
+            ? "E" + literal(text.replacingExactly("\\", with: "\\\\")) : literal(text)
     }
 
     /// `format`: %s as it is, %I as a name, %L as a constant; `%2$s` the second argument, `%-10s` ten characters wide.
     private static func format(_ pattern: String, _ arguments: [SQLValue]) throws -> String {
-        var (out, rest, next) = ("", pattern[...], 0)
+        var (out, rest, next) = ("", pattern.unicodeScalars[...], 0)
         func argument() throws -> SQLValue {
             guard arguments.indices.contains(next) else {
                 throw FunctionError("22023", "too few arguments for format()")
@@ -131,7 +134,7 @@ extension Functions {
         }
         /// `2$`, which stands before what it is for.
         func place() throws {
-            let digits = rest.prefix { $0.isNumber }
+            let digits = String(scalars: rest.prefix { ("0"..."9").contains($0) })
             guard let place = Int(digits), rest.dropFirst(digits.count).first == "$" else { return }
             guard place > 0 else {
                 throw FunctionError("22023", "format specifies argument 0, but arguments are numbered from 1")
@@ -140,7 +143,7 @@ extension Functions {
         }
         while let character = rest.popFirst() {
             guard character == "%" else {
-                out.append(character)
+                out.unicodeScalars.append(character)
                 continue
             }
             if rest.first == "%" {
@@ -158,14 +161,14 @@ extension Functions {
                 width = Int(self.text(try argument())) ?? 0
                 (isLeft, width) = (isLeft || width < 0, Int(clamping: width.magnitude))
             } else {
-                let digits = rest.prefix { $0.isNumber }
+                let digits = String(scalars: rest.prefix { ("0"..."9").contains($0) })
                 (width, rest) = (Int(digits) ?? 0, rest.dropFirst(digits.count))
             }
             guard width <= 64 << 20 else { throw FunctionError("22003", "number is out of range") }
             guard let kind = rest.popFirst() else {
                 throw FunctionError("22023", "unterminated format() type specifier")
             }
-            guard "sIL".contains(kind) else {
+            guard "sIL".unicodeScalars.contains(kind) else {
                 throw FunctionError("22023", "unrecognized format() type specifier \"\(kind)\"")
             }
             let value = try argument()
@@ -179,7 +182,7 @@ extension Functions {
                 text = identifier(self.text(value))
             default: text = value == .null ? "NULL" : self.constant(self.text(value))
             }
-            let blanks = String(repeating: " ", count: max(0, width - text.count))
+            let blanks = String(repeating: " ", count: max(0, width - text.unicodeScalars.count))
             out += isLeft ? text + blanks : blanks + text
             try self.checkLength(out.utf8.count)
         }

@@ -30,6 +30,7 @@ struct Functions {
         try self.addCatalog(connection)
         try self.addSequences(connection)
         try self.addLocks(connection)
+        try self.addHeldRows(connection)
         let facts = self.facts
         try connection.define("pg_notify", arguments: 2, isConstant: false) { arguments in
             do {
@@ -43,10 +44,6 @@ struct Functions {
     private func addCatalog(_ connection: SQLiteConnection) throws {
         let (facts, databases) = (self.facts, self.databases)
         try connection.define("pg_database_name", arguments: 0) { _ in .text(facts.database) }
-        try connection.define("pg_changed", arguments: 1, isConstant: false) { arguments in
-            let place = Self.integer(arguments[0])
-            return facts.changed.indices.contains(place) ? .text(facts.changed[place]) : .null
-        }
         try connection.define("pg_user_name", arguments: 0) { _ in .text(facts.user) }
         try connection.define("pg_database_names", arguments: 0, isConstant: false) { _ in
             .text("[" + databases().map(Self.jsonString).joined(separator: ",") + "]")
@@ -274,18 +271,5 @@ struct Functions {
         }
     }
 
-    static func jsonString(_ text: String) -> String {
-        var out = "\""
-        for scalar in text.unicodeScalars {
-            switch scalar {
-            case "\"": out += "\\\""
-            case "\\": out += "\\\\"
-            case _ where scalar.value < 32:
-                let digits = String(scalar.value, radix: 16)
-                out += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-            default: out.unicodeScalars.append(scalar)
-            }
-        }
-        return out + "\""
-    }
+    static func jsonString(_ text: String) -> String { JSONDocument.quoted(text) }
 }

@@ -55,8 +55,9 @@ struct MessageReader {
 
     static func text(_ bytes: ArraySlice<UInt8>) throws -> String {
         // As names and numbers are, in each message: validating is slow.
-        if bytes.allSatisfy({ $0 < 0x80 }) { return String(decoding: bytes, as: UTF8.self) }
-        guard let text = String(validating: bytes, as: UTF8.self) else {
+        if bytes.allSatisfy({ $0 < 0x80 && $0 != 0 }) { return String(decoding: bytes, as: UTF8.self) }
+        // SQLite's functions would take a zero byte for the end of the text.
+        guard !bytes.contains(0), let text = String(validating: bytes, as: UTF8.self) else {
             throw PostgresError("22021", "invalid byte sequence for encoding \"UTF8\"")
         }
         return text
@@ -99,7 +100,10 @@ struct MessageBuffer {
         withUnsafeBytes(of: value.bigEndian) { self.bytes.append(contentsOf: $0) }
     }
     mutating func string(_ value: String) {
+        let start = self.bytes.count
         self.bytes.append(contentsOf: value.utf8)
+        // An error may quote a value with a zero byte, after which the client would read the rest as further fields.
+        for place in start..<self.bytes.count where self.bytes[place] == 0 { self.bytes[place] = UInt8(ascii: "?") }
         self.bytes.append(0)
     }
     mutating func raw(_ value: some Sequence<UInt8>) { self.bytes.append(contentsOf: value) }

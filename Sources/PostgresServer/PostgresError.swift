@@ -10,6 +10,8 @@ struct PostgresError: Error {
     var hint: String?
     /// In characters of the statement's text, from 1.
     var position: Int?
+    /// Where it happened: the line of a COPY.
+    var context: String?
     var table: String?
     var column: String?
     var constraint: String?
@@ -212,7 +214,9 @@ struct PostgresError: Error {
                     "42P10", "there is no unique or exclusion constraint matching the ON CONFLICT specification")
             } else if text.hasSuffix("because it is a view") {
                 self.init("55000", text, hint: "Change the table that it reads, or give it an INSTEAD OF trigger.")
-            } else if text.hasSuffix(" already exists") {
+            } else if text == "parser stack overflow" || text.hasPrefix("Expression tree is too large") {
+                self.init("54001", "the statement is nested too deeply")
+            } else if text.hasPrefix("there is already ") || text.hasSuffix(" already exists") {
                 self.init("42P07", text.hasPrefix("table ") ? "relation \(text.dropFirst(6))" : text)
             } else if text.contains("syntax error") || text.contains("incomplete input") {
                 self.init("42601", text, position: error.offset >= 0 ? Int(error.offset) + 1 : nil)
@@ -236,6 +240,7 @@ struct PostgresError: Error {
             field("D", self.detail)
             field("H", self.hint)
             field("P", self.position.map { "\($0)" })
+            field("W", self.context)
             let table = self.table.map(QualifiedName.parts)
             field("s", table?.schema)
             field("t", table?.name)

@@ -19,6 +19,8 @@ package final class PostgresServer: Sendable {
         /// Nil: clients speak plain text.
         package var tls: ServerTLS?
         package var maxClients = 1000
+        /// How long a client has to log in, from when it connects.
+        package var loginMilliseconds = 60_000
 
         package init(host: String, port: Int, password: String? = nil) {
             self.host = host

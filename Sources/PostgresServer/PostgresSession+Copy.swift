@@ -1,61 +1,34 @@
 import Database
 import PostgresLanguage
+import SQLText
 
 /// COPY … FROM STDIN and TO STDOUT, as text, CSV and in binary.
 extension PostgresSession {
-    private struct Format {
-        var isCSV = false
-        var isBinary = false
-        var delimiter = UInt8(ascii: "\t")
-        var null = "\\N"
-        var hasHeader = false
-
-        init(_ options: [String: String]) throws {
-            let format = options["format"]?.lowercased() ?? (options["csv"] != nil ? "csv" : "text")
-            guard ["text", "csv", "binary"].contains(format) else {
-                throw PostgresError("22023", "COPY format \"\(format)\" not recognized")
-            }
-            let known: Set<String> = ["format", "csv", "delimiter", "null", "header", "encoding", "freeze"]
-            if let other = options.first(where: { !known.contains($0.key) && !($0.key == "quote" && $0.value == "\"") })
-            {
-                throw PostgresError("0A000", "COPY with \(other.key) is not supported")
-            }
-            self.isCSV = format == "csv"
-            self.isBinary = format == "binary"
-            if self.isCSV { (self.delimiter, self.null) = (UInt8(ascii: ","), "") }
-            if let delimiter = options["delimiter"] {
-                guard delimiter.utf8.count == 1 else {
-                    throw PostgresError("0A000", "COPY delimiter must be a single one-byte character")
-                }
-                self.delimiter = delimiter.utf8.first!
-            }
-            self.null = options["null"] ?? self.null
-            self.hasHeader = !["false", "off", "0", nil].contains(options["header"])
-        }
-    }
-
     func copy(_ prepared: Prepared, isFrom: Bool) throws {
         guard case .copy(let copy) = try self.begin(prepared, writes: isFrom).statement.action else { return }
-        let format = try Format(copy.options)
+        let format = try CopyFormat(copy.options)
         let columns = copy.columns.map { ($0.name, $0.type ?? .text) }
         if copy.isFrom {
-            try self.copyIn(copy.sql, columns, format)
+            try self.copyIn(copy.sql, into: copy.table, columns, format)
         } else {
             try self.copyOut(copy.sql, columns, format)
         }
     }
 
-    private func announce(_ kind: Unicode.Scalar, _ count: Int, _ format: Format) {
+    private func announce(_ kind: Unicode.Scalar, _ count: Int, _ format: CopyFormat) {
         self.out.message(kind) { buffer in
-            buffer.byte(format.isBinary ? 1 : 0)
+            buffer.byte(format.kind == .binary ? 1 : 0)
             buffer.int16(Int16(count))
-            for _ in 0..<count { buffer.int16(format.isBinary ? 1 : 0) }
+            for _ in 0..<count { buffer.int16(format.kind == .binary ? 1 : 0) }
         }
     }
 
     // MARK: Out
 
-    private func copyOut(_ text: String, _ columns: [(String, PostgresType)], _ format: Format) throws {
+    private func copyOut(_ text: String, _ columns: [(String, PostgresType)], _ format: CopyFormat) throws {
+        guard format.header != .matching else {
+            throw PostgresError("0A000", "cannot use \"match\" with HEADER in COPY TO")
+        }
         guard let statement = try self.sql.statement(text) else { return }
         defer { statement.reset() }
         let types = (0..<statement.columnCount).map { index in
@@ -64,7 +37,7 @@ extension PostgresSession {
         }
         self.announce("H", types.count, format)
         var rows = 0
-        guard !format.isBinary else {
+        guard format.kind != .binary else {
             self.out.message("d", BinaryCopyParser.begin)
             while try statement.step() {
                 try self.out.message("d") { buffer in
@@ -80,17 +53,8 @@ extension PostgresSession {
             self.out.message("c")
             return self.complete("COPY \(rows)")
         }
-        func line(_ fields: [String?]) {
-            let text = fields.map { field in
-                guard let field else { return format.null }
-                return format.isCSV ? Self.csv(field, format) : Self.escaped(field, format)
-            }.joined(separator: String(UnicodeScalar(format.delimiter)))
-            self.out.message("d") { buffer in
-                buffer.raw(text.utf8)
-                buffer.byte(10)
-            }
-        }
-        if format.hasHeader { line((0..<types.count).map { statement.columnName($0) }) }
+        func line(_ fields: [String?]) { self.out.message("d") { format.write(fields, to: &$0) } }
+        if format.header != .none { line((0..<types.count).map { statement.columnName($0) }) }
         while try statement.step() {
             line(types.enumerated().map { WireValue.text(statement[column: $0], as: $1, in: self.settings.zone.zone) })
             rows += 1
@@ -100,48 +64,31 @@ extension PostgresSession {
         self.complete("COPY \(rows)")
     }
 
-    private static func escaped(_ text: String, _ format: Format) -> String {
-        guard text.utf8.contains(where: { $0 < 32 || $0 == 92 || $0 == format.delimiter }) else { return text }
-        return text.unicodeScalars.reduce(into: "") { out, scalar in
-            switch scalar {
-            case "\\": out += "\\\\"
-            case "\n": out += "\\n"
-            case "\r": out += "\\r"
-            case "\t": out += "\\t"
-            default:
-                if scalar.value == UInt32(format.delimiter) { out += "\\" }
-                out.unicodeScalars.append(scalar)
-            }
-        }
-    }
-
-    private static func csv(_ text: String, _ format: Format) -> String {
-        guard text.isEmpty || text.utf8.contains(where: { $0 == format.delimiter || $0 == 34 || $0 == 10 || $0 == 13 })
-        else {
-            return text
-        }
-        return "\"" + text.split(separator: "\"", omittingEmptySubsequences: false).joined(separator: "\"\"") + "\""
-    }
-
     // MARK: In
 
-    private func copyIn(_ text: String, _ columns: [(String, PostgresType)], _ format: Format) throws {
+    private func copyIn(_ text: String, into table: String, _ columns: [(String, PostgresType)], _ format: CopyFormat)
+        throws
+    {
         guard let statement = try self.sql.statement(text) else { return }
         defer { statement.reset() }
         self.announce("G", columns.count, format)
         try self.flush()
-        var parser = CopyParser(isCSV: format.isCSV, delimiter: format.delimiter, null: format.null)
+        var parser = CopyParser(format, columns: columns.count)
         var binary = BinaryCopyParser()
         var rows = 0
-        var skipsHeader = format.hasHeader
+        var header = format.header
         var failure: (any Error)?
-        let zone = self.settings.zone.zone
+        /// The column whose value could not be read.
+        var wrongColumn: Int?
+        let (zone, isBinary) = (self.settings.zone.zone, format.kind == .binary)
         func takeText(_ fields: [String?]) throws {
-            if skipsHeader {
-                skipsHeader = false
-                return
+            guard header != .none else { return try take(fields) { SQLValue(try Constant($0, as: $1, in: zone)) } }
+            guard header == .present || fields.elementsEqual(columns, by: { $0?.isExactly($1.0) ?? false }) else {
+                throw PostgresError(
+                    "22P04", "the header line does not match the columns",
+                    detail: "Expected: \(columns.map(\.0).joined(separator: ", ")).")
             }
-            try take(fields) { SQLValue(try Constant($0, as: $1, in: zone)) }
+            header = .none
         }
         func takeBinary(_ fields: [ArraySlice<UInt8>?]) throws {
             try take(fields) { try WireValue.decode($0, as: $1, isBinary: true, in: zone) }
@@ -155,11 +102,31 @@ extension PostgresSession {
                         : "extra data after last expected column")
             }
             for (index, field) in fields.enumerated() {
+                wrongColumn = index
                 try statement.bind(try field.map { try read($0, columns[index].1) } ?? .null, at: index + 1)
             }
+            wrongColumn = nil
             _ = try statement.step()
             statement.reset()
             rows += 1
+        }
+        /// With the place in the data. What is wrong with the database itself is not the fault of a line.
+        func located(_ error: any Error) -> any Error {
+            guard (error as? SQLiteError)?.cause == nil else { return error }
+            var result = PostgresError(error)
+            if let error = error as? SQLiteError, error.code & 0xff == 19, let schema = self.schema?.1 {
+                result = PostgresError(error, "INSERT", table, schema)
+            }
+            let line =
+                isBinary
+                ? ""
+                : ": \"\(String(decoding: parser.line.prefix(100), as: UTF8.self))\(parser.line.count > 100 ? "..." : "")\""
+            let place = wrongColumn.map { ", column \(columns[$0].0)" } ?? line
+            result.context = "COPY \(QualifiedName.plain(table)), line \(isBinary ? rows + 1 : parser.number)\(place)"
+            if parser.line.starts(with: "\u{feff}".utf8), parser.number == 1 {
+                result.hint = "The data begins with a byte order mark, which counts as part of the first value."
+            }
+            return result
         }
         while true {
             let message = try self.read()
@@ -167,13 +134,13 @@ extension PostgresSession {
             case UInt8(ascii: "d"):
                 guard failure == nil else { continue }
                 do {
-                    try format.isBinary ? binary.add(message.body, takeBinary) : parser.add(message.body, takeText)
+                    try isBinary ? binary.add(message.body, takeBinary) : parser.add(message.body, takeText)
                 } catch {
-                    failure = error
+                    failure = located(error)
                 }
             case UInt8(ascii: "c"):
                 if let failure { throw failure }
-                try format.isBinary ? binary.finish() : parser.finish(takeText)
+                do { try isBinary ? binary.finish() : parser.finish(takeText) } catch { throw located(error) }
                 try self.checkUniqueness(isEnd: false)
                 return self.complete("COPY \(rows)")
             case UInt8(ascii: "f"):
@@ -183,95 +150,5 @@ extension PostgresSession {
             default: throw ProtocolViolation(message: "unexpected message type during COPY from stdin")
             }
         }
-    }
-}
-
-/// Splits what COPY sends into lines and fields.
-struct CopyParser {
-    private let isCSV: Bool
-    private let delimiter: UInt8
-    private let null: [UInt8]
-    private var field: [UInt8] = []
-    private var fields: [String?] = []
-    private var isQuoted = false
-    private var wasQuoted = false
-    private var isEscaped = false
-    /// Of a text field, as it came: `\N` is told before its escapes are taken away.
-    private var raw: [UInt8] = []
-    private var isEmptyLine = true
-    private var isEnded = false
-
-    init(isCSV: Bool, delimiter: UInt8, null: String) {
-        self.isCSV = isCSV
-        self.delimiter = delimiter
-        self.null = Array(null.utf8)
-    }
-
-    mutating func add(_ bytes: [UInt8], _ take: ([String?]) throws -> Void) throws {
-        for byte in bytes where !self.isEnded {
-            if byte == 10, !self.isQuoted, !self.isEscaped {
-                try self.endLine(take)
-                continue
-            }
-            if byte == 13, !self.isQuoted, !self.isEscaped { continue }
-            self.isEmptyLine = false
-            if byte == self.delimiter, !self.isQuoted, !self.isEscaped {
-                try self.endField()
-            } else if self.isCSV {
-                if byte == 34 {
-                    // A quote within quotes is written twice.
-                    if !self.isQuoted, self.wasQuoted { self.field.append(34) }
-                    self.isQuoted.toggle()
-                    self.wasQuoted = true
-                } else {
-                    self.field.append(byte)
-                }
-            } else {
-                self.raw.append(byte)
-                if self.isEscaped {
-                    let meanings: [UInt8: UInt8] = [110: 10, 114: 13, 116: 9, 98: 8, 102: 12, 118: 11]
-                    self.field.append(meanings[byte] ?? byte)
-                    self.isEscaped = false
-                } else if byte == 92 {
-                    self.isEscaped = true
-                } else {
-                    self.field.append(byte)
-                }
-            }
-        }
-    }
-
-    mutating func finish(_ take: ([String?]) throws -> Void) throws {
-        guard !self.isQuoted else { throw PostgresError("22P04", "unterminated CSV quoted field") }
-        if !self.isEmptyLine { try self.endLine(take) }
-    }
-
-    private mutating func endField() throws {
-        let isNull = self.isCSV ? !self.wasQuoted && self.field == self.null : self.raw == self.null
-        if isNull {
-            self.fields.append(nil)
-        } else {
-            guard let text = String(validating: self.field, as: UTF8.self) else {
-                throw PostgresError("22021", "invalid byte sequence for encoding \"UTF8\"")
-            }
-            self.fields.append(text)
-        }
-        self.field.removeAll(keepingCapacity: true)
-        self.raw.removeAll(keepingCapacity: true)
-        self.wasQuoted = false
-    }
-
-    private mutating func endLine(_ take: ([String?]) throws -> Void) throws {
-        defer {
-            self.fields.removeAll(keepingCapacity: true)
-            self.isEmptyLine = true
-        }
-        // The end of data in the protocol's old form.
-        if self.raw == [92, 46], self.fields.isEmpty {
-            self.isEnded = true
-            return
-        }
-        try self.endField()
-        try take(self.fields)
     }
 }

@@ -1,5 +1,6 @@
 import Database
 import PostgresLanguage
+import SQLText
 
 /// A query's result that a client takes in pieces, by FETCH.
 struct Cursor {
@@ -22,7 +23,9 @@ extension PostgresSession {
         guard isHeld || self.block == .open else {
             throw PostgresError("25P01", "DECLARE CURSOR can only be used in transaction blocks")
         }
-        guard self.cursors[name] == nil else { throw PostgresError("42P03", "cursor \"\(name)\" already exists") }
+        guard self.cursors[exactly: name] == nil else {
+            throw PostgresError("42P03", "cursor \"\(name)\" already exists")
+        }
         guard self.cursors.count < Self.maxCursors else { throw PostgresError("53400", "too many cursors") }
         guard let query = try self.prepare(text, types: types) else { return }
         var cursor = Cursor(columns: [], rows: [], isHeld: isHeld)
@@ -37,7 +40,7 @@ extension PostgresSession {
                 cursor.rows.append(values)
             })
         try self.checkRoom(for: cursor.bytes)
-        self.cursors[name] = cursor
+        self.cursors[exactly: name] = cursor
         self.complete("DECLARE CURSOR")
     }
 
@@ -60,10 +63,12 @@ extension PostgresSession {
     }
 
     func fetch(_ name: String, _ count: Int?, isMove: Bool, _ formats: [Int16], describes: Bool) throws {
-        guard var cursor = self.cursors[name] else { throw PostgresError("34000", "cursor \"\(name)\" does not exist") }
+        guard var cursor = self.cursors[exactly: name] else {
+            throw PostgresError("34000", "cursor \"\(name)\" does not exist")
+        }
         let rows = cursor.rows.prefix(count ?? .max)
         cursor.rows = cursor.rows.dropFirst(rows.count)
-        self.cursors[name] = cursor
+        self.cursors[exactly: name] = cursor
         if !isMove {
             if describes { self.describe(cursor.columns, formats) }
             for row in rows {
@@ -83,7 +88,7 @@ extension PostgresSession {
     /// - Parameter name: nil: all.
     func close(_ name: String?) throws {
         if let name {
-            guard self.cursors.removeValue(forKey: name) != nil else {
+            guard self.cursors.removeValue(forKey: ExactText(name)) != nil else {
                 throw PostgresError("34000", "cursor \"\(name)\" does not exist")
             }
         } else {

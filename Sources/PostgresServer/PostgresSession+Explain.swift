@@ -1,5 +1,6 @@
 import Database
 import PostgresLanguage
+import SQLText
 
 /// EXPLAIN: how SQLite would run a statement, in PostgreSQL's forms.
 extension PostgresSession {
@@ -18,7 +19,8 @@ extension PostgresSession {
         }
 
         var xml: String {
-            let text = self.text.reduce(into: "") { $0 += ["<": "&lt;", ">": "&gt;", "&": "&amp;"][$1] ?? String($1) }
+            let text = self.text.replacingExactly("&", with: "&amp;").replacingExactly("<", with: "&lt;")
+                .replacingExactly(">", with: "&gt;")
             let parts = self.parts.isEmpty ? "" : "<Plans>\(self.parts.map(\.xml).joined())</Plans>"
             return "<Plan><Node-Type>\(text)</Node-Type>\(parts)</Plan>"
         }

@@ -1,5 +1,6 @@
 import Database
 import PostgresLanguage
+import SQLText
 
 /// A statement with its parameters, ready to run.
 struct Portal {
@@ -15,6 +16,9 @@ struct Portal {
 
 /// Parse, Bind, Describe, Execute, Sync.
 extension PostgresSession {
+    /// A longer run of messages without a Sync is not kept, and so cannot run again after a fail-over.
+    private static let maxUnitBytes = 256 << 20
+
     /// What comes up to Sync is one transaction. It is kept until then: a commit that a fail-over cut runs again from the
     /// beginning, as long as the client has heard nothing of it.
     func extendedQuery(_ message: ClientMessage) throws {
@@ -27,10 +31,14 @@ extension PostgresSession {
             self.cancellation.clear()
             // Answers to what is not in the unit would be lost.
             self.isPastReturn = self.out.count > 0
-            self.beforeUnit = self.outset
+            (self.beforeUnit, self.unitBytes) = (self.outset, 0)
         }
         let canBeginAnew = self.block == .idle || self.block == .implicit
-        if canBeginAnew { self.unit.append(message) }
+        if canBeginAnew {
+            self.unitBytes += message.body.count + 64
+            if self.unitBytes > Self.maxUnitBytes { (self.unit, self.isPastReturn) = ([], true) }
+            self.unit.append(message)
+        }
         let giveUp = Deadline.after(milliseconds: 20_000)
         while true {
             do {
@@ -73,7 +81,7 @@ extension PostgresSession {
         case UInt8(ascii: "C"):
             let isStatement = try reader.byte() == UInt8(ascii: "S")
             let name = try reader.string()
-            if isStatement { self.statements[name] = nil } else { self.portals[name] = nil }
+            if isStatement { self.statements[exactly: name] = nil } else { self.portals[exactly: name] = nil }
             self.out.message("3")
         case UInt8(ascii: "H"):
             try self.flush()
@@ -103,7 +111,7 @@ extension PostgresSession {
             }
             types[index + 1] = type
         }
-        guard name.isEmpty || self.statements[name] == nil else {
+        guard name.isEmpty || self.statements[exactly: name] == nil else {
             throw PostgresError("42P05", "prepared statement \"\(name)\" already exists")
         }
         try self.checkRoom(forStatement: text)
@@ -113,7 +121,7 @@ extension PostgresSession {
             try self.sql.lookAtSchema()
             if try self.schemaVersion() != prepared?.version { prepared = try self.prepare(text, types: types) }
         }
-        self.statements[name] =
+        self.statements[exactly: name] =
             try prepared
             ?? Prepared(
                 text: "", types: [:], statement: Statement(action: .nothing, tag: ""),
@@ -124,7 +132,7 @@ extension PostgresSession {
     private func bind(_ reader: inout MessageReader) throws {
         let portal = try reader.string()
         let name = try reader.string()
-        guard var prepared = self.statements[name] else {
+        guard var prepared = self.statements[exactly: name] else {
             throw PostgresError("26000", "prepared statement \"\(name)\" does not exist")
         }
         // Tables may have changed since, and with them the types that the client is told before it runs.
@@ -133,7 +141,7 @@ extension PostgresSession {
         {
             try Self.checkColumns(of: renewed, as: prepared)
             prepared = renewed
-            self.statements[name] = renewed
+            self.statements[exactly: name] = renewed
         }
         func formats(_ reader: inout MessageReader) throws -> [Int16] {
             try (0..<Int(UInt16(bitPattern: try reader.int16()))).map { _ in
@@ -166,7 +174,8 @@ extension PostgresSession {
         }
         let bytes = values.reduce(0) { $0 + $1.size }
         if !portal.isEmpty { try self.checkRoom(for: bytes) }
-        self.portals[portal] = Portal(prepared: prepared, values: values, formats: try formats(&reader), bytes: bytes)
+        self.portals[exactly: portal] = Portal(
+            prepared: prepared, values: values, formats: try formats(&reader), bytes: bytes)
         self.out.message("2")
     }
 
@@ -183,18 +192,18 @@ extension PostgresSession {
         let prepared: Prepared
         var formats: [Int16] = []
         if isStatement {
-            guard let statement = self.statements[name] else {
+            guard let statement = self.statements[exactly: name] else {
                 throw PostgresError("26000", "prepared statement \"\(name)\" does not exist")
             }
             prepared = statement
             self.out.message("t") { buffer in
-                buffer.int16(Int16(prepared.parameterCount))
+                buffer.integer(UInt16(clamping: prepared.parameterCount))
                 for number in 0..<prepared.parameterCount { buffer.integer(prepared.parameter(number + 1).oid) }
             }
-        } else if let cursor = self.cursors[name] {
+        } else if let cursor = self.cursors[exactly: name] {
             return self.describe(cursor.columns, [])
         } else {
-            guard let portal = self.portals[name] else {
+            guard let portal = self.portals[exactly: name] else {
                 throw PostgresError("34000", "portal \"\(name)\" does not exist")
             }
             prepared = portal.prepared
@@ -202,17 +211,21 @@ extension PostgresSession {
         }
         var columns = prepared.columns
         switch prepared.statement.action {
-        case .execute(let target, _): columns = self.statements[target]?.columns ?? []
-        case .fetch(let name, _, isMove: false): columns = self.cursors[name]?.columns ?? []
+        case .execute(let target, _): columns = self.statements[exactly: target]?.columns ?? []
+        case .fetch(let name, _, isMove: false): columns = self.cursors[exactly: name]?.columns ?? []
         default: break
         }
         if columns.isEmpty { self.out.message("n") } else { self.describe(columns, formats) }
+        // A few bytes ask for a long description, any number of times.
+        if self.out.count > Self.maxHeldBytes { try self.flushIfLong() }
     }
 
     private func run(_ reader: inout MessageReader) throws {
         let name = try reader.string()
         let limit = Int(try reader.int32())
-        guard var portal = self.portals[name] else { throw PostgresError("34000", "portal \"\(name)\" does not exist") }
+        guard var portal = self.portals[exactly: name] else {
+            throw PostgresError("34000", "portal \"\(name)\" does not exist")
+        }
         if portal.prepared.text.isEmpty { return self.out.message("I") }
         if portal.rest?.isEmpty ?? false {
             guard portal.prepared.statement.tag == "SELECT" else {
@@ -221,7 +234,7 @@ extension PostgresSession {
             return self.complete("SELECT 0")
         }
         guard limit > 0 || portal.rest != nil else {
-            self.portals[name]?.rest = []
+            self.portals[exactly: name]?.rest = []
             return try self.execute(portal.prepared, portal.values, formats: portal.formats, describes: false)
         }
         if portal.rest == nil {
@@ -248,7 +261,7 @@ extension PostgresSession {
             rest = []
         }
         portal.rest = rest
-        self.portals[name] = portal
+        self.portals[exactly: name] = portal
         try self.flushIfLong()
     }
 

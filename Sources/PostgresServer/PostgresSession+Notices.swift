@@ -1,6 +1,7 @@
 import Database
 import Journal
 import Pages
+import SQLText
 import Synchronization
 
 /// What others say to a session that listens. While its client says nothing a thread of its own tells it: the session's waits for
@@ -8,7 +9,7 @@ import Synchronization
 final class Mailbox: Sendable {
     private static let maxWaiting = 1000
 
-    private let waiting = Mutex<(channels: Set<String>, notices: [Notices.Notice])>(([], []))
+    private let waiting = Mutex<(channels: Set<ExactText>, notices: [Notices.Notice])>(([], []))
     /// Whether the client is silent. Held while it is told something.
     private let isSilent = Mutex(false)
     private let isOver = Atomic(false)
@@ -37,14 +38,14 @@ final class Mailbox: Sendable {
         self.thread.join()
     }
 
-    var channels: Set<String> {
+    var channels: Set<ExactText> {
         get { self.waiting.withLock { $0.channels } }
         set { self.waiting.withLock { $0.channels = newValue } }
     }
 
     func put(_ notices: [Notices.Notice]) {
         let isWanted = self.waiting.withLock { waiting in
-            let wanted = notices.filter { waiting.channels.contains($0.channel) }
+            let wanted = notices.filter { waiting.channels.contains(ExactText($0.channel)) }
             // A client that does not hear loses the oldest.
             waiting.notices = (waiting.notices + wanted).suffix(Self.maxWaiting)
             return !wanted.isEmpty
@@ -85,7 +86,7 @@ extension PostgresSession {
 
     func listen(_ channel: String) throws {
         let mailbox = self.mailbox ?? Mailbox(self.stream)
-        mailbox.channels.insert(channel)
+        mailbox.channels.insert(ExactText(channel))
         guard self.mailbox == nil else { return }
         self.mailbox = mailbox
         try self.sql.database.listen(self.id) { mailbox.put($0) }
@@ -94,7 +95,7 @@ extension PostgresSession {
     /// - Parameter channel: nil: all.
     func unlisten(_ channel: String?) throws {
         guard let mailbox = self.mailbox else { return }
-        if let channel { mailbox.channels.remove(channel) }
+        if let channel { mailbox.channels.remove(ExactText(channel)) }
         guard channel == nil || mailbox.channels.isEmpty else { return }
         self.mailbox = nil
         mailbox.end()

@@ -1,5 +1,6 @@
 import Database
 import PostgresLanguage
+import SQLText
 
 /// A statement that was translated, and the schema that it was translated with.
 final class Prepared {
@@ -33,7 +34,7 @@ extension PostgresSession {
     /// One message with one statement or many. Those outside BEGIN and COMMIT are one transaction.
     func simpleQuery(_ text: String) throws {
         self.cancellation.clear()
-        self.portals[""] = nil
+        self.portals[exactly: ""] = nil
         let (wasIdle, outset) = (self.block == .idle, self.outset)
         let giveUp = Deadline.after(milliseconds: 20_000)
         while true {
@@ -86,7 +87,7 @@ extension PostgresSession {
     }
 
     func prepare(_ text: String, types: [Int: PostgresType] = [:]) throws -> Prepared? {
-        if types.isEmpty, let known = self.translations[text], known.version == (try? self.schemaVersion()) {
+        if types.isEmpty, let known = self.translations[exactly: text], known.version == (try? self.schemaVersion()) {
             return known
         }
         do {
@@ -115,10 +116,14 @@ extension PostgresSession {
 
     private func translate(_ text: String, _ types: [Int: PostgresType]) throws -> Prepared? {
         let (version, schema) = try self.currentSchema()
-        guard
-            var statement = try self.onLargeStack(
-                text, { try PostgresLanguage.translate(text, schema, types: types, in: self.settings.zone.zone) })
-        else { return nil }
+        let (end, cancellation) = (min(self.statementEnd, self.settings.statementDeadline), self.cancellation)
+        defer { self.isTimedOut = .now >= end && !cancellation.isCancelled }
+        let translated = try self.onLargeStack(text) {
+            try PostgresLanguage.translate(text, schema, types: types, in: self.settings.zone.zone) {
+                cancellation.isCancelled || .now >= end
+            }
+        }
+        guard var statement = translated else { return nil }
         if case .native(let error) = statement.action {
             // PostgreSQL's grammar refuses it. Where SQLite's takes it, it is SQLite's.
             guard let own = try? self.sql.statement(text), own.isAll(of: text) else { throw error }
@@ -135,7 +140,7 @@ extension PostgresSession {
             statement.columns = nil
         }
         var columns = (statement.columns ?? []).map { (name: $0.name, type: $0.type ?? .text) }
-        var parameterCount = statement.parameters.keys.max() ?? 0
+        var parameterCount = statement.parameterCount
         if case .run(let writes) = statement.action, let last = statement.sql.last {
             let known = statement.columns
             let changesRows =
@@ -151,6 +156,9 @@ extension PostgresSession {
                     return (names?[index].name ?? own.columnName(index), type ?? .text)
                 }
                 parameterCount = max(parameterCount, own.parameterCount)
+                guard parameterCount <= UInt16.max else {
+                    throw PostgresError("54000", "a statement has 65,535 parameters at most")
+                }
                 if !own.isReadOnly { statement.action = .run(writes: true) }
             }
         }
@@ -159,7 +167,7 @@ extension PostgresSession {
             parameterCount: parameterCount)
         if types.isEmpty {
             if self.translations.count >= 512 { self.translations = [:] }
-            self.translations[text] = prepared
+            self.translations[exactly: text] = prepared
         }
         return prepared
     }
@@ -184,12 +192,15 @@ extension PostgresSession {
         case .begin, .commit, .rollback, .savepoint, .release, .rollbackTo: try self.transaction(statement)
         case .copy(let copy): try self.copy(prepared, isFrom: copy.isFrom)
         case .copyPages(let isFrom): try isFrom ? self.copyPagesIn() : self.copyPagesOut()
-        case .createDatabase(let name), .dropDatabase(let name):
+        case .createDatabase(let name), .dropDatabase(let name, _):
             guard self.block == .idle else {
                 throw PostgresError("25001", "\(statement.tag) cannot run inside a transaction block")
             }
             let isCreated = statement.tag == "CREATE DATABASE"
             let databases = self.server.databases
+            if case .dropDatabase(_, ifExists: true) = statement.action, try databases.database(named: name) == nil {
+                return self.complete(statement.tag)
+            }
             if let reason = isCreated ? databases.create(name) : databases.drop(name) {
                 throw PostgresError(isCreated ? "42P04" : "3D000", reason)
             }
@@ -219,15 +230,15 @@ extension PostgresSession {
             try self.notify(channel, payload)
             self.complete("NOTIFY")
         case .prepare(let name, let text, let types):
-            guard self.statements[name] == nil else {
+            guard self.statements[exactly: name] == nil else {
                 throw PostgresError("42P05", "prepared statement \"\(name)\" already exists")
             }
             try self.checkRoom(forStatement: text)
             let numbered = Dictionary(uniqueKeysWithValues: types.enumerated().map { ($0 + 1, $1) })
-            self.statements[name] = try self.prepare(text, types: numbered)
+            self.statements[exactly: name] = try self.prepare(text, types: numbered)
             self.complete(statement.tag)
         case .execute(let name, let arguments):
-            guard let target = self.statements[name] else {
+            guard let target = self.statements[exactly: name] else {
                 throw PostgresError("26000", "prepared statement \"\(name)\" does not exist")
             }
             // Parse takes any text, also one that names itself: that would overflow the stack, and end the node.
@@ -237,7 +248,7 @@ extension PostgresSession {
             let values = try self.evaluate(arguments, as: target)
             try self.execute(target, values, formats: formats, describes: describes)
         case .deallocate(let name):
-            if let name, self.statements.removeValue(forKey: name) == nil {
+            if let name, self.statements.removeValue(forKey: ExactText(name)) == nil {
                 throw PostgresError("26000", "prepared statement \"\(name)\" does not exist")
             }
             if name == nil { self.statements = [:] }
@@ -343,49 +354,72 @@ extension PostgresSession {
                 try self.sql.redefine(change.table, as: change.definition)
             }
         }
-        self.facts.changed = []
-        if current.statement.draws != nil { self.sql.lastKey = 0 }
-        for (index, text) in current.statement.sql.enumerated() {
-            try redefine(before: index)
-            guard let statement = try self.sql.statement(text) else { continue }
-            defer { statement.reset() }
-            for (place, value) in values.enumerated() where place < statement.parameterCount {
-                try statement.bind(value, at: place + 1)
-            }
-            let isLast = index == current.statement.sql.count - 1
-            let columns = isLast ? current.columns : []
-            if index < current.statement.changes {
-                self.facts.changed.append(try Functions.rows(of: statement))
-                continue
-            }
-            if isLast { begin(columns) }
-            do {
-                func steps() throws {
-                    while try statement.step() {
-                        if !columns.isEmpty { try row(statement, columns) }
-                    }
-                }
-                if current.statement.changesOnce, let table = current.statement.table {
-                    try self.sql.noteChanges(of: table, steps)
-                } else {
-                    try steps()
-                }
-            } catch let error as SQLiteError {
-                // Constraints, of all kinds.
-                guard error.code & 0xff == 19, let table = current.statement.table, let schema = self.schema?.1 else {
-                    throw error
-                }
-                throw PostgresError(error, current.statement.tag, table, schema)
+        try redefine(before: 0)
+        try self.withHeldRows(of: current.statement, values) {
+            for (index, text) in current.statement.sql.enumerated() {
+                if index > 0 { try redefine(before: index) }
+                let columns = index == current.statement.sql.count - 1 ? current.columns : nil
+                try self.step(
+                    text, of: current.statement, values, begin: { if let columns { begin(columns) } },
+                    row: { if let columns, !columns.isEmpty { try row($0, columns) } })
             }
         }
         try self.checkUniqueness(isEnd: false)
-        // ON CONFLICT may have changed a row in place of a new one.
-        if let sequence = current.statement.draws, self.sql.lastKey != 0 {
-            self.facts.drawn.draw(self.sql.lastKey, of: sequence)
-        }
-        try redefine(before: current.statement.sql.count)
+        if !current.statement.sql.isEmpty { try redefine(before: current.statement.sql.count) }
         if let name = current.statement.temporary { self.temporary.insert(name) }
         return current.statement
+    }
+
+    /// Runs one of the texts of a statement.
+    /// - Parameter begin: called when it has been compiled.
+    private func step(
+        _ text: String, of part: Statement, _ values: [SQLValue], begin: () -> Void = {},
+        row: (SQLiteStatement) throws -> Void = { _ in }
+    ) throws {
+        guard let statement = try self.sql.statement(text) else { return }
+        defer { statement.reset() }
+        for (place, value) in values.enumerated() where place < statement.parameterCount {
+            try statement.bind(value, at: place + 1)
+        }
+        if part.draws != nil { self.sql.lastKey = 0 }
+        begin()
+        do {
+            func steps() throws { while try statement.step() { try row(statement) } }
+            if part.changesOnce, let table = part.table {
+                try self.sql.noteChanges(of: table, steps)
+            } else {
+                try steps()
+            }
+        } catch let error as SQLiteError {
+            // Constraints, of all kinds.
+            guard error.code & 0xff == 19, let table = part.table, let schema = self.schema?.1 else { throw error }
+            throw PostgresError(error, part.tag, table, schema)
+        }
+        // ON CONFLICT may have changed a row in place of a new one.
+        if let sequence = part.draws, self.sql.lastKey != 0 { self.facts.drawn.draw(self.sql.lastKey, of: sequence) }
+    }
+
+    /// Runs the parts of a WITH that writes, and keeps their rows and the former rows of tables while `body` runs. After an error
+    /// the triggers go with the rollback.
+    private func withHeldRows(of statement: Statement, _ values: [SQLValue], _ body: () throws -> Void) throws {
+        guard !statement.held.isEmpty || !statement.formerTables.isEmpty else { return try body() }
+        let connection = try self.sql.statement("SELECT 1")?.connection
+        connection?.track(statement.formerTables.map(\.name))
+        defer {
+            connection?.track([])
+            self.facts.held = HeldRows()
+        }
+        let plain = Statement(action: statement.action, tag: statement.tag)
+        for text in statement.formerTables.flatMap(\.begin) { try self.step(text, of: plain, []) }
+        for (place, part) in statement.held.enumerated() {
+            try self.step(
+                part.sql[0], of: part, values,
+                row: { row in
+                    try self.facts.held.add((0..<row.columnCount).map { row[column: $0] }, to: .integer(Int64(place)))
+                })
+        }
+        try body()
+        for text in statement.formerTables.flatMap(\.end) { try self.step(text, of: plain, []) }
     }
 
     func row(

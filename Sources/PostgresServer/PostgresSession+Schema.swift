@@ -1,5 +1,6 @@
 import Database
 import PostgresLanguage
+import SQLText
 
 /// Tells one schema from another on the same session, and what else its statements are translated for.
 struct SchemaVersion: Equatable {
@@ -86,7 +87,7 @@ extension PostgresSession {
         }
         let indexes = """
             SELECT t.name, l.name, i.name, l."unique" AND NOT l.partial, l.origin, s.sql LIKE '%" /* PRIMARY KEY */ ON %', \
-            s.sql LIKE '%" /* UNIQUE */ ON %', s.sql LIKE '%/* DEFERRED */%', s.sql FROM \(source).sqlite_schema t, pragma_index_list(t.name) l, pragma_index_info(l.name) i \
+            s.sql LIKE '%" /* UNIQUE */ ON %', s.sql LIKE '% /* DEFERRED */)', s.sql FROM \(source).sqlite_schema t, pragma_index_list(t.name) l, pragma_index_info(l.name) i \
             LEFT JOIN \(source).sqlite_schema s ON s.name = l.name WHERE t.type = 'table'
             """
         try self.rows(of: indexes) { row in

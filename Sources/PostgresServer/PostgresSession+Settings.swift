@@ -1,5 +1,6 @@
 import Database
 import PostgresLanguage
+import SQLText
 
 /// Settings that a transaction changed end with it, as PostgreSQL has them.
 extension PostgresSession {
@@ -57,8 +58,10 @@ extension PostgresSession {
     /// What the client gives when it connects: by name, and as `options`, which has `-c name=value`.
     func takeSettings(_ parameters: [String: String]) throws {
         var given = Self.settings(inOptions: parameters["options"] ?? "")
-        given += parameters.filter { !["user", "database", "replication", "options"].contains($0.key) }
-            .sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
+        given += parameters.filter {
+            !["user", "database", "replication", "options"].contains($0.key) && !$0.key.startsExactly(with: "_pq_.")
+        }
+        .sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
         for (name, value) in given {
             do { try self.settings.set(name, value) } catch let error as PostgresError {
                 // Poolers and tools bring names of their own; a value that means something else here is told.
@@ -72,14 +75,15 @@ extension PostgresSession {
     /// `-c name=value`, `-cname=value`, `--name=value`; a backslash keeps a blank within a value.
     static func settings(inOptions text: String) -> [(String, String)] {
         var (words, word, isEscaped) = ([String](), "", false)
-        for character in text {
+        for character in text.unicodeScalars {
             if !isEscaped, character == "\\" {
                 isEscaped = true
-            } else if !isEscaped, character.isWhitespace {
+            } else if !isEscaped, character.value <= 32 {
                 words.append(word)
                 word = ""
             } else {
-                (word, isEscaped) = (word + String(character), false)
+                word.unicodeScalars.append(character)
+                isEscaped = false
             }
         }
         words = (words + [word]).filter { !$0.isEmpty }
@@ -95,9 +99,8 @@ extension PostgresSession {
             } else {
                 continue
             }
-            guard let place = setting.firstIndex(of: "=") else { continue }
-            let name = setting[..<place].map { $0 == "-" ? "_" : $0 }
-            found.append((String(name), String(setting[setting.index(after: place)...])))
+            let parts = String(setting).splitExactly(at: "=", maxSplits: 1)
+            if parts.count == 2 { found.append((parts[0].replacingExactly("-", with: "_"), parts[1])) }
         }
         return found
     }

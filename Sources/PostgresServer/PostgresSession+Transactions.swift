@@ -1,6 +1,7 @@
 import Database
 import Pages
 import PostgresLanguage
+import SQLText
 
 /// A commit failed after SQLite had made it in the session's own tables.
 struct TemporaryTablesLost: Error {
@@ -15,15 +16,15 @@ extension PostgresSession {
         let settings: Settings
         let settingsAfter: SettingsAfter?
         let unsaid: [Notices.Notice]
-        let cursors: Set<String>
+        let cursors: Set<ExactText>
     }
 
     /// What no rollback takes back, as it was before a request that may run again. Else the second run would find the statement
     /// that the first has prepared, fetch the rows after those, and have each lock twice.
     struct Outset {
-        var statements: [String: Prepared] = [:]
-        var portals: [String: Portal] = [:]
-        var cursors: [String: Cursor] = [:]
+        var statements: [ExactText: Prepared] = [:]
+        var portals: [ExactText: Portal] = [:]
+        var cursors: [ExactText: Cursor] = [:]
         var locks: [AdvisoryLocks.Hold: HeldLock] = [:]
     }
 
@@ -85,7 +86,7 @@ extension PostgresSession {
     }
 
     private func end(_ table: String, _ end: Schema.TemporaryEnd) throws {
-        let name = "temp.\(quoted(table))"
+        let name = "temp.\(SQLText.quoted(table))"
         let kind = try self.currentSchema().1.tables[table]?.isView ?? false ? "VIEW" : "TABLE"
         let statement = try self.sql.statement(end == .drop ? "DROP \(kind) IF EXISTS \(name)" : "DELETE FROM \(name)")
         while try statement?.step() ?? false {}
@@ -153,13 +154,16 @@ extension PostgresSession {
                     cursors: Set(self.cursors.keys)))
         case .release(let name):
             try self.requireBlock("RELEASE SAVEPOINT")
-            guard let at = self.savepoints.lastIndex(where: { $0.name == name }), try self.sql.release(name) else {
+            guard let at = self.savepoints.lastIndex(where: { $0.name.isExactly(name) }), try self.sql.release(name)
+            else {
                 throw Self.noSavepoint(name)
             }
             self.savepoints.removeSubrange(at...)
         case .rollbackTo(let name):
             try self.requireBlock("ROLLBACK TO SAVEPOINT")
-            guard let at = self.savepoints.lastIndex(where: { $0.name == name }), try self.sql.rollback(to: name) else {
+            guard let at = self.savepoints.lastIndex(where: { $0.name.isExactly(name) }),
+                try self.sql.rollback(to: name)
+            else {
                 throw Self.noSavepoint(name)
             }
             self.savepoints.removeSubrange((at + 1)...)

@@ -1,5 +1,6 @@
 import Database
 import PostgresLanguage
+import SQLText
 
 /// Unique constraints that are DEFERRABLE: they hold when a statement, or the transaction, has ended, not for each row. Their
 /// indexes are none that SQLite keeps unique; the rows that were changed are looked at here.
@@ -15,8 +16,9 @@ extension PostgresSession {
         for constraint in try self.currentSchema().1.deferrable where isEnd || !constraint.isDeferred {
             let rows = self.sql.changedRows(of: constraint.table)
             guard !rows.isEmpty else { continue }
-            let table = quoted(constraint.table)
-            let isSame = constraint.columns.map { "a.\(quoted($0)) = b.\(quoted($0))" }.joined(separator: " AND ")
+            let table = SQLText.quoted(constraint.table)
+            let isSame = constraint.columns.map { "a.\(SQLText.quoted($0)) = b.\(SQLText.quoted($0))" }.joined(
+                separator: " AND ")
             let query = """
                 SELECT 1 FROM json_each(?1) r JOIN \(table) a ON a.rowid = r.value \
                 WHERE EXISTS (SELECT 1 FROM \(table) b WHERE \(isSame) AND b.rowid <> a.rowid) LIMIT 1

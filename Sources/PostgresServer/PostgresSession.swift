@@ -1,6 +1,7 @@
 import Database
 import Pages
 import PostgresLanguage
+import SQLText
 import TLS
 
 /// One client, on a thread of its own: it reads a message, does what it says, and answers.
@@ -28,10 +29,10 @@ final class PostgresSession {
     var unsaid: [Notices.Notice] = []
     var block = Block.idle
     var savepoints: [Savepoint] = []
-    var statements: [String: Prepared] = [:]
-    var portals: [String: Portal] = [:]
-    var cursors: [String: Cursor] = [:]
-    var translations: [String: Prepared] = [:]
+    var statements: [ExactText: Prepared] = [:]
+    var portals: [ExactText: Portal] = [:]
+    var cursors: [ExactText: Cursor] = [:]
+    var translations: [ExactText: Prepared] = [:]
     var schema: (version: SchemaVersion, Schema)?
     /// Names that tables of this session alone were made under: where there is none, nobody looks for any. SQLite keeps them in
     /// the connection's memory.
@@ -51,6 +52,7 @@ final class PostgresSession {
     var holdsResults = false
     /// Messages of the extended protocol since the last time that nothing was open: to run them again.
     var unit: [ClientMessage] = []
+    var unitBytes = 0
     var beforeUnit = Outset()
 
     final class Facts {
@@ -66,8 +68,7 @@ final class PostgresSession {
         /// When the transaction under way began.
         var beganAt: Int64 = 0
         var drawn = DrawnNumbers()
-        /// What the changes in a statement's WITH returned, as JSON.
-        var changed: [String] = []
+        var held = HeldRows()
         /// The session's time zone.
         var zone = Zone.utc
         /// Changes a setting of the session, or only until the transaction's end.
@@ -96,8 +97,12 @@ final class PostgresSession {
     static let maxHeldBytes = 64 << 20
     /// The client was told that it may ask, and has said nothing since.
     private var isBetweenQueries = false
+    /// 3.0.
+    private static let protocolVersion: Int32 = 3 << 16
     private static let maxMessageBytes = 128 << 20
     private static let maxStartupBytes = 10_000
+    /// All that a client may send before it has logged in, its TLS handshake included.
+    private static let maxLoginBytes = 64 << 10
 
     init(_ server: PostgresServer, _ client: PostgresServer.Client, id: Int32) {
         self.server = server
@@ -177,7 +182,7 @@ final class PostgresSession {
         self.isBetweenQueries = false
         let kind = try self.stream.byte()
         let length = try (0..<4).reduce(0) { length, _ in try length << 8 | Int(self.stream.byte()) }
-        guard length >= 4, length <= Self.maxMessageBytes else {
+        guard length >= 4, length <= (self.sql == nil ? Self.maxLoginBytes : Self.maxMessageBytes) else {
             throw ProtocolViolation(message: "invalid message length")
         }
         return ClientMessage(kind: kind, body: try self.stream.read(length - 4))
@@ -215,7 +220,13 @@ final class PostgresSession {
         switch message.kind {
         case UInt8(ascii: "Q"):
             var reader = MessageReader(message.body)
-            try self.simpleQuery(try reader.string())
+            let text: String
+            do { text = try reader.string() } catch let error as PostgresError {
+                // The message is whole, and the session can go on.
+                try self.tell(self.fail(error))
+                return try self.ready()
+            }
+            try self.simpleQuery(text)
         case UInt8(ascii: "P"), UInt8(ascii: "B"), UInt8(ascii: "D"), UInt8(ascii: "E"), UInt8(ascii: "C"),
             UInt8(ascii: "H"), UInt8(ascii: "S"):
             try self.extendedQuery(message)
@@ -274,6 +285,8 @@ final class PostgresSession {
 
     /// - Returns: false where the connection was not for a session.
     private func startUp() throws -> Bool {
+        self.stream.allowance = .init(
+            end: .after(milliseconds: self.server.options.loginMilliseconds), bytes: Self.maxLoginBytes)
         let tls = self.server.options.tls
         // `sslnegotiation=direct`: without being asked, and by name.
         if let tls, try self.stream.peek() == ServerTLS.firstByte, try self.encrypt(tls) != "postgresql" {
@@ -336,15 +349,16 @@ final class PostgresSession {
             throw PostgresError("28000", "no PostgreSQL user name specified in startup packet")
         }
         self.facts.user = user
-        if version & 0xffff > 0 {
-            let unknown = parameters.keys.filter { $0.hasPrefix("_pq_.") }.sorted()
+        let unknown = parameters.keys.filter { $0.startsExactly(with: "_pq_.") }.sorted()
+        if version != Self.protocolVersion || !unknown.isEmpty {
             self.out.message("v") { buffer in
-                buffer.int32(0)
+                buffer.int32(Self.protocolVersion)
                 buffer.int32(Int32(unknown.count))
                 for name in unknown { buffer.string(name) }
             }
         }
         if let password = self.server.options.password { try self.authenticate(password) }
+        self.stream.allowance = nil
         let name = parameters["database"] ?? user
         let found: Database?
         do { found = try self.server.databases.database(named: name) } catch { throw PostgresError(error) }

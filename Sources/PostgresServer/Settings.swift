@@ -112,6 +112,9 @@ struct Settings {
                 throw refuse("The server speaks UTF8 alone.")
             case "datestyle" where !["ISO", "ISO, MDY", "ISO,MDY", "ISO, US", "MDY"].contains(value.uppercased()):
                 throw refuse("Dates go out as ISO has them, and come in with the month before the day: ISO, MDY.")
+            // A client that is told "off" escapes backslashes and quotes in a way that the parser does not undo.
+            case "standard_conforming_strings" where Constant.bool(value) != true:
+                throw refuse("Backslashes are escapes in E'…' literals only.")
             case "bytea_output" where value.lowercased() != "hex": throw refuse("Bytes go out as hexadecimal digits.")
             case "intervalstyle" where value.lowercased() != "postgres": throw refuse("postgres")
             case "kintsugi.read" where !["linearizable", "stale"].contains(value):
@@ -121,7 +124,8 @@ struct Settings {
             default: break
             }
         }
-        self.values[name] = name == "client_encoding" && value != nil ? "UTF8" : value
+        self.values[name] =
+            value == nil ? nil : ["client_encoding": "UTF8", "standard_conforming_strings": "on"][name] ?? value
     }
 
     /// What is set by now holds from the session's start on.

@@ -54,8 +54,8 @@ enum WireValue {
         case .numeric: return SQLValue(try Constant(try self.decodeNumeric(Array(bytes)), as: type))
         case .jsonb:
             guard bytes.first == 1 else { throw self.wrong(type) }
-            return SQLValue(try Constant(String(decoding: bytes.dropFirst(), as: UTF8.self), as: type))
-        case .json, .bpchar: return SQLValue(try Constant(String(decoding: bytes, as: UTF8.self), as: type))
+            return SQLValue(try Constant(MessageReader.text(bytes.dropFirst()), as: type))
+        case .json, .bpchar: return SQLValue(try Constant(MessageReader.text(bytes), as: type))
         case .timetz:
             var reader = MessageReader(Array(bytes))
             let time = try reader.bytes(8).reduce(Int64(0)) { $0 << 8 | Int64($1) }
@@ -63,7 +63,7 @@ enum WireValue {
             guard (0...Moment.day).contains(time), abs(west) < 86_400 else { throw self.wrong(type) }
             return .text(Moment.time(time) + Zone.text(ofOffset: -west))
         case .text, .varchar, .name, .char, .record, .void, .int2vector, .oidvector:
-            return .text(String(decoding: bytes, as: UTF8.self))
+            return .text(try MessageReader.text(bytes))
         }
     }
 
@@ -89,6 +89,7 @@ enum WireValue {
         if let name = [0xc000: "NaN", 0xd000: "Infinity", 0xf000: "-Infinity"][sign] { return name }
         guard (0...64).contains(count), abs(weight) < 64, (0...256).contains(scale) else { throw self.wrong(.numeric) }
         let groups = try (0..<count).map { _ in Int(try reader.int16()) }
+        guard groups.allSatisfy({ (0...9999).contains($0) }) else { throw self.wrong(.numeric) }
         func digits(_ place: Int) -> String {
             let group = groups.indices.contains(place) ? groups[place] : 0
             return String("000\(group)".suffix(4))
@@ -215,7 +216,7 @@ enum WireValue {
                 let bytes = Constant.bytes(hexadecimal: Array(text.utf8).filter { $0 != 45 }), bytes.count == 16
             else { throw outOfRange() }
             buffer.raw(bytes)
-        case .numeric: self.encodeNumeric(self.text(value, as: type)!, &buffer)
+        case .numeric: try self.encodeNumeric(self.text(value, as: type)!, &buffer)
         case .jsonb:
             buffer.byte(1)
             buffer.raw(self.text(value, as: type)!.utf8)
@@ -234,12 +235,16 @@ enum WireValue {
         }
     }
 
-    private static func encodeNumeric(_ text: String, _ buffer: inout MessageBuffer) {
+    private static func encodeNumeric(_ text: String, _ buffer: inout MessageBuffer) throws {
         if let sign = ["NaN": 0xc000, "Infinity": 0xd000, "-Infinity": 0xf000][text] as UInt16? {
             for value in [0, 0, Int16(bitPattern: sign), 0] { buffer.int16(value) }
             return
         }
         let parts = text.drop { $0 == "-" }.split(separator: ".", omittingEmptySubsequences: false).map(String.init)
+        // SQLite lets any text into a column; and the format counts digits in 16 bits.
+        guard parts.count <= 2, parts.allSatisfy({ $0.utf8.allSatisfy { (48...57).contains($0) } }),
+            parts.count < 2 || parts[1].count <= Int16.max, text.utf8.count / 4 + 2 <= Int16.max
+        else { throw PostgresError("22003", "a value is out of range for type numeric") }
         let whole = String(repeating: "0", count: (4 - parts[0].count % 4) % 4) + parts[0]
         let scale = parts.count > 1 ? parts[1].count : 0
         let fraction = parts.count > 1 ? parts[1] + String(repeating: "0", count: (4 - scale % 4) % 4) : ""
@@ -248,7 +253,8 @@ enum WireValue {
             digits[at..<at + 4].reduce(Int16(0)) { $0 * 10 + Int16($1 - 48) }
         }
         var weight = whole.count / 4 - 1
-        while groups.first == 0 { (groups, weight) = (Array(groups.dropFirst()), weight - 1) }
+        let zeros = groups.prefix { $0 == 0 }.count
+        (groups, weight) = (Array(groups.dropFirst(zeros)), weight - zeros)
         while groups.last == 0 { groups.removeLast() }
         buffer.int16(Int16(groups.count))
         buffer.int16(Int16(groups.isEmpty ? 0 : weight))

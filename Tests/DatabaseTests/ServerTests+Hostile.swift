@@ -13,6 +13,10 @@ extension ServerTests {
             "select " + String(repeating: "case ", count: 16) + "1.0"
                 + String(repeating: " when 1 then 1.0 when 2 then 2 when 3 then 3 end", count: 16), "54001"
         ),
+        ("select repeat('ab', 100000) ~ ('^(?:(a)|(b))*' || repeat('(c)?', 50) || '$')", "54001"),
+        ("select regexp_match(repeat('a', 1000000), repeat('(', 100) || '.*' || repeat(')', 100))", "54000"),
+        ("select 1 group by " + Array(repeating: "rollup (1)", count: 40).joined(separator: ", "), "54001"),
+        ("select $70000", "42P02"), ("select 1 group by 0", "42P10"),
         ("select set_config('a.b' || g, repeat('x', 500000), false) from generate_series(1, 3) g", "53400"),
         ((1...9).map { "declare c\($0) cursor with hold for select repeat('x', 30000000);" }.joined(), "53400"),
     ])
@@ -20,6 +24,26 @@ extension ServerTests {
         try await Self.withServer { _, ports in
             let answer = try Self.connect(ports[0]).query(text)
             #expect(answer.errors == [code])
+        }
+    }
+
+    @Test func nestedCallsAreAnswered() async throws {
+        try await Self.withServer { _, ports in
+            let text =
+                "select " + String(repeating: "concat('a', ", count: 60) + "'a'" + String(repeating: ")", count: 60)
+            let answer = try Self.connect(ports[0]).query(text)
+            #expect(answer.rows == [[String(repeating: "a", count: 61)]])
+        }
+    }
+
+    /// Each level of grouping sets multiplies the work of the translator by 64.
+    @Test func aTimeoutEndsTheTranslation() async throws {
+        try await Self.withServer { _, ports in
+            let client = try Self.connect(ports[0])
+            let text = (0..<6).reduce("select 1") { inner, _ in
+                "select pg_typeof((\(inner))) group by cube (a, b, c, d, e, f)"
+            }
+            #expect(try client.query("set statement_timeout = 50; \(text)").errors == ["57014"])
         }
     }
 

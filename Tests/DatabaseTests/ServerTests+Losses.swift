@@ -188,4 +188,13 @@ extension ServerTests {
             }
         }
     }
+
+    @Test func lostRowsAreShownWithoutControlCharacters() async throws {
+        try await Self.withShop { shop in
+            try shop.run("create table t(v text)")
+            let lost = try shop.lose { try shop.run("insert into t values (E'\\x1b[2J\\n''\u{301}\\\\')") }
+            #expect(
+                lost.flatMap(\.statements) == ["INSERT INTO \"t\" (\"v\") VALUES (U&'\\001b[2J\\000a''\u{301}\\\\');"])
+        }
+    }
 }

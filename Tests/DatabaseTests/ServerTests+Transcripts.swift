@@ -5,7 +5,7 @@ import Testing
 extension ServerTests {
     private static let answerMark = "--> "
 
-    private static func transcript(_ name: String) throws -> [(statement: String, answer: String)] {
+    static func transcript(_ name: String) throws -> [(statement: String, answer: String)] {
         let folder = #filePath.split(separator: "/", omittingEmptySubsequences: false).dropLast().joined(separator: "/")
         let file = try #require(fopen("\(folder)/../Transcripts/\(name).sql", "r"))
         defer { fclose(file) }
@@ -25,11 +25,12 @@ extension ServerTests {
         return result
     }
 
-    @Test(arguments: [
+    static let transcripts = [
         "decimals", "schemas", "enums", "constraints", "groups", "types", "merge", "citext", "timetz", "materialized",
-        "edges", "migrations",
-    ])
-    func answersAsPostgreSQL(_ name: String) async throws {
+        "edges", "migrations", "snapshots", "clauses", "characters",
+    ]
+
+    @Test(arguments: Self.transcripts) func answersAsPostgreSQL(_ name: String) async throws {
         let script = try Self.transcript(name)
         #expect(script.count > 10)
         try await Self.withServer { _, ports in

@@ -8,13 +8,14 @@ import Testing
 /// Clients of nodes with one database, over the wire.
 @Suite struct ServerTests {
     static func withServer(
-        nodes: Int = 1, _ body: (LocalCluster, [Int]) async throws -> Void
+        nodes: Int = 1, options: PostgresServer.Options = .init(host: "127.0.0.1", port: 0),
+        _ body: (LocalCluster, [Int]) async throws -> Void
     ) async throws {
         let cluster = LocalCluster(seed: 1)
         let databases = (0..<nodes).map { _ in cluster.addNode() }
         let servers = databases.map {
             PostgresServer(
-                OneDatabase(database: $0), options: .init(host: "127.0.0.1", port: 0), logger: Logger(label: "test"))
+                OneDatabase(database: $0), options: options, logger: Logger(label: "test"))
         }
         defer {
             for server in servers { server.stop() }

@@ -7,6 +7,12 @@ final class WireClient {
         var tags: [String] = []
         /// SQLSTATEs.
         var errors: [String] = []
+        /// Where the errors happened.
+        var contexts: [String] = []
+        /// What COPY sent.
+        var copied: [UInt8] = []
+        /// Of the last RowDescription.
+        var names: [String] = []
         var kinds = ""
         /// What others said: channel and payload.
         var notices: [[String]] = []
@@ -20,7 +26,17 @@ final class WireClient {
 
     private let socket: Int32
 
-    init(port: Int, database: String = "shop", options: String = "") throws {
+    convenience init(port: Int, database: String = "shop", options: String = "") throws {
+        try self.init(port: port, sending: Self.start(["user", "ada", "database", database, "options", options]))
+    }
+
+    /// A startup packet.
+    static func start(_ words: [String], minor: UInt8 = 0) -> [UInt8] {
+        let body: [UInt8] = [0, 3, 0, minor] + (words + [""]).flatMap { Array($0.utf8) + [0] }
+        return self.length(body) + body
+    }
+
+    init(port: Int, sending first: [UInt8]) throws {
         self.socket = Glibc.socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
         var address = sockaddr_in()
         address.sin_family = sa_family_t(AF_INET)
@@ -32,9 +48,9 @@ final class WireClient {
             }
         }
         guard result == 0 else { throw Ended() }
-        var body: [UInt8] = [0, 3, 0, 0]
-        for word in ["user", "ada", "database", database, "options", options, ""] { body += Array(word.utf8) + [0] }
-        self.send(Self.length(body) + body)
+        var isOn: Int32 = 1
+        Glibc.setsockopt(self.socket, Int32(IPPROTO_TCP), TCP_NODELAY, &isOn, 4)
+        self.send(first)
     }
 
     deinit { close(self.socket) }
@@ -60,13 +76,37 @@ final class WireClient {
         return bytes
     }
 
+    func next() throws -> (kind: Character, body: [UInt8]) {
+        let head = try self.read(5)
+        return (Character(UnicodeScalar(head[0])), try self.read(head[1...].reduce(0) { $0 << 8 | Int($1) } - 4))
+    }
+
+    /// Reads until the server ends the connection. Where it waits for more instead, it is told that no more will come.
+    /// - Returns: how many bytes came.
+    func drain() -> Int {
+        var (bytes, total) = ([UInt8](repeating: 0, count: 4096), 0)
+        while true {
+            var waiting = pollfd(fd: self.socket, events: Int16(POLLIN), revents: 0)
+            if poll(&waiting, 1, 50) == 0 { shutdown(self.socket, Int32(SHUT_WR)) }
+            let count = recv(self.socket, &bytes, 4096, 0)
+            guard count > 0 else { return total }
+            total += count
+        }
+    }
+
+    /// `COPY … FROM STDIN`, with the data in messages of so many bytes.
+    func copy(_ text: String, _ data: [UInt8], by step: Int = 1 << 16) throws -> Answer {
+        self.message("Q", Array(text.utf8) + [0])
+        for start in stride(from: 0, to: data.count, by: step) { self.message("d", Array(data[start...].prefix(step))) }
+        self.message("c")
+        return try self.answer()
+    }
+
     /// Up to ReadyForQuery.
     func answer(until last: Character = "Z") throws -> Answer {
         var answer = Answer()
         while true {
-            let head = try self.read(5)
-            let body = try self.read(head[1...].reduce(0) { $0 << 8 | Int($1) } - 4)
-            let kind = Character(UnicodeScalar(head[0]))
+            let (kind, body) = try self.next()
             answer.kinds.append(kind)
             switch kind {
             case "D": answer.rows.append(Self.row(body))
@@ -74,10 +114,15 @@ final class WireClient {
             case "E":
                 let fields = body.split(separator: 0)
                 answer.errors.append(String(decoding: fields.first { $0.first == 67 }!.dropFirst(), as: UTF8.self))
+                answer.contexts += fields.filter { $0.first == 87 }.map {
+                    String(decoding: $0.dropFirst(), as: UTF8.self)
+                }
+            case "d": answer.copied += body
             case "T":
                 var place = 2
-                answer.types = []
+                (answer.types, answer.names) = ([], [])
                 while place < body.count {
+                    answer.names.append(String(decoding: body[place...].prefix { $0 != 0 }, as: UTF8.self))
                     place = body[place...].firstIndex(of: 0)! + 7
                     answer.types.append(body[place..<place + 4].reduce(0) { $0 << 8 | UInt32($1) })
                     place += 12

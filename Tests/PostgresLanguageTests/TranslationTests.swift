@@ -94,6 +94,62 @@ import Testing
         #expect { try PostgresLanguage.translate(text, Self.schema) } throws: { ($0 as? LanguageError)?.code == code }
     }
 
+    @Test(arguments: [
+        "create table t(a int, unique nulls not distinct (a))",
+        "create unique index on account (name) nulls not distinct",
+        "create table t(a int, b int, foreign key (a, b) references t (a, b) match full, unique (a, b))",
+        "create table t(a int references account on delete set null (a))", "create table t(a text collate \"de_DE\")",
+        "select name from account order by name collate \"en_US\"",
+
+        "select 1 from account join account b using (id) as j", "select 1 from other.public.account",
+        "insert into account(name[1]) values ('a')", "copy account from stdin where id > 1", "create temp sequence s",
+        "create database d template other", "create database d encoding 'LATIN1'",
+        "declare c binary cursor for select 1",
+        "explain analyze delete from account", "set x.y from current", "set transaction snapshot '1'",
+        "select group_concat(name order by id) from account", "select now() filter (where true)",
+        "select abs(1.5) filter (where true)",
+        "select * from generate_series(distinct 1, 2)",
+        "select count(*) over (order by at range '1 day' preceding) from account",
+        "select floor(random() * 2), count(*) from account group by 1", "select nextval('s') # 1",
+        "select 1 as \"\u{e9}\", 2 as \"e\u{301}\"",
+    ]) func whatWouldBeIgnoredIsRefused(_ text: String) throws {
+        #expect { try PostgresLanguage.translate(text, Self.schema) } throws: {
+            ($0 as? LanguageError)?.code == "0A000"
+        }
+    }
+
+    @Test(arguments: [
+        "create unlogged table t(a int references account match full, b text compression pglz collate \"C\") with (fillfactor = 100)",
+        "create index concurrently on only account using btree (name text_pattern_ops desc nulls last) include (id)",
+        "select * from shop.public.account for no key update of account", "vacuum (analyze) account (id)",
+        "create database d template template0 encoding 'UTF8' lc_collate 'C' owner ada",
+        "explain (analyze, costs off) select 1",
+        "select sum(id order by name) from account", "grant select on account to ada with grant option",
+    ]) func whatChangesNothingIsAccepted(_ text: String) throws {
+        let statement = try #require(try PostgresLanguage.translate(text, Self.schema))
+        #expect(!statement.tag.isEmpty)
+    }
+
+    /// Each operand is translated once, although most functions look at its type first. The translator asks whether it is cancelled
+    /// every few hundred steps.
+    @Test(arguments: [
+        "concat_ws(',', ", "abs(", "round(", "array_remove('{}', ", "format(", "gcd(1.5, ", "unknown(1) + (",
+    ])
+    func nestingTakesFewSteps(_ call: String) throws {
+        let text = "select " + String(repeating: call, count: 14) + "x" + String(repeating: ")", count: 14)
+        let statement = try PostgresLanguage.translate(text, Self.schema) { true }
+        #expect(statement?.tag == "SELECT")
+    }
+
+    @Test(arguments: ["/* ' */", "$a$ ' $a$,", "date'\\',", "-- \r"]) func nothingHidesALongChain(_ start: String)
+        throws
+    {
+        let text = "select \(start) 1" + String(repeating: "+1", count: 2000)
+        #expect { try PostgresLanguage.translate(text, Self.schema) } throws: {
+            ($0 as? LanguageError)?.message == "the statement is nested too deeply"
+        }
+    }
+
     @Test func whatPostgreSQLDoesNotParseIsLeftToSQLite() throws {
         let statement = try #require(try PostgresLanguage.translate("insert or replace into t values (1)", Self.schema))
         guard case .native(let error) = statement.action else {

@@ -33,7 +33,8 @@ let package = Package(
         layer("Linearizability", ["Replication"]),
         .systemLibrary(name: "CSQLite"),
         layer("Pages", ["PageStore"]),
-        layer("Database", ["Pages", "CSQLite"]),
+        layer("SQLText", []),
+        layer("Database", ["Pages", "CSQLite", "SQLText"]),
         layer("Simulation", ["NodeCore", "Cache", "Linearizability", "Database"]),
         .executableTarget(name: "seeds", dependencies: ["Simulation"], path: "Seeds"),
         // The example needs a whole node, and is tested with that. The tests' own code takes longer to optimise than to run.
