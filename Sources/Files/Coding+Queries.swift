@@ -74,6 +74,10 @@ extension FilesQuery {
             out.append(littleEndian: snapshot)
             out.append(string: after)
             out.append(littleEndian: limit)
+        case .locate(let inode, let start):
+            out.append(15)
+            out.append(littleEndian: inode)
+            out.append(string: start)
         case .contents(let source, let limit):
             out.append(14)
             FilesCommand.encode(source, into: &out)
@@ -147,6 +151,9 @@ extension FilesQuery {
         case 14:
             let source = try FilesCommand.source(&reader)
             self = .contents(source, limit: try reader.read(UInt32.self))
+        case 15:
+            let inode = try reader.read(UInt64.self)
+            self = .locate(inode: inode, from: try reader.string())
         default: throw MalformedBytes("an unknown query")
         }
         try reader.end()

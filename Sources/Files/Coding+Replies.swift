@@ -110,6 +110,11 @@ extension FilesReply {
         case .releasing(let isMore):
             out.append(18)
             out.append(isMore ? 1 : 0)
+        case .session(let session):
+            out.append(20)
+            out.append(session)
+        case .noSession: out.append(21)
+        case .outdated: out.append(22)
         case .entries(let entries, let isTruncated):
             out.append(19)
             out.append(all: entries) {
@@ -254,6 +259,9 @@ extension FilesReply {
                 return Entry(name: name, directory: directory, file: try reader.flag() ? try reader.file() : nil)
             }
             self = .entries(entries, isTruncated: try reader.flag())
+        case 20: self = .session(try reader.mountSession())
+        case 21: self = .noSession
+        case 22: self = .outdated
         default: throw MalformedBytes("an unknown reply")
         }
         try reader.end()

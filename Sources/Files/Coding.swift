@@ -164,18 +164,28 @@ extension ByteReader {
 }
 
 extension FilesCommand {
-    /// Told by the first byte.
+    private static let numberedKind: UInt8 = 21
+
+    /// The first byte of the command, or of the one inside it if it is numbered.
+    private static func kind(of command: UnsafeRawBufferPointer) -> UInt8? {
+        var reader = ByteReader(command)
+        guard let kind = try? reader.read(UInt8.self), kind == Self.numberedKind else { return command.first }
+        guard (try? reader.mountTicket()) != nil else { return nil }
+        return try? reader.read(UInt8.self)
+    }
+
+    /// A mount needs a session before it can delete anything, so sessions count as freeing, here and in `removes`.
     static func onlyFrees(_ command: UnsafeRawBufferPointer) -> Bool {
-        switch command.first {
-        case 1, 2, 3, 6, 9, 11, 12, 14, 15, 16: true
+        switch Self.kind(of: command) {
+        case 1, 2, 3, 6, 9, 11, 12, 14, 15, 16, 18, 19, 20: true
         default: false
         }
     }
 
-    /// Objects, parts of an upload, or what a snapshot keeps. Told by the first byte.
+    /// Objects, parts of an upload, or what a snapshot keeps.
     static func removes(_ command: UnsafeRawBufferPointer) -> Bool {
-        switch command.first {
-        case 6, 9, 14, 15, 16: true
+        switch Self.kind(of: command) {
+        case 6, 9, 14, 15, 16, 19, 20: true
         default: false
         }
     }
@@ -258,6 +268,19 @@ extension FilesCommand {
             out.append(string: key)
             out.append(littleEndian: number)
             out.append(string: newKey)
+        case .dismiss(let node, let writer):
+            out.append(18)
+            for word in [node, writer] { out.append(littleEndian: word) }
+        case .openSession(let nonce):
+            out.append(19)
+            out.append(littleEndian: nonce)
+        case .closeSession(let session):
+            out.append(20)
+            out.append(session)
+        case .numbered(let ticket, let command):
+            out.append(Self.numberedKind)
+            out.append(ticket)
+            out += command.encoded
         }
         return out
     }
@@ -367,6 +390,16 @@ extension FilesCommand {
             let key = try reader.string()
             let number = try reader.read(UInt64.self)
             self = .rename(key: key, number: number, to: try reader.string())
+        case 18:
+            let node = try reader.read(UInt32.self)
+            self = .dismiss(node: node, writer: try reader.read(UInt32.self))
+        case 19: self = .openSession(nonce: try reader.read(UInt64.self))
+        case 20: self = .closeSession(try reader.mountSession())
+        case Self.numberedKind:
+            let ticket = try reader.mountTicket()
+            let inner = try reader.take(reader.remaining)
+            guard let kind = inner.first, kind < 18 else { throw MalformedBytes("a command that takes no number") }
+            self = .numbered(ticket, try FilesCommand(inner))
         default: throw MalformedBytes("an unknown command")
         }
         try reader.end()

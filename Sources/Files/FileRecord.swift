@@ -13,6 +13,9 @@ internal import Replication
 //     w node(4)                    ChunkHolder: the node's run that may hold handles and name chunks
 //     u key upload(8)              multipart upload: when it began, metadata
 //     p upload(8) number(2)        file with a part's contents
+//     l                            how many sessions there are
+//     m session(8)                 a mount's session: nonce, last use, highest request, requests that it may wait for
+//     n session(8) request(8)      the reply to one of those requests
 //     b name                       setting of the space
 //     k snapshot(8) file(8)        key of a file that lost its name when this was the newest snapshot, which names it
 //     q snapshot(8)                one that was dropped: files noted for the first or later ones, below the third, that are younger
@@ -41,6 +44,12 @@ enum Key {
     }
     static let droppedSnapshots: [UInt8] = [0x71]
     static func dropped(_ snapshot: UInt64) -> [UInt8] { Self.droppedSnapshots + bigEndian(snapshot) }
+    static let sessionCount: [UInt8] = [0x6c]
+    static let sessions: [UInt8] = [0x6d]
+    static func session(_ session: UInt64) -> [UInt8] { Self.sessions + bigEndian(session) }
+    static func reply(_ session: UInt64, _ request: UInt64) -> [UInt8] {
+        [0x6e] + bigEndian(session) + bigEndian(request)
+    }
     static func setting(_ name: [UInt8]) -> [UInt8] { [0x62] + name }
 
     /// Uploads of one key stand together, keys in order: a zero in the key becomes 00 FF, and 00 00 ends it.

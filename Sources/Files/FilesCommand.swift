@@ -13,6 +13,9 @@ package struct EntityTag: Hashable, Sendable, BitwiseCopyable, CustomStringConve
         self.parts = parts
     }
 
+    /// Marks the tags that mounts make: no tag of S3 has so many parts.
+    package static let mountParts = UInt32(FilesMachine.maxPartNumber) + 1
+
     /// Equal to no file's.
     package static let none = EntityTag(md5: .zero, parts: .max)
 
@@ -136,11 +139,21 @@ package enum FilesCommand: Hashable, Sendable {
     case dropSnapshot(label: String)
     /// Asks whether anything is still to go. It brings an entry, and with it the next of that.
     case release
+    /// Forgets the writer of a node that keeps no chunks and is away, with its handles and unnamed chunks.
+    case dismiss(node: UInt32, writer: UInt32)
+    case openSession(nonce: UInt64)
+    case closeSession(MountSessionID)
+    /// A mount's change, which takes effect at most once. These are not nested.
+    indirect case numbered(MountTicket, FilesCommand)
+
+    /// From this version on mounts have sessions, and nodes that keep no chunks may write them.
+    package static let sessionVersion: UInt16 = 7
 
     /// That entries have from which on all nodes' programs know the command.
     var version: UInt16 {
         switch self {
         case .unlink, .rename, .write(.parts, _, _, _), .write(.several, _, _, _): 3
+        case .dismiss, .openSession, .closeSession, .numbered: Self.sessionVersion
         default: 2
         }
     }
@@ -190,6 +203,8 @@ package enum FilesQuery: Hashable, Sendable {
     case snapshots(label: String)
     /// Of files that only snapshots name: those after this place in their order.
     case kept(after: [UInt8], limit: UInt32)
+    /// Looks for an inode number among the next files from this key on. The reply is a page with at most one item.
+    case locate(inode: UInt64, from: [UInt8])
 
     package struct Listing: Hashable, Sendable {
         package var prefix: [UInt8]
@@ -227,6 +242,9 @@ package struct FileDescription: Hashable, Sendable {
     package var modified: WallTime
     package var tag: EntityTag
     package var metadata: [UInt8]
+
+    /// The number that programs know the file by. If a mount wrote the file, it survives writes and renames.
+    package var inode: UInt64 { self.tag.parts == EntityTag.mountParts ? self.tag.md5.low : self.number }
 
     package init(number: UInt64, size: UInt64, modified: WallTime, tag: EntityTag, metadata: [UInt8] = []) {
         self.number = number
@@ -283,6 +301,11 @@ package enum FilesReply: Hashable, Sendable {
     case kept(KeptFiles)
     /// Whether more is to go.
     case releasing(Bool)
+    case session(MountSessionID)
+    /// The ticket's session is closed. This attempt had no effect.
+    case noSession
+    /// The mount no longer waits for this request. This attempt had no effect.
+    case outdated
     case refused(Refusal)
 
     package enum Refusal: UInt8, Error {

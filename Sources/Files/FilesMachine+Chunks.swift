@@ -63,13 +63,16 @@ extension FilesMachine {
         return holders
     }
 
-    func claim(_ member: MemberID, run: Run, address: String) throws(FilesReply.Refusal) -> FilesReply {
+    /// - Parameter mayAllWrite: nodes outside the placement (drained, spare or recovering) may write chunks and hold handles too.
+    func claim(
+        _ member: MemberID, run: Run, address: String, mayAllWrite: Bool
+    ) throws(FilesReply.Refusal) -> FilesReply {
         guard address.utf8.count <= Self.maxAddressLength else { throw .malformed }
         let node = member.node.rawValue
         let current = self.holder(node)
         if let current, current.member == member, current.run == run { return .claimed(writer: current.writer) }
         guard run > current?.run ?? 0, self.lastWriter < ChunkName.maxWriter,
-            self.placement.version == 0 || self.needs(member)
+            mayAllWrite || self.placement.version == 0 || self.needs(member)
         else { throw .notHeld }
         self.lastWriter += 1
         self.chunkChanges += 1
@@ -86,27 +89,25 @@ extension FilesMachine {
         set { self.map[Key.placement] = newValue.encoded }
     }
 
-    func place(_ members: [MemberID], version: UInt64) throws(FilesReply.Refusal) -> FilesReply {
-        guard (1...Placement.maxMembers).contains(members.count) else { throw .malformed }
-        self.placement.begin(members, version: version)
-        self.placementChanged()
-        return .done
-    }
-
-    func whole(_ member: MemberID, version: UInt64) -> FilesReply {
-        self.placement.isWhole(member, version: version)
-        self.placementChanged()
-        return .done
-    }
-
-    /// Who does not belong here any more writes nothing more; what it wrote without a name will have none.
-    private func placementChanged() {
-        let members = self.placement.members
-        for holder in self.holders where !members.contains(holder.member) {
-            self.map[Key.holder(node: holder.member.node.rawValue)] = nil
-            self.giveUpHandles(of: holder.member.node.rawValue)
+    func placementChanged(mayAllWrite: Bool) -> FilesReply {
+        if !mayAllWrite {
+            for holder in self.holders where !self.needs(holder.member) { self.forget(holder) }
         }
         self.chunkChanges += 1
+        return .done
+    }
+
+    func dismiss(node: UInt32, writer: UInt32) -> FilesReply {
+        guard let holder = self.holder(node), holder.writer == writer, !self.needs(holder.member) else { return .done }
+        self.forget(holder)
+        self.chunkChanges += 1
+        return .done
+    }
+
+    /// Its unnamed chunks will never be named.
+    private func forget(_ holder: ChunkHolder) {
+        self.map[Key.holder(node: holder.member.node.rawValue)] = nil
+        self.giveUpHandles(of: holder.member.node.rawValue)
     }
 
     func settle(node: UInt32, writer: UInt32, below: UInt32) -> FilesReply {

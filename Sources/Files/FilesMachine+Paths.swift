@@ -32,6 +32,24 @@ extension FilesMachine {
         return .entries(entries, isTruncated: false)
     }
 
+    /// Files examined by one query.
+    private static let maxLocated = 1000
+
+    /// There is no index from inodes to names: only a commit that finds its file renamed needs one.
+    func locate(_ inode: UInt64, from start: [UInt8]) -> FilesReply.Page {
+        var walk = self.names.walk(from: start)
+        var examined = 0
+        while let (key, number) = self.names.next(&walk) {
+            guard examined < Self.maxLocated else { return FilesReply.Page(next: key) }
+            examined += 1
+            let file = self.record(number).description(number)
+            if file.inode == inode, key.last != NameTree.slash {
+                return FilesReply.Page(items: [.object(key: key, file)])
+            }
+        }
+        return FilesReply.Page()
+    }
+
     /// The entry of a name that is to go, or to change; `number` says that it is still the one that somebody saw.
     private func entry(
         at key: [UInt8], number: UInt64

@@ -64,27 +64,45 @@ package final class FilesMachine: StateMachine {
     // MARK: Commands
 
     package func apply(_ command: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {
-        let reply: FilesReply
-        do throws(FilesReply.Refusal) {
-            // A program that does not know it says just this.
-            guard let command = try? FilesCommand(command), command.version <= call.version else { throw .malformed }
-            reply = try self.carryOut(command, at: call.time)
-        } catch {
-            reply = .refused(error)
+        // A program that does not know the command says just this.
+        var reply = FilesReply.refused(.malformed)
+        if let command = try? FilesCommand(command), command.version <= call.version {
+            reply = self.outcome(of: command, at: call.time, version: call.version)
         }
         reply.encode(into: &call.reply)
         return .done
     }
 
+    private func outcome(of command: FilesCommand, at time: WallTime, version: UInt16) -> FilesReply {
+        do throws(FilesReply.Refusal) { return try self.carryOut(command, at: time, version: version) } catch {
+            return .refused(error)
+        }
+    }
+
     /// What throws has changed nothing.
-    private func carryOut(_ command: FilesCommand, at time: WallTime) throws(FilesReply.Refusal) -> FilesReply {
+    private func carryOut(
+        _ command: FilesCommand, at time: WallTime, version: UInt16
+    ) throws(FilesReply.Refusal) -> FilesReply {
+        let mayAllWrite = version >= FilesCommand.sessionVersion
         switch command {
         case .claim(let member, let run, let address):
-            return try self.claim(member, run: run, address: address)
+            return try self.claim(member, run: run, address: address, mayAllWrite: mayAllWrite)
         case .settle(let node, let writer, let below):
             return self.settle(node: node, writer: writer, below: below)
-        case .place(let members, let version): return try self.place(members, version: version)
-        case .whole(let member, let version): return self.whole(member, version: version)
+        case .place(let members, let version):
+            guard (1...Placement.maxMembers).contains(members.count) else { throw .malformed }
+            self.placement.begin(members, version: version)
+            return self.placementChanged(mayAllWrite: mayAllWrite)
+        case .whole(let member, let version):
+            self.placement.isWhole(member, version: version)
+            return self.placementChanged(mayAllWrite: mayAllWrite)
+        case .dismiss(let node, let writer): return self.dismiss(node: node, writer: writer)
+        case .openSession(let nonce): return self.openSession(nonce: nonce, at: time)
+        case .closeSession(let session):
+            self.closeSession(session)
+            return .done
+        case .numbered(let ticket, let change):
+            return self.once(ticket, at: time) { self.outcome(of: change, at: time, version: version) }
         case .discard(let handle):
             if let file = self.map[Key.handle(handle)]?.word(at: 0) {
                 self.map[Key.handle(handle)] = nil
@@ -171,6 +189,7 @@ package final class FilesMachine: StateMachine {
             return .entries(self.find(name, of: directory, in: try self.tree(snapshot)), isTruncated: false)
         case .directory(let key, let snapshot, let after, let limit):
             return try self.entries(of: key, in: try self.tree(snapshot), after: after, limit: Int(min(limit, 1000)))
+        case .locate(let inode, let start): return .page(self.locate(inode, from: start))
         case .contents(let source, let limit): return .pieces(try self.pieces(of: source, limit: Int(limit)))
         case .list(let listing, let snapshot): return .page(self.page(listing, of: try self.tree(snapshot)))
         case .uploads(let prefix, let afterKey, let afterUpload, let limit):

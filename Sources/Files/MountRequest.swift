@@ -11,6 +11,8 @@ package enum MountRequest: Hashable, Sendable {
     case read(ContentSource)
     /// The contents follow.
     case store(to: ContentDestination, EntityTag, metadata: [UInt8])
+    /// A `send` or a `store` that takes effect at most once.
+    indirect case numbered(MountTicket, MountRequest)
 
     package static let maxReadBytes: UInt64 = 4 << 20
     /// Of kind and length.
@@ -29,6 +31,10 @@ package enum MountRequest: Hashable, Sendable {
         case .store(let destination, let tag, let metadata):
             kind = 4
             fields = FilesCommand.write(.bytes([]), to: destination, tag, metadata: metadata).encoded
+        case .numbered(let ticket, let request):
+            kind = 5
+            fields.append(ticket)
+            fields += request.encoded
         }
         var out: [UInt8] = [kind]
         out.append(string: fields)
@@ -62,6 +68,14 @@ package enum MountRequest: Hashable, Sendable {
                 throw MalformedBytes("nothing to store")
             }
             return .store(to: destination, tag, metadata: metadata)
+        case 5:
+            var reader = ByteReader(fields)
+            let ticket = try reader.mountTicket()
+            let kind = try reader.read(UInt8.self)
+            guard kind == 2 || kind == 4 else { throw MalformedBytes("a request that takes no number") }
+            let inner = try reader.take(Int(try reader.read(UInt32.self)))
+            try reader.end()
+            return .numbered(ticket, try Self.read(kind, inner))
         default: throw MalformedBytes("an unknown request")
         }
     }
@@ -69,7 +83,7 @@ package enum MountRequest: Hashable, Sendable {
     /// Whether a mount may ask for it at all; the rest is the nodes' own.
     package var isAllowed: Bool {
         switch self {
-        case .ask(.find), .ask(.directory), .ask(.usage), .ask(.uploads), .ask(.object): true
+        case .ask(.find), .ask(.directory), .ask(.usage), .ask(.uploads), .ask(.object), .ask(.locate): true
         case .ask: false
         case .read(.file(_, _, _, _, let length)), .read(.parts(_, _, _, _, let length)): length <= Self.maxReadBytes
         case .read: false
@@ -78,16 +92,39 @@ package enum MountRequest: Hashable, Sendable {
         case .send(.write(let source, to: let destination, _, _)):
             if case .chunks = source { false } else if case .handle = destination { false } else { true }
         case .send(.describe), .send(.unlink), .send(.rename), .send(.beginUpload), .send(.abortUpload): true
+        case .send(.openSession), .send(.closeSession): true
         case .send: false
+        case .numbered(_, let request): request.isAllowed
         }
     }
 
-    package var hasContents: Bool { if case .store = self { true } else { false } }
+    package var hasContents: Bool {
+        switch self {
+        case .store, .numbered(_, .store): true
+        case .ask, .read, .send, .numbered: false
+        }
+    }
+
+    /// Whether it is harmless if an abandoned attempt is carried out later.
+    package var isSafeToRepeat: Bool {
+        switch self {
+        case .ask, .read, .numbered, .send(.openSession), .send(.closeSession): true
+        case .send, .store: false
+        }
+    }
+
+    /// Nodes before version 7 refuse it, and the mount does without.
+    package var isUnknownToOlderNodes: Bool {
+        switch self {
+        case .send(.openSession), .ask(.locate): true
+        case .ask, .read, .send, .store, .numbered: false
+        }
+    }
 
     package var isWrite: Bool {
         switch self {
         case .ask, .read: false
-        case .send, .store: true
+        case .send, .store, .numbered: true
         }
     }
 
@@ -101,7 +138,7 @@ package enum MountRequest: Hashable, Sendable {
             .ask(.object(key: key, snapshot: snapshot, range, limit: limit))
         case .read(.file(let key, _, let number, let offset, let length)):
             .read(.file(key: key, snapshot: snapshot, number: number, offset: offset, length: length))
-        case .ask, .read, .send, .store: self
+        case .ask, .read, .send, .store, .numbered: self
         }
     }
 }

@@ -8,7 +8,12 @@ struct FileImage {
         case part(Part)
         /// In `written`.
         case memory
+        /// Zeros that a program asked for.
         case zeros
+        /// Zeros where the file grew and nothing was written. Another mount may have written there.
+        case hole
+
+        var isZeros: Bool { self == .zeros || self == .hole }
     }
 
     struct Part: Hashable {
@@ -35,6 +40,8 @@ struct FileImage {
     private(set) var isChanged = false
     /// Where the object ended, if nothing but bytes after that has come since.
     private(set) var appended: UInt64?
+    /// The smallest size that the file was truncated to.
+    private(set) var truncatedTo: UInt64?
 
     init(objectSize: UInt64) { self.revert(to: objectSize) }
 
@@ -44,10 +51,13 @@ struct FileImage {
         self.written = []
         self.isChanged = false
         self.appended = nil
+        self.truncatedTo = nil
     }
 
     var size: UInt64 { self.pieces.last?.end ?? 0 }
     var hasObject: Bool { self.pieces.contains { $0.source == .object } }
+    /// Whether the contents make sense without the object.
+    var isSelfContained: Bool { !self.hasObject && self.appended == nil }
 
     /// The first piece that ends after `offset`.
     private func index(at offset: UInt64) -> Int {
@@ -84,7 +94,7 @@ struct FileImage {
         let (first, last) = (self.cut(at: piece.start), self.cut(at: piece.end))
         // What goes on where the piece before it ends is one with it: a file that is written in order has few.
         if first > 0, self.pieces[first - 1].source == piece.source,
-            piece.source == .zeros || self.pieces[first - 1].offset + self.pieces[first - 1].length == piece.offset
+            piece.source.isZeros || self.pieces[first - 1].offset + self.pieces[first - 1].length == piece.offset
         {
             self.pieces[first - 1].length += piece.length
             self.pieces.removeSubrange(first..<last)
@@ -129,8 +139,9 @@ struct FileImage {
         self.appended = nil
         if size < self.size {
             self.pieces.removeSubrange(self.cut(at: size)...)
+            self.truncatedTo = min(size, self.truncatedTo ?? .max)
         } else {
-            self.put(Piece(source: .zeros, offset: 0, length: size - self.size, start: self.size))
+            self.put(Piece(source: .hole, offset: 0, length: size - self.size, start: self.size))
         }
     }
 
@@ -144,6 +155,7 @@ struct FileImage {
     mutating func empty() {
         self.pieces = []
         self.written = []
+        self.truncatedTo = 0
         self.isChanged = true
         self.appended = nil
     }
@@ -171,7 +183,7 @@ struct FileImage {
         {
             return self.written
         }
-        guard self.pieces.allSatisfy({ $0.source == .memory || $0.source == .zeros }) else { return nil }
+        guard self.pieces.allSatisfy({ $0.source == .memory || $0.source.isZeros }) else { return nil }
         var bytes: [UInt8] = []
         bytes.reserveCapacity(Int(self.size))
         for piece in self.pieces { bytes += self.bytes(of: piece) }
@@ -212,18 +224,12 @@ struct FileImage {
             self.appended = newSize
             return
         }
-        if let last = self.pieces.last, last.source == .object, last.offset + last.length == oldSize {
-            let length = newSize > last.offset ? newSize - last.offset : 0
-            if length < last.length {
-                self.resize(to: last.start + length)
-            } else {
-                self.put(
-                    Piece(source: .object, offset: oldSize, length: length - last.length, start: last.end))
-            }
-        }
-        for piece in self.pieces where piece.source == .object && piece.offset + piece.length > newSize {
-            let kept = newSize > piece.offset ? newSize - piece.offset : 0
-            self.put(Piece(source: .zeros, offset: 0, length: piece.length - kept, start: piece.start + kept))
-        }
+        let patch = self
+        self.revert(to: min(newSize, patch.truncatedTo ?? .max))
+        for piece in patch.pieces where piece.source != .object && piece.source != .hole { self.put(piece) }
+        if patch.size > self.size, patch.size != oldSize || patch.truncatedTo != nil { self.resize(to: patch.size) }
+        self.written = patch.written
+        self.truncatedTo = patch.truncatedTo
+        self.isChanged = true
     }
 }

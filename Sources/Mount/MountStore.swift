@@ -16,4 +16,6 @@ package protocol MountStore: Sendable {
     func carryOut(
         _ request: MountRequest, _ contents: [UInt8]
     ) throws(PosixError) -> (reply: FilesReply, isRepeated: Bool)
+    /// The mount has ended.
+    func end()
 }

@@ -6,8 +6,6 @@ import Glibc
 extension MountedSpace {
     /// So many bytes wait in memory for each open file before they go to the cluster, without a name yet.
     static let partBytes = 4 << 20
-    /// What is no more goes into the log with the entry that names it.
-    private static let smallBytes = 64 << 10
 
     // MARK: Opening and closing
 
@@ -116,9 +114,9 @@ extension MountedSpace {
     }
 
     /// Nil for what only the cluster has; with the node's lock.
-    private func bytes(of piece: FileImage.Piece, _ node: Node) -> [UInt8]? {
+    func bytes(of piece: FileImage.Piece, _ node: Node) -> [UInt8]? {
         switch piece.source {
-        case .memory, .zeros: return node.image?.bytes(of: piece)
+        case .memory, .zeros, .hole: return node.image?.bytes(of: piece)
         case .object: return nil
         case .part(let part):
             let transfer = node.transfers.first { $0.part == part }
@@ -136,7 +134,7 @@ extension MountedSpace {
         }
     }
 
-    private func fetch(
+    func fetch(
         _ piece: FileImage.Piece, _ file: FileDescription?, of node: Node
     ) throws(PosixError) -> [UInt8] {
         var bytes: [UInt8] = []
@@ -152,7 +150,7 @@ extension MountedSpace {
     }
 
     /// Of what the cluster has.
-    private func source(of piece: FileImage.Piece, key: [UInt8], _ file: FileDescription?) -> ContentSource {
+    func source(of piece: FileImage.Piece, key: [UInt8], _ file: FileDescription?) -> ContentSource {
         if case .part(let part) = piece.source {
             return self.space.source(part, offset: piece.offset, length: piece.length)
         }
@@ -230,7 +228,7 @@ extension MountedSpace {
     private static let mostTransfers = 3
 
     /// Sends on what waits in memory, while the program goes on.
-    private func store(_ written: [UInt8], of node: Node) throws(PosixError) {
+    func store(_ written: [UInt8], of node: Node) throws(PosixError) {
         if node.transfers.count >= Self.mostTransfers {
             try self.settleTransfers(of: node, leaving: Self.mostTransfers - 1)
         }
@@ -242,7 +240,7 @@ extension MountedSpace {
     }
 
     /// Waits for the oldest. What did not arrive is sent again, and kept until it has.
-    private func settleTransfers(of node: Node, leaving count: Int = 0) throws(PosixError) {
+    func settleTransfers(of node: Node, leaving count: Int = 0) throws(PosixError) {
         while node.transfers.count > count {
             let (part, bytes, outcome) = node.transfers[0]
             do throws(PosixError) { try outcome.get() } catch { try self.space.store(bytes, as: part) }
@@ -250,7 +248,7 @@ extension MountedSpace {
         }
     }
 
-    private func abortUploads(of node: Node) {
+    func abortUploads(of node: Node) {
         for upload in node.uploads {
             // What stays goes when the space is mounted here again.
             try? self.space.abort(upload)
@@ -266,167 +264,4 @@ extension MountedSpace {
         node.image?.revert(to: node.file?.size ?? 0)
         node.hasNewAttributes = false
     }
-
-    // MARK: Committing
-
-    /// Gives the cluster what was changed here; with the node's lock. One entry of the log replaces the file, so a reader has all of
-    /// it or nothing.
-    func commit(_ node: Node) throws(PosixError) {
-        guard !node.isUnlinked else { return }
-        guard let image = node.image, image.isChanged else {
-            if node.hasNewAttributes { try self.describe(node) }
-            return
-        }
-        // Another file has the name since: this one's contents have no place.
-        guard self.tree.isNamed(node) else { throw PosixError(ESTALE) }
-        if image.appended == nil, let bytes = image.contents(limit: Self.partBytes + Self.maxWrite) {
-            try self.take(node, pieces: 1) { key, tag, metadata throws(PosixError) in
-                bytes.count <= Self.smallBytes
-                    ? try self.space.write(.bytes(bytes), to: key, .none, tag, metadata)
-                    : try self.space.write(bytes, to: key, tag, metadata)
-            }
-            return
-        }
-        var changed = image
-        // Each change by a few bytes leaves pieces behind: before they are too many all is written anew, in one.
-        var pieces = image.pieces.count * 2 + (image.hasObject ? Attributes.pieces(in: node.file?.metadata ?? []) : 0)
-        let isTooLong = image.pieces.count * (self.tree.key(of: node).count + 64) > Self.maxSourceBytes
-        if isTooLong || pieces > 64 + Int(image.size >> 18) {
-            do throws(PosixError) {
-                try self.rewrite(node)
-                pieces = 1
-            } catch {
-                // Somebody else writes to it just now: another time.
-                guard error.code == ESTALE, !isTooLong else { throw error }
-            }
-        } else if image.written.count > Self.smallBytes {
-            try self.store(image.written, of: node)
-            changed = node.image ?? image
-        }
-        try self.settleTransfers(of: node)
-        try self.take(node, pieces: pieces) { key, tag, metadata throws(PosixError) in
-            try self.writePieces(of: node, changed, key, tag, metadata)
-        }
-    }
-
-    /// An entry of the log has room for more.
-    private static let maxSourceBytes = 512 << 10
-
-    /// Takes over what the cluster makes of a write.
-    private func take(
-        _ node: Node, pieces: Int,
-        _ write: (_ key: [UInt8], EntityTag, _ metadata: [UInt8]) throws(PosixError) -> FileDescription
-    ) throws(PosixError) {
-        let metadata = node.attributes.written(into: node.file?.metadata ?? [], newPieces: pieces)
-        let file = try write(self.tree.key(of: node), Space.tag(node.number), metadata)
-        // The kernel has what was written through it.
-        node.cachedVersion = node.file?.number ?? 0
-        self.changed(node, to: file)
-        if node.hasTornPages { node.cachedVersion = 0 }
-        node.hasTornPages = false
-        node.image?.revert(to: file.size)
-        node.hasNewAttributes = false
-        self.abortUploads(of: node)
-    }
-
-    /// Brings all that the file holds to the cluster as parts, which it then has in the place of its pieces.
-    private func rewrite(_ node: Node) throws(PosixError) {
-        guard let image = node.image else { return }
-        var whole = FileImage(objectSize: 0)
-        for start in stride(from: 0, to: image.size, by: Self.partBytes) {
-            var bytes: [UInt8] = []
-            for piece in image.pieces(in: start..<start + UInt64(Self.partBytes)) {
-                let found =
-                    if let here = self.bytes(of: piece, node) { here } else {
-                        try self.fetch(piece, node.file, of: node)
-                    }
-                bytes += found
-            }
-            let part = try self.nextPart(of: node, length: bytes.count)
-            try self.space.store(bytes, as: part)
-            whole.insert(part, at: start)
-        }
-        node.image = whole
-    }
-
-    /// Others may write to the same file as fast as they can.
-    private static let mostAttempts = 100
-
-    /// - Parameter changed: the file as it was before it was written anew.
-    private func writePieces(
-        of node: Node, _ changed: FileImage, _ key: [UInt8], _ tag: EntityTag, _ metadata: [UInt8]
-    ) throws(PosixError) -> FileDescription {
-        for _ in 0..<Self.mostAttempts {
-            // Lines that several machines add to one log are all kept: each goes after those that are there by then.
-            let condition: Condition = changed.appended.flatMap { _ in node.file.map { .tag($0.tag) } } ?? .none
-            do throws(PosixError) {
-                return try self.space.write(
-                    .several(try self.sources(of: node, key)), to: key, condition, tag, metadata)
-            } catch {
-                if error.code == EEXIST, condition != .none {
-                    node.image = changed
-                } else if node.image?.hasObject != true || error.code != ESTALE && error.code != ENOENT {
-                    throw error
-                }
-                // Somebody else has written to it, too. Each keeps what it wrote; where both did, this comes last.
-                guard let entry = try self.space.find(key), let now = entry.file, self.number(of: entry) == node.number
-                else { throw PosixError(ESTALE) }
-                node.image?.rebase(from: node.file?.size ?? 0, to: now.size)
-                node.file = now
-                self.notify(.contents(node: node.id))
-            }
-        }
-        throw PosixError(EBUSY)
-    }
-
-    /// What the file is made of, for the cluster.
-    private func sources(of node: Node, _ key: [UInt8]) throws(PosixError) -> [ContentSource] {
-        guard let image = node.image else { return [] }
-        var sources: [ContentSource] = []
-        var zeros: FileImage.Part?
-        /// That the last source goes on to the end of.
-        var ended: FileImage.Part?
-        for piece in image.pieces {
-            let before = ended
-            ended = nil
-            switch piece.source {
-            case .memory: sources.append(.bytes(image.bytes(of: piece)))
-            case .object: sources.append(self.source(of: piece, key: key, node.file))
-            case .part(let part):
-                if piece.offset + piece.length == part.length { ended = part }
-                // Parts that follow each other are one source: a large file has thousands.
-                if let before, before.upload == part.upload, before.number + 1 == part.number, piece.offset == 0,
-                    case .parts(_, _, let parts, let offset, let length) = sources.last
-                {
-                    sources[sources.count - 1] = .parts(
-                        upload: part.upload, key: self.space.uploadKey, parts.lowerBound...part.number, offset: offset,
-                        length: length + piece.length)
-                } else {
-                    sources.append(self.source(of: piece, key: key, nil))
-                }
-            case .zeros:
-                if piece.length <= 4096 {
-                    sources.append(.bytes(image.bytes(of: piece)))
-                    continue
-                }
-                // Kept once, named as often as it takes.
-                if zeros == nil { zeros = try self.zeros(of: node) }
-                guard let part = zeros else { continue }
-                for start in stride(from: 0, to: piece.length, by: Int(part.length)) {
-                    sources.append(self.space.source(part, offset: 0, length: min(part.length, piece.length - start)))
-                }
-            }
-            guard sources.count <= Self.maxSources else { throw PosixError(EFBIG) }
-        }
-        return sources
-    }
-
-    private func zeros(of node: Node) throws(PosixError) -> FileImage.Part {
-        let part = try self.nextPart(of: node, length: Self.partBytes)
-        try self.space.store([UInt8](repeating: 0, count: Self.partBytes), as: part)
-        return part
-    }
-
-    /// An entry of the log takes no more.
-    private static let maxSources = 8000
 }

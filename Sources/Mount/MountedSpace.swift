@@ -88,6 +88,7 @@ package final class MountedSpace: Sendable {
     /// Once the kernel asks for nothing more: what was written by way of memory that is mapped may have had no other end.
     package func end() {
         for node in self.tree.openNodes { self.finish(node) }
+        self.space.store.end()
     }
 
     package func answer(_ request: FuseRequest) -> FuseReply {

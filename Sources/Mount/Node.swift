@@ -15,6 +15,8 @@ final class Node: @unchecked Sendable {
     fileprivate(set) var name: [UInt8]
     fileprivate(set) var shownName: [UInt8]
     fileprivate var lookups: UInt64 = 0
+    /// The key that another mount renamed it to while it was open here.
+    fileprivate var movedKey: [UInt8]?
 
     /// Held while contents or attributes change, also at the cluster: so a file is written under the name that it has.
     let lock = Lock()
@@ -158,9 +160,16 @@ final class Tree: @unchecked Sendable {
     /// Whether it is still what has its name, as far as this mount knows.
     func isNamed(_ node: Node) -> Bool {
         self.lock.withLock {
+            guard node.movedKey == nil else { return true }
             guard let parent = node.parent else { return node === self.root }
             return self.children[Place(parent: parent.id, shownName: node.shownName)] === node
         }
+    }
+
+    /// Another mount has renamed the file, or a directory above it. Its open descriptors follow, and its old name is free.
+    func follow(_ node: Node, to key: [UInt8]) {
+        self.remove(node)
+        self.lock.withLock { node.movedKey = key }
     }
 
     func hasRemoved(from directory: Node, since tick: UInt64) -> Bool {
@@ -182,6 +191,7 @@ final class Tree: @unchecked Sendable {
     /// The node's, as the space has it; the root's is empty.
     func key(of node: Node) -> [UInt8] {
         self.lock.withLock {
+            if let key = node.movedKey { return key }
             var names = [node.name]
             var next = node.parent
             while let above = next {

@@ -46,14 +46,17 @@ package final class NodeStore: MountStore {
         /// How far nodes' clocks are ahead of this machine's, in seconds, where they said that a request comes from another time.
         var ahead: [NodeStoreOptions.Address: Int] = [:]
         var lastComplaint = ("", -1000.0)
+        var session: MountSession?
+        /// When to ask again for a session, in a cluster that is too old to have them.
+        var nextSessionAttempt = 0.0
+        var timeout = AnswerTimeout()
     }
 
     private let options: NodeStoreOptions
     private let report: @Sendable (String) -> Void
     private let state: Mutex<State>
 
-    /// A node that says nothing for so long is asked no more. Writes wait for disks.
-    private static let answerSeconds = (read: 3.0, write: 10.0)
+    private static let sessionAttemptSeconds = 5.0
     private static let connectMilliseconds = 1000
     /// Nodes close a connection that is idle for a minute.
     private static let idleSeconds = 45.0
@@ -79,6 +82,47 @@ package final class NodeStore: MountStore {
         return Double(time.tv_sec) + Double(time.tv_nsec) / 1e9
     }
 
+    // MARK: The session
+
+    package func carryOut(
+        _ request: MountRequest, _ contents: [UInt8]
+    ) throws(PosixError) -> (reply: FilesReply, isRepeated: Bool) {
+        guard request.isWrite else { return try self.send(request, contents) }
+        for _ in 0..<3 {
+            guard let ticket = try self.ticket() else { return try self.send(request, contents) }
+            defer { self.state.withLock { $0.session?.end(ticket) } }
+            let (reply, isRepeated) = try self.send(.numbered(ticket, request), contents)
+            guard reply == .noSession else { return (reply, false) }
+            self.state.withLock { if $0.session?.id == ticket.session { $0.session = nil } }
+            // The session's replies are gone, so an earlier attempt may or may not have taken effect.
+            if isRepeated { break }
+        }
+        self.complain("the mount's session ended during a change, which may or may not have taken effect")
+        throw PosixError(EIO)
+    }
+
+    /// Opens a session if there is none. Nil if the cluster's agreed version has no sessions.
+    private func ticket() throws(PosixError) -> MountTicket? {
+        if self.state.withLock({ $0.session == nil && $0.nextSessionAttempt <= Self.now }) {
+            let reply = try self.send(.send(.openSession(nonce: .random(in: 1 ... .max))), []).reply
+            self.state.withLock { state in
+                if case .session(let id) = reply {
+                    state.session = state.session ?? MountSession(id)
+                } else {
+                    state.nextSessionAttempt = Self.now + Self.sessionAttemptSeconds
+                }
+            }
+        }
+        return self.state.withLock { $0.session?.begin() }
+    }
+
+    /// One attempt: a session that stays open is closed when the space needs room for others.
+    package func end() {
+        let (session, node) = self.state.withLock { ($0.session.take(), $0.nodes[0]) }
+        guard let session else { return }
+        _ = self.ask(node, .send(.closeSession(session.id)), [], timeout: AnswerTimeout.seconds.lowerBound)
+    }
+
     // MARK: Requests
 
     /// What one try came to.
@@ -90,18 +134,23 @@ package final class NodeStore: MountStore {
         case refused(PosixError, String)
     }
 
-    package func carryOut(
+    private func send(
         _ request: MountRequest, _ contents: [UInt8]
     ) throws(PosixError) -> (reply: FilesReply, isRepeated: Bool) {
         let deadline = Self.now + self.options.patienceSeconds
-        let bytes = request.encoded
         var isRepeated = false
+        var timeouts = 0
         var pause: UInt32 = 10_000
         while true {
-            let node = self.state.withLock { $0.nodes[0] }
+            let (node, usual) = self.state.withLock { ($0.nodes[0], $0.timeout.seconds(after: timeouts)) }
+            // An abandoned request that has no number can still take effect later, so it is abandoned reluctantly.
+            let timeout = request.isSafeToRepeat ? usual : AnswerTimeout.seconds.upperBound
+            let began = Self.now
             let reason: String
-            switch self.ask(node, bytes, contents, request.isWrite) {
-            case .reply(let reply): return (reply, isRepeated)
+            switch self.ask(node, request, contents, timeout: timeout) {
+            case .reply(let reply):
+                self.state.withLock { $0.timeout.answered(after: Self.now - began) }
+                return (reply, isRepeated)
             case .refused(let error, let text):
                 self.complain(text)
                 throw error
@@ -109,6 +158,7 @@ package final class NodeStore: MountStore {
             case .unknown(let text):
                 reason = text
                 isRepeated = true
+                if Self.now - began >= timeout / 2 { timeouts += 1 }
             }
             self.state.withLock { if $0.nodes[0] == node { $0.nodes.append($0.nodes.removeFirst()) } }
             if Caller.isKilled { throw PosixError(EINTR) }
@@ -134,7 +184,7 @@ package final class NodeStore: MountStore {
     }
 
     private func ask(
-        _ node: NodeStoreOptions.Address, _ request: [UInt8], _ contents: [UInt8], _ isWrite: Bool
+        _ node: NodeStoreOptions.Address, _ request: MountRequest, _ contents: [UInt8], timeout: Double
     ) -> Outcome {
         let name = "\(node.host):\(node.port)"
         let socket: ClientSocket
@@ -142,10 +192,12 @@ package final class NodeStore: MountStore {
             return .notTaken("\(name): \(error)")
         }
         do throws(ClientError) {
-            socket.limit(Int((isWrite ? Self.answerSeconds.write : Self.answerSeconds.read) * 1000))
-            let length = request.count + contents.count
-            try socket.send(Array("\(self.head(for: node))\(length)\r\n\r\n".utf8) + request)
+            // A send that has written some bytes waits for the limit twice.
+            socket.limit(Int(timeout * 500))
+            let bytes = request.encoded
+            try socket.send(Array("\(self.head(for: node))\(bytes.count + contents.count)\r\n\r\n".utf8) + bytes)
             if !contents.isEmpty { try socket.send(contents) }
+            socket.limit(Int(timeout * 1000))
             let status = try socket.line().split(separator: " ")
             var (count, isKept) = (0, true)
             var date = ""
@@ -173,6 +225,7 @@ package final class NodeStore: MountStore {
             {
                 return .notTaken("\(name): its clock is not this machine's")
             }
+            if code == 400, request.isUnknownToOlderNodes { return .reply(.refused(.malformed)) }
             return Self.outcome(code, body, name)
         } catch { return .unknown("\(name): \(error)") }
     }

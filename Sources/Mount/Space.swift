@@ -2,25 +2,20 @@ import Files
 import Glibc
 import Replication
 
-/// A space of files, in the words of file systems. What may have taken effect already when it is asked for again counts as done
-/// where the outcome is there: each version of a file has a tag that nothing else has.
+/// A space of files, in the words of file systems. Before version 7 a cluster has no mount sessions, and a retried request may
+/// have taken effect already. It then counts as done if its outcome is there: each version of a file has a unique tag.
 struct Space: Sendable {
     let store: any MountStore
     /// Uploads of this mount have it as their key: bytes on their way into files, and those of files that have lost their name.
     let uploadKey: [UInt8]
 
-    /// Of S3's tags none has so many parts.
-    private static let ownParts: UInt32 = UInt32(FilesMachine.maxPartNumber) + 1
-
     /// - Parameter number: the file's, which stays while its contents change.
     static func tag(_ number: UInt64) -> EntityTag {
-        EntityTag(md5: Hash128(low: number, high: .random(in: 1 ... .max)), parts: Self.ownParts)
+        EntityTag(md5: Hash128(low: number, high: .random(in: 1 ... .max)), parts: EntityTag.mountParts)
     }
 
     /// The number that programs know a file by: they take two names with one number for the same file.
-    static func number(of file: FileDescription) -> UInt64 {
-        file.tag.parts == Self.ownParts ? file.tag.md5.low : file.number
-    }
+    static func number(of file: FileDescription) -> UInt64 { file.inode }
 
     private func ask(_ query: FilesQuery) throws(PosixError) -> FilesReply {
         try Self.checked(try self.store.carryOut(.ask(query), []).reply)
@@ -61,6 +56,18 @@ struct Space: Sendable {
         let bare = key.last == slash ? key.dropLast() : key[...]
         let start = bare.lastIndex(of: slash).map { $0 + 1 } ?? 0
         return try self.find(Array(bare[start...]), in: Array(bare[..<start])).first { $0.name == Array(key[start...]) }
+    }
+
+    /// Searches all names for the file with this inode number. Nil if it is gone, or if the node is too old to search.
+    func locate(_ inode: UInt64) throws(PosixError) -> (key: [UInt8], file: FileDescription)? {
+        var next: [UInt8]? = []
+        while let start = next {
+            guard case .page(let page) = try self.store.carryOut(.ask(.locate(inode: inode, from: start)), []).reply
+            else { return nil }
+            if case .object(let key, let file) = page.items.first { return (key, file) }
+            next = page.next
+        }
+        return nil
     }
 
     func entries(of key: [UInt8], after: [UInt8]) throws(PosixError) -> (entries: [FilesReply.Entry], isTruncated: Bool)
@@ -129,10 +136,10 @@ struct Space: Sendable {
     }
 
     /// Contents of any length that fits in memory.
-    func write(_ bytes: [UInt8], to key: [UInt8], _ tag: EntityTag, _ metadata: [UInt8]) throws(PosixError)
-        -> FileDescription
-    {
-        let request = MountRequest.store(to: .object(key: key, .none), tag, metadata: metadata)
+    func store(
+        _ bytes: [UInt8], to key: [UInt8], _ condition: Condition, _ tag: EntityTag, _ metadata: [UInt8]
+    ) throws(PosixError) -> FileDescription {
+        let request = MountRequest.store(to: .object(key: key, condition), tag, metadata: metadata)
         return try self.written(key, tag, try self.store.carryOut(request, bytes))
     }
 

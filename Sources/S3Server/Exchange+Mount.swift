@@ -31,10 +31,16 @@ extension Exchange {
         try await self.answer(.ok, [("content-type", "application/octet-stream")], out)
     }
 
-    private func carryOut(_ request: MountRequest, in group: GroupID) async throws -> FilesReply {
+    private func carryOut(
+        _ request: MountRequest, as ticket: MountTicket? = nil, in group: GroupID
+    ) async throws -> FilesReply {
+        func send(_ command: FilesCommand) async throws -> FilesReply {
+            try await self.node.send(ticket.map { .numbered($0, command) } ?? command, to: group)
+        }
         switch request {
+        case .numbered(let ticket, let request): return try await self.carryOut(request, as: ticket, in: group)
         case .ask(let query): return try await self.node.ask(query, in: group)
-        case .send(let command): return try await self.node.send(command, to: group)
+        case .send(let command): return try await send(command)
         case .read(let source):
             let reply = try await self.node.ask(
                 .contents(source, limit: UInt32(MountRequest.maxReadBytes)), in: group)
@@ -43,7 +49,28 @@ extension Exchange {
             for piece in pieces { bytes += try await self.server.chunks.read(piece, in: group) }
             return .pieces([.bytes(bytes)])
         case .store(let destination, let tag, let metadata):
-            return .written(try await self.receive(to: destination, in: group, tag: { tag }, metadata: { metadata }))
+            return try await self.receive(in: group) {
+                try await send(.write($0, to: destination, tag, metadata: metadata))
+            }
+        }
+    }
+
+    /// Stores the rest of the payload, and calls `name` to send the entry that names it.
+    private func receive(
+        in group: GroupID, name: (ContentSource) async throws -> FilesReply
+    ) async throws -> FilesReply {
+        let payload = self.payload!
+        var piece: [UInt8] = []
+        var isMore = try await payload.fill(&piece, to: S3Service.smallBytes)
+        guard isMore else { return try await name(.bytes(piece)) }
+        return try await self.server.chunks.write(in: group) { mayHaveMore in
+            while isMore, piece.count < S3Service.pieceBytes, piece.count < ChunkStore.blockBytes || mayHaveMore() {
+                isMore = try await payload.fill(&piece, to: piece.count + ChunkStore.blockBytes)
+            }
+            defer { piece = [] }
+            return piece
+        } name: {
+            try await name($0)
         }
     }
 }

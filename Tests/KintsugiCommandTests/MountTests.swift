@@ -148,6 +148,29 @@ struct MountTests {
         try cluster.restart(1)
     }
 
+    @Test("requests that a frozen node held do not take effect when it wakes")
+    func frozen() throws {
+        let cluster = try Self.cluster()
+        let mounted = try Mounted(cluster)
+        // A mount begins with node 1. The requests are sent while it is frozen, on connections that were open before.
+        let script = """
+            import os, signal
+            file = os.open("f", os.O_CREAT | os.O_RDWR)
+            os.kill(\(try #require(cluster.pids[1])), signal.SIGSTOP)
+            for text in b"old", b"new":
+                os.ftruncate(file, 0); os.pwrite(file, text, 0); os.fsync(file)
+            os.close(file)
+            os.unlink("f")
+            os.close(os.open("f", os.O_CREAT | os.O_RDWR))
+            """
+        try mounted.shell("\(Program.python) - <<'END'\n\(script)\nEND")
+        try cluster.kill(1, signal: "CONT")
+        _ = try cluster.leader()
+        // This write enters the log behind whatever node 1 held.
+        #expect(try self.s3(cluster, 1, "/photos/marker", "--upload-file", "/etc/passwd") == "")
+        #expect(try self.s3(cluster, 2, "/photos/f") == "")
+    }
+
     @Test("while no node is there programs wait, then hear of an error; a mount whose process died is replaced")
     func away() throws {
         let cluster = try Self.cluster()

@@ -41,7 +41,7 @@ struct FileImageTests {
                     switch piece.source {
                     case .object: return Array(object[range])
                     case .part(let part): return Array(parts[part]![range])
-                    case .memory, .zeros: return image.bytes(of: piece)
+                    case .memory, .zeros, .hole: return image.bytes(of: piece)
                     }
                 }
             }

@@ -16,6 +16,8 @@ final class LocalStore: MountStore, @unchecked Sendable {
     var repeats = 0
     /// What the next requests come to, in the place of an answer.
     var failure: PosixError?
+    /// Runs once, before the next contents are stored.
+    var beforeStore: (() -> Void)?
 
     func enter(_ command: FilesCommand) -> FilesReply {
         self.time += 1
@@ -32,9 +34,12 @@ final class LocalStore: MountStore, @unchecked Sendable {
         return try! FilesReply(call.reply)
     }
 
+    func end() {}
+
     func carryOut(
         _ request: MountRequest, _ contents: [UInt8]
     ) throws(PosixError) -> (reply: FilesReply, isRepeated: Bool) {
+        if request.hasContents { self.lock.withLock { self.beforeStore.take() }?() }
         self.lock.lock()
         defer { self.lock.unlock() }
         if let failure { throw failure }
@@ -52,6 +57,7 @@ final class LocalStore: MountStore, @unchecked Sendable {
             guard case .pieces(let pieces) = reply else { return (reply, false) }
             return (.pieces(pieces), false)
         case .send(let sent): command = sent
+        case .numbered: fatalError("only NodeStore numbers requests")
         case .store(let destination, let tag, let metadata):
             command = .write(.bytes(contents), to: destination, tag, metadata: metadata)
         }

@@ -1,0 +1,173 @@
+import Files
+import Glibc
+
+/// Commits the writes to an open file. They are a patch: each commit names the version of the file that it was built on, and if another
+/// client has changed the file since, the patch is applied to the new version and committed again. Otherwise:
+///
+/// 1. Mount A reads the whole file in order to compact it.
+/// 2. Mount B writes a block and syncs.
+/// 3. A commits the bytes that it read, and B's block is gone.
+extension MountedSpace {
+    /// Up to this size contents go into the log with the entry that names them.
+    private static let smallBytes = 64 << 10
+    /// Other mounts may write to the same file as fast as they can.
+    private static let mostAttempts = 100
+    /// Compaction is expensive, and is left to a later commit if other mounts keep changing the file.
+    private static let mostCompactions = 2
+    /// Limits of one log entry.
+    private static let maxSourceBytes = 512 << 10
+    private static let maxSources = 8000
+
+    /// Gives the cluster what was changed here; with the node's lock. One entry of the log replaces the file, so a reader has all of
+    /// it or nothing.
+    func commit(_ node: Node) throws(PosixError) {
+        guard !node.isUnlinked else { return }
+        guard node.image?.isChanged ?? false else {
+            if node.hasNewAttributes { try self.describe(node) }
+            return
+        }
+        // Another file has the name since: this one's contents have no place.
+        guard self.tree.isNamed(node) else { throw PosixError(ESTALE) }
+        var condition = node.file.map { Condition.tag($0.tag) } ?? .absent
+        for attempt in 0..<Self.mostAttempts {
+            do throws(PosixError) {
+                return try self.commit(node, if: condition, mayCompact: attempt < Self.mostCompactions)
+            } catch {
+                guard [EEXIST, ESTALE, ENOENT].contains(error.code) else { throw error }
+                condition = try self.rebase(node)
+            }
+        }
+        throw PosixError(EBUSY)
+    }
+
+    /// One attempt. If it fails, the node's image is still the patch.
+    private func commit(_ node: Node, if condition: Condition, mayCompact: Bool) throws(PosixError) {
+        guard var image = node.image else { return }
+        if let bytes = image.contents(limit: Self.partBytes + Self.maxWrite) {
+            return try self.take(node, pieces: 1) { key, tag, metadata throws(PosixError) in
+                bytes.count <= Self.smallBytes
+                    ? try self.space.write(.bytes(bytes), to: key, condition, tag, metadata)
+                    : try self.space.store(bytes, to: key, condition, tag, metadata)
+            }
+        }
+        // Each small change leaves pieces behind: before they are too many the file is compacted.
+        var pieces = image.pieces.count * 2 + (image.hasObject ? Attributes.pieces(in: node.file?.metadata ?? []) : 0)
+        let isTooLong = image.pieces.count * (self.tree.key(of: node).count + 64) > Self.maxSourceBytes
+        if isTooLong || mayCompact && pieces > 64 + Int(image.size >> 18) {
+            image = try self.compact(image, of: node)
+            pieces = 1
+        } else if image.written.count > Self.smallBytes {
+            try self.store(image.written, of: node)
+            image = node.image ?? image
+        }
+        try self.settleTransfers(of: node)
+        try self.take(node, pieces: pieces) { key, tag, metadata throws(PosixError) in
+            try self.space.write(.several(try self.sources(of: image, node, key)), to: key, condition, tag, metadata)
+        }
+    }
+
+    /// Applies the patch to the current version of the file, which may have another name by now.
+    ///
+    /// - Returns: the condition for the next attempt.
+    private func rebase(_ node: Node) throws(PosixError) -> Condition {
+        var current = try self.space.find(self.tree.key(of: node))?.file
+        if current.map(Space.number) != node.number {
+            if let (key, file) = try self.space.locate(node.number) {
+                self.tree.follow(node, to: key)
+                current = file
+            } else {
+                // It was deleted or replaced. Contents that owe nothing to it replace its successor: the last close wins.
+                guard current != nil, node.image?.isSelfContained ?? false else { throw PosixError(ESTALE) }
+                return .present
+            }
+        }
+        guard let current else { throw PosixError(ESTALE) }
+        node.image?.rebase(from: node.file?.size ?? 0, to: current.size)
+        node.file = current
+        self.notify(.contents(node: node.id))
+        return node.image?.truncatedTo == 0 ? .present : .tag(current.tag)
+    }
+
+    /// Takes over what the cluster makes of a write.
+    private func take(
+        _ node: Node, pieces: Int,
+        _ write: (_ key: [UInt8], EntityTag, _ metadata: [UInt8]) throws(PosixError) -> FileDescription
+    ) throws(PosixError) {
+        let metadata = node.attributes.written(into: node.file?.metadata ?? [], newPieces: pieces)
+        let file = try write(self.tree.key(of: node), Space.tag(node.number), metadata)
+        // The kernel has what was written through it.
+        node.cachedVersion = node.file?.number ?? 0
+        self.changed(node, to: file)
+        if node.hasTornPages { node.cachedVersion = 0 }
+        node.hasTornPages = false
+        node.image?.revert(to: file.size)
+        node.hasNewAttributes = false
+        self.abortUploads(of: node)
+    }
+
+    /// Stores all contents of the file again, as a few large parts.
+    private func compact(_ image: FileImage, of node: Node) throws(PosixError) -> FileImage {
+        var whole = FileImage(objectSize: 0)
+        for start in stride(from: 0, to: image.size, by: Self.partBytes) {
+            var bytes: [UInt8] = []
+            for piece in image.pieces(in: start..<start + UInt64(Self.partBytes)) {
+                let found =
+                    if let here = self.bytes(of: piece, node) { here } else {
+                        try self.fetch(piece, node.file, of: node)
+                    }
+                bytes += found
+            }
+            let part = try self.nextPart(of: node, length: bytes.count)
+            try self.space.store(bytes, as: part)
+            whole.insert(part, at: start)
+        }
+        return whole
+    }
+
+    /// What the file is made of, for the cluster.
+    private func sources(of image: FileImage, _ node: Node, _ key: [UInt8]) throws(PosixError) -> [ContentSource] {
+        var sources: [ContentSource] = []
+        var zeros: FileImage.Part?
+        /// That the last source goes on to the end of.
+        var ended: FileImage.Part?
+        for piece in image.pieces {
+            let before = ended
+            ended = nil
+            switch piece.source {
+            case .memory: sources.append(.bytes(image.bytes(of: piece)))
+            case .object: sources.append(self.source(of: piece, key: key, node.file))
+            case .part(let part):
+                if piece.offset + piece.length == part.length { ended = part }
+                // Parts that follow each other are one source: a large file has thousands.
+                if let before, before.upload == part.upload, before.number + 1 == part.number, piece.offset == 0,
+                    case .parts(_, _, let parts, let offset, let length) = sources.last
+                {
+                    sources[sources.count - 1] = .parts(
+                        upload: part.upload, key: self.space.uploadKey, parts.lowerBound...part.number, offset: offset,
+                        length: length + piece.length)
+                } else {
+                    sources.append(self.source(of: piece, key: key, nil))
+                }
+            case .zeros, .hole:
+                if piece.length <= 4096 {
+                    sources.append(.bytes(image.bytes(of: piece)))
+                    continue
+                }
+                // Kept once, named as often as it takes.
+                if zeros == nil { zeros = try self.zeros(of: node) }
+                guard let part = zeros else { continue }
+                for start in stride(from: 0, to: piece.length, by: Int(part.length)) {
+                    sources.append(self.space.source(part, offset: 0, length: min(part.length, piece.length - start)))
+                }
+            }
+            guard sources.count <= Self.maxSources else { throw PosixError(EFBIG) }
+        }
+        return sources
+    }
+
+    private func zeros(of node: Node) throws(PosixError) -> FileImage.Part {
+        let part = try self.nextPart(of: node, length: Self.partBytes)
+        try self.space.store([UInt8](repeating: 0, count: Self.partBytes), as: part)
+        return part
+    }
+}
