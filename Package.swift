@@ -68,7 +68,7 @@ let package = Package(
             "Simulation",
             [
                 "NodeCore", "Formats", "Replication", "Cache", "Catalog", "Linearizability", "PageStore", "Pages",
-                "Database",
+                "Database", "Files",
             ]
                 + collections),
 

@@ -15,6 +15,7 @@ import Synchronization
 package final class ChunkDisk: Sendable {
     package enum Outcome: Sendable {
         case durable
+        case full(String)
         case failed(String)
 
         package var isDurable: Bool {
@@ -36,8 +37,21 @@ package final class ChunkDisk: Sendable {
         var segment: UInt32
         var block: UInt32
         var length: UInt32
+        /// Of the chunk's check. After `recover`, or a loss of the log's end, a name can come to stand for other contents.
+        var fingerprint: UInt32
         /// Reading it showed so. It stays until another copy is here.
         var isBad = false
+
+        init(segment: UInt32, offset: Int, length: Int, check: Hash128) {
+            self.segment = segment
+            self.block = UInt32(offset / ChunkFormat.alignment)
+            self.length = UInt32(length)
+            self.fingerprint = UInt32(truncatingIfNeeded: check.low)
+        }
+
+        func holds(_ chunk: Chunk) -> Bool {
+            !self.isBad && self.fingerprint == UInt32(truncatingIfNeeded: chunk.check.low)
+        }
 
         var offset: Int { Int(self.block) * ChunkFormat.alignment }
         var recordBytes: Int { ChunkFormat.recordBytes(Int(self.length)) }
@@ -69,10 +83,11 @@ package final class ChunkDisk: Sendable {
         var isClosing = false
         /// Grows with each change of the index.
         var changes: UInt64 = 0
+        var vanished: (@Sendable ([(group: GroupID, name: ChunkName)], String) -> Void)?
     }
 
     let key: HashKey
-    private let directory: String
+    let directory: String
     private let segmentBytes: Int
     private let spared: Int
     private let oldestSync: @Sendable () -> UInt64
@@ -121,7 +136,7 @@ package final class ChunkDisk: Sendable {
         _ done: @escaping @Sendable (Outcome) -> Void
     ) {
         let isHere = self.state.withLock { state in
-            if let place = state.index[group]?[chunk.name], !place.isBad { return true }
+            if let place = state.index[group]?[chunk.name], place.holds(chunk) { return true }
             state.waiting.append(Job(group: group, chunk: chunk, sums: sums, bytes: bytes, done: done))
             return false
         }
@@ -229,7 +244,7 @@ package final class ChunkDisk: Sendable {
     /// SEEK_DATA, which Glibc's overlay does not show.
     private static let seekData: Int32 = 3
 
-    private static func name(of segment: UInt32) -> String {
+    static func name(of segment: UInt32) -> String {
         let digits = String(segment)
         return String(repeating: "0", count: max(0, 8 - digits.count)) + digits + Self.suffix
     }
@@ -275,6 +290,12 @@ package final class ChunkDisk: Sendable {
     ) {
         var next = 0
         while next < jobs.count {
+            if let segment = open, !self.isIntact(segment.number, fd: segment.fd, length: segment.end) {
+                self.markVanished(segment.number)
+                self.seal(segment)
+                open = nil
+            }
+            let first = next
             var written: [(job: Job, place: Place)] = []
             var failure: FileError?
             do throws(FileError) {
@@ -286,14 +307,18 @@ package final class ChunkDisk: Sendable {
                 {
                     let job = jobs[next]
                     let place = Place(
-                        segment: open!.number, block: UInt32(open!.end / ChunkFormat.alignment),
-                        length: job.chunk.length)
+                        segment: open!.number, offset: open!.end, length: Int(job.chunk.length), check: job.chunk.check)
                     next += 1
                     written.append((job, place))
                     try self.write(job, at: open!.end, open!, buffer)
                     open!.end += place.recordBytes
                 }
                 try Files.sync(open!.fd, path: self.path(of: open!.number))
+                // Writes to a deleted file succeed, and are gone with the process.
+                guard self.isIntact(open!.number, fd: open!.fd, length: open!.end) else {
+                    self.markVanished(open!.number)
+                    throw FileError(call: "write", path: self.path(of: open!.number), code: ENOENT)
+                }
             } catch {
                 failure = error
             }
@@ -301,11 +326,11 @@ package final class ChunkDisk: Sendable {
                 // After a failed sync nobody knows what the disk has of the segment's end: nothing more goes there.
                 if let segment = open { self.seal(segment) }
                 open = nil
-                if written.isEmpty {
-                    written = [(jobs[next], Place(segment: 0, block: 0, length: 0))]
-                    next += 1
+                next = max(next, first + 1)
+                let isFull = failure.code == ENOSPC || failure.code == EDQUOT
+                for job in jobs[first..<next] {
+                    job.done(isFull ? .full(failure.description) : .failed(failure.description))
                 }
-                for (job, _) in written { job.done(.failed(failure.description)) }
                 continue
             }
             self.state.withLock { state in
@@ -329,6 +354,7 @@ package final class ChunkDisk: Sendable {
     private func begin(_ last: inout UInt32, atLeast needed: Int) throws(FileError) -> Segment {
         last += 1
         let path = self.path(of: last)
+        if access(self.directory, F_OK) != 0 { try Files.makeDirectory(self.directory) }
         let size = max(needed, try self.segmentSize(path))
         let fd = try Files.open(path, O_RDWR | O_CREAT | O_TRUNC)
         // A disk without room for all of it says so before any of it is written.
@@ -344,13 +370,18 @@ package final class ChunkDisk: Sendable {
         return Segment(number: last, fd: fd, bytes: size)
     }
 
+    /// Bytes that chunks may still take; nil if the file system does not say.
+    private var room: Int? {
+        Files.space(around: self.directory).map { $0.free - min(self.spared, $0.total / 8) }
+    }
+
+    /// Whether another segment can be allocated.
+    var hasRoom: Bool { self.room ?? .max > ChunkFormat.recordBytes(Chunk.maxBytes) }
+
     /// Small on a disk that is small, or nearly full: what is allocated and not used yet is nobody else's.
     private func segmentSize(_ path: String) throws(FileError) -> Int {
-        guard let space = Files.space(around: self.directory) else { return self.segmentBytes }
-        let left = space.free - min(self.spared, space.total / 8)
-        guard left > ChunkFormat.recordBytes(Chunk.maxBytes) else {
-            throw FileError(call: "allocate", path: path, code: ENOSPC)
-        }
+        guard let left = self.room else { return self.segmentBytes }
+        guard self.hasRoom else { throw FileError(call: "allocate", path: path, code: ENOSPC) }
         return min(self.segmentBytes, left / 16 / ChunkFormat.alignment * ChunkFormat.alignment)
     }
 
@@ -455,7 +486,8 @@ package final class ChunkDisk: Sendable {
                 continue
             }
             let place = Place(
-                segment: number, block: UInt32(offset / ChunkFormat.alignment), length: UInt32(header.length))
+                segment: number, offset: offset, length: header.length,
+                check: ChunkFormat.check(header.sums, length: header.length, self.key))
             found.append((header, place))
             offset += place.recordBytes
         }
@@ -466,6 +498,11 @@ package final class ChunkDisk: Sendable {
             found.removeAll { record in
                 record.place.offset >= safe && !self.isWhole(record.header, record.place, fd, path)
             }
+        }
+        // `recover` merges several disks: a second copy replaces the first only if it is good.
+        found.removeAll { header, place in
+            self.state.withLock { $0.index[header.group]?[header.name] != nil }
+                && !self.isWhole(header, place, fd, path)
         }
         let contents = Contents(
             live: found.reduce(0) { $0 + $1.place.recordBytes }, chunks: found.map { ($0.header.group, $0.header.name) }

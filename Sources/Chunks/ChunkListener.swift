@@ -169,7 +169,7 @@ private final class ChunkAnswerer: ChannelInboundHandler {
             disk.write(chunk, bytes, sums: sums, in: group) { outcome in
                 switch outcome {
                 case .durable: answered(.done, [], [])
-                case .failed(let reason): answered(.failed, Array(reason.utf8), [])
+                case .full(let reason), .failed(let reason): answered(.failed, Array(reason.utf8), [])
                 }
             }
         case .fetch(let group, let chunk, let range):
@@ -187,10 +187,14 @@ private final class ChunkAnswerer: ChannelInboundHandler {
                 }
             }
         case .ask(let group, let names):
-            if let has = disk.has(names, in: group) {
-                answered(.done, has.map { $0 ? 1 : 0 }, [])
-            } else {
-                answered(.failed, Array("it still looks through its disk".utf8), [])
+            listener.readers.submit { state in
+                guard case .active = state else { return }
+                disk.checkFiles()
+                if let has = disk.has(names, in: group) {
+                    answered(.done, has.map { $0 ? 1 : 0 }, [])
+                } else {
+                    answered(.failed, Array("it is still scanning its disk".utf8), [])
+                }
             }
         }
     }

@@ -60,6 +60,17 @@ final class ChunkPeer: Sendable {
         }.get()
     }
 
+    /// Whether the node has a good copy of each, as far as it knows. Nil if it does not answer or is still scanning its disk.
+    func has(_ names: [ChunkName], in group: GroupID) async -> [Bool]? {
+        var head: [UInt8] = []
+        head.append(littleEndian: group.rawValue)
+        for name in names { head.append(littleEndian: name.rawValue) }
+        guard let answer = try? await self.ask(.ask, head, patience: .seconds(2)), answer.kind == .done,
+            answer.body.readableBytes == names.count
+        else { return nil }
+        return answer.body.readableBytesView.map { $0 != 0 }
+    }
+
     /// On the loop.
     private func link() -> EventLoopFuture<ChunkAsker> {
         if let link = self.state.value.link { return link }

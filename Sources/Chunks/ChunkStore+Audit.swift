@@ -1,5 +1,4 @@
 package import Files
-import Formats
 import NIOCore
 package import Replication
 
@@ -24,7 +23,9 @@ extension ChunkStore {
 
     /// Asks every holder that counts for every chunk. Whether a copy is right shows when it is read.
     package func audit(_ group: GroupID) async throws -> ChunkAudit {
-        try await self.claim(group)
+        // A new space has no placement before the first claim.
+        try? await self.claim(group)
+        try await self.checkFiles()
         let members = try await self.lookForHolders(of: group).placement.wanted
         var audit = ChunkAudit(wantedCopies: members.count, withCopies: Array(repeating: 0, count: members.count + 1))
         var after: UInt64 = 0
@@ -44,17 +45,12 @@ extension ChunkStore {
             } else {
                 away.insert(self.options.member.node)
             }
-            var head: [UInt8] = []
-            head.append(littleEndian: group.rawValue)
-            for name in names { head.append(littleEndian: name.rawValue) }
             for peer in peers where !away.contains(peer.holder.member.node) {
-                guard let answer = try? await peer.ask(.ask, head, patience: .seconds(2)), answer.kind == .done,
-                    answer.body.readableBytes == names.count
-                else {
+                guard let has = await peer.has(names, in: group) else {
                     away.insert(peer.holder.member.node)
                     continue
                 }
-                for (at, has) in answer.body.readableBytesView.enumerated() { copies[at] += Int(has) }
+                for at in has.indices where has[at] { copies[at] += 1 }
             }
             for count in copies { audit.withCopies[min(count, members.count)] += 1 }
             audit.lost += zip(names, copies).filter { $0.1 == 0 }.prefix(Self.maxLost - audit.lost.count).map(\.0)

@@ -1,7 +1,9 @@
 package import Files
 import Journal
 import Logging
+import NIOCore
 package import Replication
+import Synchronization
 
 /// What becomes of copies that rot.
 package enum ChunkRot: Sendable {
@@ -26,15 +28,39 @@ extension ChunkStore: ScrubbedFiles {
     }
 
     func foundDamage(to name: ChunkName, in group: GroupID, at place: String) {
-        self.withState { _ = $0.damaged.insert(DamagedCopy(group: group, name: name)) }
         self.logger.error("a copy of contents is damaged, and is fetched anew", metadata: ["where": "\(place)"])
-        self.rot(.found)
+        self.noteDamage(to: [(group, name)])
     }
 
-    /// Of these copies none is damaged any more: most never were.
-    func madeGood(_ copies: [(name: ChunkName, bytes: Int)], in group: GroupID, _ space: String) async {
-        let repaired = self.withState { state in
-            copies.filter { state.damaged.remove(DamagedCopy(group: group, name: $0.name)) != nil }
+    func foundVanished(_ chunks: [(group: GroupID, name: ChunkName)], with file: String) {
+        self.logger.error(
+            "a file of chunks has vanished; its chunks are fetched again",
+            metadata: ["file": "\(file)", "chunks": "\(chunks.count)"])
+        self.noteDamage(to: chunks)
+    }
+
+    private func noteDamage(to chunks: [(group: GroupID, name: ChunkName)]) {
+        // Under the lock, so that no repair is reported before its damage.
+        self.withState { state in
+            for (group, name) in chunks where state.damaged.insert(DamagedCopy(group: group, name: name)).inserted {
+                self.rot(.found)
+            }
+        }
+        for group in Set(chunks.map(\.group)) {
+            let upkeep = self.upkeep(of: group)
+            upkeep.isDamaged.store(true, ordering: .relaxed)
+            self.chunkLoop.execute { upkeep.alarm.ring() }
+        }
+    }
+
+    /// Reports the damaged copies that have been replaced or removed, by whatever means.
+    func reportRepairs(in group: GroupID, _ space: String) async {
+        let repaired = self.withState { state -> [(name: ChunkName, bytes: Int)] in
+            let repaired = state.damaged.filter { $0.group == group }.compactMap { copy in
+                self.disk.repairedBytes(of: copy.name, in: group).map { (name: copy.name, bytes: $0) }
+            }
+            for (name, _) in repaired { state.damaged.remove(DamagedCopy(group: group, name: name)) }
+            return repaired
         }
         guard !repaired.isEmpty else { return }
         let bytes = repaired.reduce(0) { $0 + $1.bytes }

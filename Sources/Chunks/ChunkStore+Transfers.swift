@@ -47,7 +47,13 @@ extension ChunkStore {
             guard written.inOrder.allSatisfy({ $0.placement == placement }) else { continue }
             do {
                 return try await name(.chunks(written.inOrder.map(\.chunk), placement: placement))
-            } catch FilesFailure.refused(.moved) { try await self.lookForHolders(of: group) }
+            } catch FilesFailure.refused(.moved) {
+                try await self.lookForHolders(of: group)
+            } catch FilesFailure.refused(.notHeld) {
+                // The others may have dismissed this writer while it was away.
+                self.upkeep(of: group).alarm.ring()
+                throw FilesFailure.refused(.notHeld)
+            }
         }
         throw ChunkFailure(description: "The cluster's nodes change too often just now.")
     }

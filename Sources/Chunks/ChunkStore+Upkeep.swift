@@ -1,151 +1,188 @@
 import Files
+import Formats
+import Logging
 import NIOCore
 package import Replication
+import Synchronization
 
-/// This node comes to have all that its spaces name, and nothing else: chunks that it missed while it was away, or lost with its
-/// disk, or that rotted, are fetched; those that nothing names any more, or ever will, go. One comparison does all of it.
+/// The reconciler of one space, which one task drives.
+final class SpaceUpkeep: Sendable {
+    let reconciler: Mutex<ChunkReconciler>
+    let alarm = Alarm()
+    /// A copy was found damaged since the reconciler's last step.
+    let isDamaged = Atomic(false)
+
+    init(_ reconciler: ChunkReconciler) { self.reconciler = Mutex(reconciler) }
+}
+
+/// Carries out the steps of each space's `ChunkReconciler`.
 extension ChunkStore {
-    private static let pageChunks = 2000
     private static let copiesAtOnce = 4
+    /// Chunks of a dropped space can still arrive from a slow writer, or be found by the scan of the disk.
+    private static let sweepInterval = Duration.seconds(8)
 
+    package func spacesChanged() {
+        // Waking a task may start a thread, which must not happen on the core loop.
+        self.chunkLoop.execute { self.alarm.ring() }
+    }
+
+    /// Runs one task for each space, until it is cancelled.
     func keepUp() async {
-        // An idle cluster is left in peace.
-        var pause = Duration.seconds(1)
+        var tasks: [GroupID: Task<Void, Never>] = [:]
+        defer { for task in tasks.values { task.cancel() } }
         while !Task.isCancelled {
-            var isBusy = false
-            if let spaces = try? await self.client().spaces() {
-                for space in spaces {
-                    // Without a majority, or while the space is being made: again later.
-                    isBusy = (try? await self.lookAfter(space.group, space.name)) ?? true || isBusy
-                }
-                for group in self.disk.groups where !spaces.contains(where: { $0.group == group }) {
-                    guard (try? await self.client().isDropped(group)) ?? false else { continue }
-                    self.disk.removeAll(in: group)
-                    self.withState { $0.spaces[group] = nil }
-                }
+            let hasChanged = self.alarm.take()
+            let spaces = (try? await self.client().spaces()) ?? []
+            for space in spaces {
+                if hasChanged { self.upkeep(of: space.group).alarm.ring() }
+                if tasks[space.group] == nil { tasks[space.group] = Task { await self.keepUp(space) } }
             }
-            pause = isBusy ? .seconds(1) : min(pause * 2, .seconds(8))
-            try? await Task.sleep(for: pause)
-        }
-    }
-
-    /// One step of it. The store goes on by itself; tests do not wait for that.
-    ///
-    /// - Parameter space: the name under which its objects are booked.
-    /// - Returns: whether there is more to do soon.
-    package func lookAfter(_ group: GroupID, _ space: String) async throws -> Bool {
-        try await self.claim(group)
-        let client = try self.client()
-        let settled = self.withState { state -> (writer: UInt32, below: UInt32)? in
-            guard let space = state.spaces[group], space.numbers.settled > space.reported else { return nil }
-            return (space.writer, space.numbers.settled)
-        }
-        if let settled {
-            do {
-                _ = try await client.send(
-                    .settle(node: self.options.member.node.rawValue, writer: settled.writer, below: settled.below),
-                    to: group)
-                self.withState { $0.spaces[group]?.reported = settled.below }
-            } catch FilesFailure.declined(.disksFull) {
-                // What was removed to make room is to go all the same.
+            for group in Set(self.disk.groups + tasks.keys).subtracting(spaces.map(\.group)) {
+                guard (try? await self.client().isDropped(group)) ?? false else { continue }
+                tasks.removeValue(forKey: group)?.cancel()
+                self.disk.removeAll(in: group)
+                await self.reportRepairs(in: group, "a dropped space")
+                self.withState { $0.spaces[group] = nil }
             }
+            await self.alarm.sleep(for: Self.sweepInterval)
         }
-        let disk = self.disk.changes
-        let page = try await self.lookForHolders(of: group)
-        if try await self.place(group, page.placement) { return true }
-        for holder in page.holders { try await self.settleIfAway(holder, in: group) }
-        // It goes on without this too, once a second.
-        if page.isReleasing {
-            while case .releasing(true) = try await client.send(.release, to: group) {}
-            return true
-        }
-        let compared = self.withState { $0.spaces[group]?.compared }
-        if let compared, compared == (page.changes, disk) { return settled != nil }
-        let (me, placement) = (self.options.member, page.placement)
-        let isDone = try await self.compare(group, space)
-        if isDone { self.withState { $0.spaces[group]?.compared = (page.changes, disk) } }
-        // What this node lacks it waits for as long as somebody may have it.
-        let members = try await client.members().members
-        guard isDone || !placement.holders.contains(where: { members.contains($0) }) else { return true }
-        if placement.next.contains(me), !placement.whole.contains(me) {
-            _ = try await client.send(.whole(me, version: placement.version), to: group)
-        }
-        return true
     }
 
-    /// Longer than a client waits for a node that is cut off.
-    private static let patienceWithWriters = Duration.seconds(10)
-
-    /// A writer says every few seconds which of its numbers are settled. For one that is away others do, as far as they have chunks:
-    ///
-    /// 1. Objects fill the disks through node 1, which dies before it has settled their numbers.
-    /// 2. They are deleted. For all that the others know their names are still to come: no room is made.
-    ///
-    /// Where it was only cut off, the state refuses what it had under way, and takes what it writes from then on.
-    private func settleIfAway(_ holder: ChunkHolder, in group: GroupID) async throws {
-        let isUp = try await self.client().isUp(holder.member.node)
-        let due = self.withState { state -> ContinuousClock.Instant? in
-            let known = state.spaces[group]?.absent[holder.writer]
-            let due = known ?? .now + Self.patienceWithWriters
-            state.spaces[group]?.absent[holder.writer] = isUp ? .none : .some(due)
-            return isUp ? nil : due
+    private func keepUp(_ space: FilesSpace) async {
+        let upkeep = self.upkeep(of: space.group)
+        while let pause = try? await self.reconcile(space, upkeep) {
+            await upkeep.alarm.sleep(for: .nanoseconds(pause))
         }
-        guard let due, due <= .now, let held = self.disk.held(in: group) else { return }
-        if let last = held.last(where: { $0.writer == holder.writer })?.number, last >= holder.settled, last < .max {
-            do {
-                _ = try await self.client().send(
-                    .settle(node: holder.member.node.rawValue, writer: holder.writer, below: last + 1), to: group)
-            } catch FilesFailure.declined(.disksFull) { return }
-        }
-        self.withState { $0.spaces[group]?.absent[holder.writer] = .some(nil) }
     }
 
-    /// - Returns: whether nothing is left to be done.
-    private func compare(_ group: GroupID, _ space: String) async throws -> Bool {
-        guard let held = self.disk.held(in: group) else { return false }
-        let missedBefore = self.withState { $0.spaces[group]?.missing ?? [] }
-        var missed: Set<ChunkName> = []
-        var after: UInt64 = 0
-        var next = 0
+    func upkeep(of group: GroupID) -> SpaceUpkeep {
+        self.withState { state in
+            let upkeep =
+                state.spaces[group]?.upkeep
+                ?? SpaceUpkeep(ChunkReconciler(group, me: self.options.member, run: self.options.run))
+            state.spaces[group, default: Space()].upkeep = upkeep
+            return upkeep
+        }
+    }
+
+    /// Runs one cycle now, for a store that does not keep up by itself.
+    ///
+    /// - Parameter space: the name under which incidents list its objects.
+    package func lookAfter(_ group: GroupID, _ space: String) async throws -> ContentsProgress {
+        let upkeep = self.upkeep(of: group)
+        upkeep.alarm.ring()
+        _ = try await self.reconcile(FilesSpace(name: space, group: group), upkeep)
+        return upkeep.reconciler.withLock { $0.progress }
+    }
+
+    /// Takes steps until the reconciler rests, and returns for how long. Throws only when the store stops.
+    private func reconcile(_ space: FilesSpace, _ upkeep: SpaceUpkeep) async throws -> Nanoseconds {
+        let (client, group) = (try self.client(), space.group)
+        var reported = upkeep.reconciler.withLock { $0.progress }
         while true {
-            let reply = try await self.client().ask(.chunks(after: after, limit: UInt32(Self.pageChunks)), in: group)
-            guard case .chunks(let page) = reply else { throw FilesFailure.unreadable }
-            let end = held[next...].firstIndex { $0.rawValue > page.through } ?? held.count
-            let (garbage, missing) = page.compare(with: Array(held[next..<end]))
-            next = end
-            self.disk.remove(garbage, in: group)
-            await self.madeGood(garbage.map { ($0, 0) }, in: group, space)
-            // What was named a moment ago may still be on its way here: it is fetched once it has been missed twice.
-            let wanted = missing.filter { missedBefore.contains($0.name) }
-            missed.formUnion(missing.map(\.name))
-            let copied = await self.copy(wanted, in: group)
-            missed.subtract(copied.map(\.name))
-            await self.madeGood(copied.map { ($0.name, Int($0.length)) }, in: group, space)
-            if page.isLast { break }
-            after = page.through
-        }
-        let isWhole = missed.isEmpty
-        self.withState { [missed] in $0.spaces[group]?.missing = missed }
-        return isWhole
-    }
-
-    /// - Returns: those that are here now.
-    private func copy(_ chunks: [Chunk], in group: GroupID) async -> [Chunk] {
-        await withTaskGroup(of: Chunk?.self) { tasks in
-            var copied: [Chunk] = []
-            for (at, chunk) in chunks.enumerated() {
-                if at >= Self.copiesAtOnce, let chunk = await tasks.next() ?? nil { copied.append(chunk) }
-                tasks.addTask { (try? await self.copy(chunk, in: group)) ?? false ? chunk : nil }
+            try Task.checkCancellation()
+            let progress = upkeep.reconciler.withLock { $0.progress }
+            self.log(progress, after: reported, of: space.name)
+            reported = progress
+            let hasRung = upkeep.alarm.take()
+            let view = try await client.exchange(progress, of: group)
+            let writer = self.withState { state in
+                state.reachable = view.reachable
+                return state.spaces[group]?.writer ?? ChunkWriter()
             }
-            for await chunk in tasks { if let chunk { copied.append(chunk) } }
-            return copied
+            let step = upkeep.reconciler.withLock { reconciler in
+                if hasRung { reconciler.wake() }
+                if upkeep.isDamaged.exchange(false, ordering: .relaxed) { reconciler.damaged() }
+                let now = Instant(nanoseconds: NIODeadline.now().uptimeNanoseconds)
+                return reconciler.next(view, writer: writer, disk: self.disk, now: now)
+            }
+            if case .rest(let pause) = step { return pause }
+            do { try await self.carryOut(step, view, in: group, upkeep) } catch {
+                upkeep.reconciler.withLock { $0.failed() }
+            }
+            await self.reportRepairs(in: group, space.name)
         }
     }
 
-    private func copy(_ chunk: Chunk, in group: GroupID) async throws -> Bool {
-        let (bytes, sums) = try await self.fetch(chunk, 0..<Int(chunk.length), in: group)
-        return await withCheckedContinuation { continuation in
-            self.disk.write(chunk, bytes, sums: sums, in: group) { continuation.resume(returning: $0.isDurable) }
+    private func carryOut(
+        _ step: ChunkReconciler.Step, _ view: ContentsView, in group: GroupID, _ upkeep: SpaceUpkeep
+    ) async throws {
+        let client = try self.client()
+        switch step {
+        case .ask(let query):
+            if case .chunks(after: .max, _) = query { try await self.checkFiles() }
+            let reply = try await client.ask(query, in: group)
+            guard case .chunks(let page) = reply else { throw FilesFailure.unreadable }
+            self.learn(page, of: group)
+            upkeep.reconciler.withLock { $0.received(page, disk: self.disk) }
+        case .send(let command):
+            _ = try await client.send(command, to: group)
+            upkeep.reconciler.withLock { $0.sent() }
+        case .claim:
+            try await self.claimWriter(in: group)
+            upkeep.reconciler.withLock { $0.sent() }
+        case .remove(let names): self.disk.remove(names, in: group)
+        case .survey(let names, let members):
+            var answers: [(member: MemberID, has: [Bool])] = []
+            for peer in self.peers(of: group) where members.contains(peer.holder.member) {
+                if let has = await peer.has(names, in: group) { answers.append((peer.holder.member, has)) }
+            }
+            upkeep.reconciler.withLock { $0.surveyed(answers, view) }
+        case .fetch(let transfers):
+            let outcomes = await self.copy(transfers, in: group)
+            upkeep.reconciler.withLock { $0.fetched(outcomes) }
+        case .rest: break
+        }
+    }
+
+    private func copy(
+        _ transfers: [ChunkReconciler.Transfer], in group: GroupID
+    ) async -> [(name: ChunkName, outcome: ChunkReconciler.TransferOutcome)] {
+        await withTaskGroup(of: (name: ChunkName, outcome: ChunkReconciler.TransferOutcome).self) { tasks in
+            var outcomes: [(name: ChunkName, outcome: ChunkReconciler.TransferOutcome)] = []
+            for (at, transfer) in transfers.enumerated() {
+                if at >= Self.copiesAtOnce, let outcome = await tasks.next() { outcomes.append(outcome) }
+                tasks.addTask { (transfer.chunk.name, await self.copy(transfer, in: group)) }
+            }
+            for await outcome in tasks { outcomes.append(outcome) }
+            return outcomes
+        }
+    }
+
+    private func copy(_ transfer: ChunkReconciler.Transfer, in group: GroupID) async -> ChunkReconciler.TransferOutcome
+    {
+        guard self.disk.hasRoom else { return .diskFull }
+        let (chunk, peers) = (transfer.chunk, self.peers(of: group))
+        for source in transfer.sources {
+            guard let peer = peers.first(where: { $0.holder.member == source }),
+                let (bytes, sums) = try? await self.fetch(
+                    chunk, 0..<Int(chunk.length), in: group, from: peer, timeout: Self.bringPatience)
+            else { continue }
+            let outcome = await withCheckedContinuation { continuation in
+                self.disk.write(chunk, bytes, sums: sums, in: group) { continuation.resume(returning: $0) }
+            }
+            switch outcome {
+            case .durable: return .durable
+            case .full: return .diskFull
+            case .failed: return .failed
+            }
+        }
+        return .failed
+    }
+
+    private func log(_ progress: ContentsProgress, after old: ContentsProgress, of space: String) {
+        if progress.lost > old.lost {
+            self.logger.error(
+                "chunks are lost: no node has them; `kintsugi files check` lists the files",
+                metadata: ["space": "\(space)", "chunks": "\(progress.lost)"])
+        }
+        if progress.isDiskFull, !old.isDiskFull {
+            self.logger.error(
+                "the disk is full: missing chunks cannot be stored",
+                metadata: ["space": "\(space)", "chunks": "\(progress.missing)"])
+        }
+        if progress.total == 0, old.total > 0 {
+            self.logger.notice("chunks recovered", metadata: ["space": "\(space)", "chunks": "\(old.total)"])
         }
     }
 }

@@ -56,6 +56,8 @@ package final class ChunkStore: SpaceServer, Sendable {
     let room: Room
     /// Told of each damaged copy, and when it is made good.
     let rot: @Sendable (ChunkRot) -> Void
+    /// Rings when the spaces or the view have changed.
+    let alarm = Alarm()
     private let state = Mutex(State())
 
     struct State {
@@ -65,30 +67,25 @@ package final class ChunkStore: SpaceServer, Sendable {
         var upkeep: Task<Void, Never>?
         var spaces: [GroupID: Space] = [:]
         var peers: [NodeID: ChunkPeer] = [:]
+        /// As the core last said.
+        var reachable: [MemberID] = []
         /// Copies here that were found to be bad, and not put right yet.
         var damaged: Set<DamagedCopy> = []
     }
 
     /// What this run is to a space.
     struct Space {
-        var writer: UInt32
-        var numbers = ChunkNumbers()
-        /// What the space's state knows of it.
-        var reported: UInt32 = 0
+        var writer = ChunkWriter()
         var holders: [ChunkHolder] = []
         var placement = Placement()
-        /// As the last comparison found: it is repeated when one of them has changed.
-        var compared: (state: UInt64, disk: UInt64)?
-        var missing: Set<ChunkName> = []
-        /// Writers whose nodes are away, and when their numbers are to be settled for them; nil: that is done.
-        var absent: [UInt32: ContinuousClock.Instant?] = [:]
+        var upkeep: SpaceUpkeep?
     }
 
     /// What contents are cut into, where there is room in memory for that.
     package static let pieceBytes = 1 << 20
     /// What they are cut into where there is not.
     package static let blockBytes = ChunkFormat.blockBytes
-    private static let bringPatience = TimeAmount.seconds(10)
+    static let bringPatience = TimeAmount.seconds(10)
     private static let fetchPatience = TimeAmount.seconds(1)
 
     /// To be called off the core loop, whose threads share its descriptors.
@@ -109,6 +106,7 @@ package final class ChunkStore: SpaceServer, Sendable {
         self.room = Room(blocks: options.memory / (4 * Self.blockBytes))
         self.readers = NIOThreadPool(numberOfThreads: 2)
         self.readers.start()
+        disk.onVanished { [weak self] in self?.foundVanished($0, with: $1) }
     }
 
     /// After `stop`.
@@ -133,12 +131,11 @@ package final class ChunkStore: SpaceServer, Sendable {
         let shownHost = self.options.host.contains(":") ? "[\(self.options.host)]" : self.options.host
         self.chunkLoop.flatSubmit {
             listener.listen(host: host, port: port).map { port in
-                let upkeep = self.options.keepsUp ? Task { await self.keepUp() } : nil
                 self.state.withLock { state in
                     state.client = client
                     state.listener = listener
                     state.address = "\(shownHost):\(port)"
-                    state.upkeep = upkeep
+                    state.upkeep = self.options.keepsUp ? Task { await self.keepUp() } : nil
                 }
                 return port
             }
@@ -172,51 +169,45 @@ package final class ChunkStore: SpaceServer, Sendable {
     /// What this node keeps of a space beside the log.
     package func usage(of group: GroupID) -> (chunks: Int, bytes: Int) { self.disk.usage(of: group) }
 
-    /// Sees to it that the space knows this run: from here on it may hold handles, and write chunks.
+    /// Makes sure that the space knows this run, so that it may hold handles and write chunks.
     package func claim(_ group: GroupID) async throws {
-        guard self.withState({ $0.spaces[group] }) == nil else { return }
+        guard self.withState({ $0.spaces[group]?.writer.number }) == nil else { return }
         let client = try self.client()
-        let address = self.withState { $0.address }
-        let claim = FilesCommand.claim(self.options.member, run: self.options.run, address: address)
-        var reply: FilesReply
-        do {
-            reply = try await client.send(claim, to: group)
-        } catch FilesFailure.refused(.notHeld) {
-            // None of those who hold chunks may be there any more to say that this node is to: `kintsugi recover`.
-            guard try await self.place(group, try await self.lookForHolders(of: group).placement) else {
-                throw FilesFailure.refused(.notHeld)
-            }
-            reply = try await client.send(claim, to: group)
+        if let command = try await self.lookForHolders(of: group).placement.change(toward: client.view()) {
+            _ = try await client.send(command, to: group)
         }
-        guard case .claimed(let writer) = reply else { throw FilesFailure.unreadable }
-        self.withState { state in
-            // Two may have asked at the same time: both were told the same number.
-            if state.spaces[group] == nil { state.spaces[group] = Space(writer: writer) }
-        }
-        let page = try await self.lookForHolders(of: group)
-        if page.placement.version == 0 { _ = try await self.place(group, page.placement) }
+        try await self.claimWriter(in: group)
+        try await self.lookForHolders(of: group)
     }
 
-    /// Where chunks are to be is said by whoever sees that it is not what the cluster's nodes are.
-    ///
-    /// - Returns: whether it was.
-    func place(_ group: GroupID, _ placement: Placement) async throws -> Bool {
-        let (members, version) = try await self.client().members()
-        guard members != placement.wanted, version > placement.version else { return false }
-        _ = try await self.client().send(.place(members, version: version), to: group)
-        try await self.lookForHolders(of: group)
-        return true
+    func claimWriter(in group: GroupID) async throws {
+        let client = try self.client()
+        let claim = FilesCommand.claim(
+            self.options.member, run: self.options.run, address: self.withState { $0.address })
+        let reply = try await client.send(claim, to: group)
+        guard case .claimed(let writer) = reply else { throw FilesFailure.unreadable }
+        self.withState { $0.spaces[group, default: Space()].writer.number = writer }
     }
 
     @discardableResult
     func lookForHolders(of group: GroupID) async throws -> ChunkPage {
         let reply = try await self.client().ask(.chunks(after: .max, limit: 0), in: group)
         guard case .chunks(let page) = reply else { throw FilesFailure.unreadable }
-        self.withState { state in
-            state.spaces[group]?.holders = page.holders
-            state.spaces[group]?.placement = page.placement
-        }
+        self.learn(page, of: group)
         return page
+    }
+
+    func learn(_ page: ChunkPage, of group: GroupID) {
+        self.withState { state in
+            state.spaces[group, default: Space()].holders = page.holders
+            state.spaces[group]!.placement = page.placement
+        }
+    }
+
+    /// Notices segment files that were deleted.
+    func checkFiles() async throws {
+        let disk = self.disk
+        try await self.readers.runIfActive { disk.checkFiles() }
     }
 
     /// This node is not among them.
@@ -248,13 +239,9 @@ package final class ChunkStore: SpaceServer, Sendable {
     func write(_ bytes: [UInt8], in group: GroupID) async throws -> (chunk: Chunk, placement: UInt64) {
         try await self.claim(group)
         let sums = bytes.withUnsafeBytes { ChunkFormat.sums(of: $0) }
-        let numbered: ChunkName? = self.withState { state in
-            guard let writer = state.spaces[group]?.writer, let number = state.spaces[group]!.numbers.next() else {
-                return nil
-            }
-            return ChunkName(writer: writer, number: number)
+        guard let name = self.withState({ $0.spaces[group]?.writer.nextName() }) else {
+            throw ChunkFailure(description: "The node is starting or ending.")
         }
-        guard let name = numbered else { throw ChunkFailure(description: "The node is starting or ending.") }
         let chunk = Chunk(
             name: name, length: UInt32(bytes.count),
             check: ChunkFormat.check(sums, length: bytes.count, self.disk.key))
@@ -269,8 +256,8 @@ package final class ChunkStore: SpaceServer, Sendable {
     /// Their entry has taken effect, or nobody will send one.
     func settle(_ chunks: [Chunk], in group: GroupID) {
         self.withState { state in
-            for chunk in chunks where state.spaces[group]?.writer == chunk.name.writer {
-                state.spaces[group]!.numbers.settle(chunk.name.number)
+            for chunk in chunks where state.spaces[group]?.writer.number != nil {
+                state.spaces[group]!.writer.settle(chunk.name)
             }
         }
     }
@@ -282,10 +269,10 @@ package final class ChunkStore: SpaceServer, Sendable {
     func bring(_ chunk: Chunk, _ bytes: [UInt8], _ sums: [UInt32], in group: GroupID) async throws -> UInt64 {
         let contents = ByteBuffer(bytes: bytes)
         var reasons: [String] = []
-        for attempt in 0..<20 {
+        for attempt in 0..<24 {
             if attempt > 0 {
-                // A holder may have been restarted, and be elsewhere now.
-                try await Task.sleep(for: .milliseconds(250))
+                // A holder may have been restarted at another address, or be about to claim a new space.
+                try await Task.sleep(for: .milliseconds(min(250, 5 << attempt)))
                 try await self.lookForHolders(of: group)
             }
             let placement = self.withState { $0.spaces[group]?.placement ?? Placement() }
@@ -295,10 +282,9 @@ package final class ChunkStore: SpaceServer, Sendable {
             let asked = placement.isEnough(Set(ready.map(\.holder.member) + [me])) ? ready : peers
             let copies = CopyCount(placement, asked: asked.map(\.holder.member) + [me])
             self.disk.write(chunk, bytes, sums: sums, in: group) { outcome in
-                if case .failed(let reason) = outcome {
-                    copies.failed(me, "this node: \(reason)")
-                } else {
-                    copies.made(me)
+                switch outcome {
+                case .durable: copies.made(me)
+                case .full(let reason), .failed(let reason): copies.failed(me, "this node: \(reason)")
                 }
             }
             for peer in asked {
@@ -333,34 +319,34 @@ package final class ChunkStore: SpaceServer, Sendable {
         case .damaged(let place): self.foundDamage(to: chunk.name, in: group, at: place)
         case .absent: break
         }
-        return try await self.fetch(chunk, range, in: group).bytes
-    }
-
-    /// From another node.
-    func fetch(
-        _ chunk: Chunk, _ range: Range<Int>, in group: GroupID
-    ) async throws -> (bytes: [UInt8], sums: [UInt32]) {
-        try await self.claim(group)
-        var head = ChunkQuestion.head(group, chunk)
-        head.append(littleEndian: UInt32(range.lowerBound))
-        head.append(littleEndian: UInt32(range.count))
         var reasons: [String] = []
-        for attempt in 0..<3 {
-            if attempt > 0 {
-                try await Task.sleep(for: .milliseconds(250))
-                try await self.lookForHolders(of: group)
-            }
+        for attempt in 0..<4 {
+            if attempt > 1 { try await Task.sleep(for: .milliseconds(250)) }
+            if attempt > 0 { try await self.lookForHolders(of: group) }
             reasons = []
-            for peer in self.peers(of: group) {
+            let (peers, reachable) = (self.peers(of: group), self.withState { $0.reachable })
+            let isReachable = { (peer: ChunkPeer) in reachable.contains(peer.holder.member) }
+            for peer in peers.filter(isReachable) + peers.filter({ !isReachable($0) }) {
                 do {
-                    let answer = try await peer.ask(.fetch, head, patience: Self.fetchPatience)
-                    if answer.kind == .done, let found = self.cut(range, of: chunk, from: answer.body) { return found }
-                    reasons.append("node \(peer.holder.member) does not have it")
+                    return try await self.fetch(chunk, range, in: group, from: peer, timeout: Self.fetchPatience).bytes
                 } catch { reasons.append("\(error)") }
             }
         }
         let reason = reasons.isEmpty ? "there is no other node" : reasons.joined(separator: "; ")
         throw ChunkFailure(description: "No copy of a part of the contents can be read now: \(reason).")
+    }
+
+    func fetch(
+        _ chunk: Chunk, _ range: Range<Int>, in group: GroupID, from peer: ChunkPeer, timeout: TimeAmount
+    ) async throws -> (bytes: [UInt8], sums: [UInt32]) {
+        var head = ChunkQuestion.head(group, chunk)
+        head.append(littleEndian: UInt32(range.lowerBound))
+        head.append(littleEndian: UInt32(range.count))
+        let answer = try await peer.ask(.fetch, head, patience: timeout)
+        guard answer.kind == .done, let found = self.cut(range, of: chunk, from: answer.body) else {
+            throw ChunkFailure(description: "node \(peer.holder.member) does not have it")
+        }
+        return found
     }
 
     private func cut(
@@ -382,32 +368,27 @@ package final class ChunkStore: SpaceServer, Sendable {
 /// Waits until enough copies are made, or cannot be.
 private final class CopyCount: Sendable {
     private struct State {
-        let placement: Placement
-        /// Who has not answered.
-        var asked: Set<MemberID>
-        var copies: Set<MemberID> = []
+        var tally: CopyTally
         var reasons: [String] = []
         var waiting: CheckedContinuation<[String], Never>?
         var outcome: [String]? {
-            if self.placement.isEnough(self.copies) { return [] }
-            if self.placement.isEnough(self.copies.union(self.asked)) { return nil }
-            return self.reasons.isEmpty ? ["too few are there"] : self.reasons
+            self.tally.isEnough.map { $0 ? [] : self.reasons.isEmpty ? ["too few are there"] : self.reasons }
         }
     }
 
     private let state: Mutex<State>
 
     init(_ placement: Placement, asked: [MemberID]) {
-        self.state = Mutex(State(placement: placement, asked: Set(asked)))
+        self.state = Mutex(State(tally: CopyTally(placement, asked: asked)))
     }
 
-    func made(_ member: MemberID) { self.change(member) { $0.copies.insert(member) } }
-    func failed(_ member: MemberID, _ reason: String) { self.change(member) { $0.reasons.append(reason) } }
+    func made(_ member: MemberID) { self.answered(by: member, failure: nil) }
+    func failed(_ member: MemberID, _ reason: String) { self.answered(by: member, failure: reason) }
 
-    private func change(_ member: MemberID, _ change: (inout State) -> Void) {
+    private func answered(by member: MemberID, failure: String?) {
         let waiting = self.state.withLock { state -> (CheckedContinuation<[String], Never>, [String])? in
-            state.asked.remove(member)
-            change(&state)
+            state.tally.answered(by: member, isDurable: failure == nil)
+            if let failure { state.reasons.append(failure) }
             guard let outcome = state.outcome, let waiting = state.waiting else { return nil }
             state.waiting = nil
             return (waiting, outcome)

@@ -70,13 +70,16 @@ package struct FilesClient: Sendable {
         return try await self.spaces()
     }
 
-    /// Who is to have all contents, and the version of that.
-    func members() async throws -> (members: [MemberID], version: UInt64) {
-        try await self.onCore { node, answer in answer(node.spaces.members) }
+    func view() async throws -> ContentsView {
+        try await self.onCore { node, answer in answer(node.spaces.contentsView) }
     }
 
-    func isUp(_ node: NodeID) async throws -> Bool {
-        try await self.onCore { own, answer in answer(own.spaces.isUp(node)) }
+    /// Reports the progress of a space, and returns the current view.
+    func exchange(_ progress: ContentsProgress, of group: GroupID) async throws -> ContentsView {
+        try await self.onCore { node, answer in
+            node.spaces.contentsChanged(progress, of: group)
+            answer(node.spaces.contentsView)
+        }
     }
 
     func isDropped(_ group: GroupID) async throws -> Bool {

@@ -134,6 +134,7 @@ package struct ChunkNumbers: Sendable {
 
     /// The chunk is named, or its writer has given it up. An entry that names it and comes later is refused.
     package mutating func settle(_ number: UInt32) {
+        guard number >= self.settled, Int(number - self.settled) < self.isSettled.count else { return }
         self.isSettled[Int(number - self.settled)] = true
         let done = self.isSettled.prefix { $0 }.count
         self.isSettled.removeFirst(done)

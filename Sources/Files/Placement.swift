@@ -42,6 +42,12 @@ package struct Placement: Hashable, Sendable {
         return isMajority(of: self.holders) && (self.next.isEmpty || isMajority(of: self.next))
     }
 
+    /// The command that starts a move to the cluster's voters; nil if none is due.
+    package func change(toward view: ContentsView) -> FilesCommand? {
+        view.voters != self.wanted && view.votersVersion > self.version
+            ? .place(view.voters, version: view.votersVersion) : nil
+    }
+
     mutating func begin(_ members: [MemberID], version: UInt64) {
         guard version > self.version else { return }
         self.version = version

@@ -98,7 +98,9 @@ package enum Salvage {
                 groups.append(source[id]!)
                 if !sources.contains(source.path) { sources.append(source.path) }
             }
-            try Self.copyContents(from: sources.map { $0 + "/chunks" }, to: path + "/chunks")
+            // Chunks do not pass through the log, so any survivor may have the only copy. Of two copies the later one counts.
+            let rest = all.map(\.path).filter { !sources.contains($0) }
+            try Self.copyContents(from: (rest + sources).map { $0 + "/chunks" }, to: path + "/chunks")
             let (journal, _) = try Journal.open(
                 directory: path + "/journal", identity: identity.journal, segmentBytes: segmentBytes
             ) { _ in }
@@ -206,8 +208,7 @@ package enum Salvage {
         try Files.sync(heap, path: path)
     }
 
-    /// Large contents of files, of each disk that a log was taken from. Their segments tell by checksums of their own what is
-    /// whole; they are numbered anew.
+    /// Large contents of files, of all survivors. The segments are renumbered; the first start drops duplicate chunks.
     private static func copyContents(from directories: [String], to: String) throws {
         try Files.makeDirectory(to)
         var count = 0
@@ -226,13 +227,16 @@ package enum Salvage {
         defer { close(source) }
         let target = try Files.open(path, O_WRONLY | O_CREAT | O_TRUNC)
         defer { close(target) }
+        let zeros = [UInt8](repeating: 0, count: 1 << 20)
         var offset = 0
         while true {
-            let bytes = try Files.read(source, at: offset, count: 1 << 20, path: from)
+            let bytes = try Files.read(source, at: offset, count: zeros.count, path: from)
             guard !bytes.isEmpty else { break }
-            try Files.write(target, bytes, at: offset, path: path)
+            // Much of a segment of chunks can be holes.
+            if memcmp(bytes, zeros, bytes.count) != 0 { try Files.write(target, bytes, at: offset, path: path) }
             offset += bytes.count
         }
+        guard ftruncate(target, off_t(offset)) == 0 else { throw FileError(call: "truncate", path: path, code: errno) }
         try Files.sync(target, path: path)
     }
 }

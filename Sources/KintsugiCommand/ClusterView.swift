@@ -32,6 +32,16 @@ struct NodeStatus: Codable, Sendable, Equatable {
         var is_due: Bool
     }
 
+    /// The chunks of files that the node lacks.
+    struct Chunks: Codable, Sendable, Equatable {
+        /// Still to be fetched, out of `total`.
+        var missing: Int
+        var total: Int
+        /// No node has them.
+        var lost: Int
+        var disk_full: Bool
+    }
+
     var id: Int
     /// up, starting, recovering, sick, down.
     var state: String
@@ -47,6 +57,7 @@ struct NodeStatus: Codable, Sendable, Equatable {
     var clock_ahead_ms: Int64?
     /// Where other protocols than Redis's are served, by their names.
     var listeners: [String: String]?
+    var chunks: Chunks?
 }
 
 /// A cluster as seen from outside: the Redis addresses of its nodes.

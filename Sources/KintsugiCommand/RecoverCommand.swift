@@ -69,9 +69,7 @@ struct RecoverCommand: ParsableCommand {
         }
         print("What only the lost nodes had is missing: writes of the last moments before they went, if any.")
         print("A space that none of these nodes had a copy of has no leader: `kintsugi space drop` ends it.")
-        print(
-            "Objects whose contents these disks lack keep files from spreading to new nodes: `kintsugi files check` names them."
-        )
+        print("Objects whose contents none of these disks had are lost: `kintsugi files check` lists them.")
         let place = address.map { ", which serves at \($0) as before" } ?? ""
         print("Start it: kintsugi serve --dir \(self.dir)\(place)")
     }

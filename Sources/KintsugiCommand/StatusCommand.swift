@@ -61,6 +61,7 @@ struct StatusCommand: ParsableCommand {
             var id: Int
             var state: String
             var groups: [NodeStatus.Group]
+            var chunks: NodeStatus.Chunks?
         }
         var nodes: [Node]
         var without_leader: [String]
@@ -76,7 +77,9 @@ struct StatusCommand: ParsableCommand {
                 print(
                     encoded(
                         Output(
-                            nodes: statuses.map { .init(id: $0.id, state: $0.state, groups: $0.groups) },
+                            nodes: statuses.map {
+                                .init(id: $0.id, state: $0.state, groups: $0.groups, chunks: $0.chunks)
+                            },
                             without_leader: Self.withoutLeader(statuses))))
             } else {
                 if self.watch, isatty(1) != 0 { print("\u{1b}[H\u{1b}[2J", terminator: "") }
@@ -117,12 +120,33 @@ struct StatusCommand: ParsableCommand {
                 "Node \(status.id) has reached max-memory: in the spaces that it keeps nothing may grow. Delete something, or give it more."
             )
         }
+        lines += statuses.flatMap(Self.missingChunks)
         let refusing = statuses.filter { $0.state == "refused" }.map { "\($0.id)" }
         if !refusing.isEmpty {
             lines.append(
                 "Refused, as it has another password or certificate: node \(refusing.joined(separator: ", ")).")
         }
         return (lines + (refusing.isEmpty ? Self.outages(statuses) : [])).joined(separator: "\n")
+    }
+
+    private static func missingChunks(_ status: NodeStatus) -> [String] {
+        guard let chunks = status.chunks else { return [] }
+        var lines: [String] = []
+        if chunks.disk_full {
+            lines.append(
+                "The disk of node \(status.id) is full, and lacks \(chunks.missing) chunks of files. Delete files or enlarge it."
+            )
+        } else if chunks.missing > 0 {
+            lines.append(
+                "Node \(status.id) has fetched \(chunks.total - chunks.missing) of \(chunks.total) missing chunks of files."
+            )
+        }
+        if chunks.lost > 0 {
+            lines.append(
+                "Node \(status.id) found \(chunks.lost) chunks on no node. `kintsugi files check` lists the damaged files."
+            )
+        }
+        return lines
     }
 
     /// Sentences about groups that nobody leads.

@@ -40,7 +40,7 @@ extension Runtime {
             let isEncrypted = self.transport.isEncrypted(peer.node).map { "\($0)" } ?? "null"
             return "{\"id\":\(peer.node),\"redis\":\"\(address)\",\"up\":\(peer.isUp),\"encrypted\":\(isEncrypted)}"
         }
-        let disk = self.core.disk.fault?.text ?? "well"
+        let disk = (self.core.contentsProgress.isDiskFull ? .full : self.core.disk.fault)?.text ?? "well"
         let listeners = self.serverPorts.map { "\"\($0.name)\":\"\($0.host):\($0.port)\"" }
         let certificate = self.configuration.tls?.expiry.map { expiry in
             "{\"expires\":\"\(expiry.text)\",\"is_due\":\(expiry.isDue(at: Int(Clock.wall.nanoseconds / 1_000_000_000)))}"
@@ -52,13 +52,14 @@ extension Runtime {
             "spaces":[\(self.core.spaces.map { "\"\($0.name)\"" }.joined(separator: ","))],\
             "certificate":\(certificate ?? "null"),"full":\(self.core.usedMemory(with: .system) >= self.configuration.maxMemory),\
             "clock_ahead_ms":\(self.core.clockAhead.map { "\($0 / 1_000_000)" } ?? "null"),\
+            "chunks":\(self.contentsJSON),\
             "listeners":{\(listeners.joined(separator: ","))}}
             """.utf8)
     }
 
     /// This node's, in a word.
     var state: String {
-        self.core.disk.fault != nil
+        self.core.disk.fault != nil || self.core.contentsProgress.isDiskFull
             ? "sick"
             : self.hasServed && !self.core.reachesMajority
                 ? "cut-off"

@@ -1,5 +1,6 @@
 import CKintsugi
 import Catalog
+import Chunks
 import Formats
 import Journal
 import Logging
@@ -271,6 +272,7 @@ extension Runtime {
                 "a snapshot counts though no majority has said that it has the same",
                 metadata: ["group": "\(group)", "index": "\(index)"])
         case .catalogChanged: for server in self.servers { server.spacesChanged() }
+        case .contentsDue: self.chunks.spacesChanged()
         case .groupOpened(let group):
             self.measure(group)
             self.logger.notice(

@@ -51,6 +51,7 @@ extension Runtime {
                 case .drained where votes > 0: "draining"
                 case .member where votes == 0, .spare where follows < spaces: "joining"
                 case _ where !isUp: "down"
+                case _ where !self.core.hasContents(node.node): "recovering"
                 case .drained: "drained"
                 case .spare: "spare"
                 case .member: node.node.rawValue == self.configuration.node ? self.state : "up"

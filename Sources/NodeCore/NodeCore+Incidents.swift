@@ -51,6 +51,7 @@ extension NodeCore {
         guard peer.isConnected, !peer.isSuspected, !peer.isStale, self.isInPlace(peer.member) else {
             return false
         }
+        guard self.hasContents(peer.member.node) else { return false }
         return self.groups.allSatisfy { group in
             !group.isLeader || group.placement?.isLeaving(peer.member.node) ?? false
                 || (group.replica.matchIndex(of: peer.member) + 1000 >= group.replica.lastIndex
@@ -66,7 +67,7 @@ extension NodeCore {
         let peers = isAsked ? self.peers.count(where: self.isServing) : 0
         self.tickDiskAccount(serving: peers + 1)
         self.tickClockAccount(serving: peers + 1)
-        let serving = peers + (isAsked && self.groups.allSatisfy(\.isSound) ? 1 : 0)
+        let serving = peers + (isAsked && self.groups.allSatisfy(\.isSound) && !self.lacksContents ? 1 : 0)
         let system = self.group(.system)!
         let spaces = self.catalog.spaces
         self.incidents.dropped { spaces.hasDropped($0) }

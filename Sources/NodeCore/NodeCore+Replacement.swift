@@ -46,7 +46,7 @@ extension NodeCore {
             let match = group.replica.matchIndex(of: member)
             // With the entry that made it a learner it has acknowledged something as one.
             guard match >= group.replica.membershipIndex, match + Self.promotionLag >= group.replica.lastIndex,
-                !group.replica.isIncomplete(member)
+                !group.replica.isIncomplete(member), self.mayVoteByContents(member.node, in: group.id)
             else { continue }
             self.change(
                 group, voters: membership.voters.filter { $0 != old && $0 != predecessor } + [member],

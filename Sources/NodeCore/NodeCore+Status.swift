@@ -43,7 +43,7 @@ extension NodeCore {
                 id: group.id, strategy: group.replica.strategy, role: group.replica.role, term: group.replica.term,
                 leader: group.replica.leader?.node,
                 commit: group.replica.commitIndex, applied: group.appliedIndex, last: group.replica.lastIndex,
-                isRecovering: !group.hasState || !group.replica.isWhole
+                isRecovering: !group.hasState || !group.replica.isWhole || self.lacksContents(of: group.id)
                     || !(group.replica.committedMembership.voters.contains(self.configuration.me)
                         || self.register.isAside(self.configuration.me.node) || group.isLeaving
                         || self.isStranded(group))
@@ -88,7 +88,7 @@ extension NodeCore {
 
     /// Whether a space has no leader because nodes are away, while the cluster has its majority: nothing that this node could do
     /// mends that.
-    private func isStranded(_ group: Group) -> Bool {
+    func isStranded(_ group: Group) -> Bool {
         guard group.replica.strategy.isAppointed || group.placement != nil, group.incoming?.machine == nil,
             let since = group.unservedSince, self.now - since >= Self.strandedAfter
         else { return false }

@@ -114,6 +114,7 @@ package final class NodeCore {
     let startedAt: Instant
     var hasSaidUnproven = false
     var rot = RotRepair()
+    var contents = ContentsRecovery()
     /// Another one where `namedSnapshots` may be.
     package internal(set) var namedSnapshotsVersion: UInt64 = 0
     /// Numbers the readings of snapshot files.
@@ -195,6 +196,7 @@ package final class NodeCore {
     package func tick() {
         self.takeOffPause()
         self.superviseAnswers()
+        self.superviseContents()
         self.ticks &+= 1
         for group in self.groups where self.isDueForTick(group) {
             group.isDue = true

@@ -230,6 +230,8 @@ package enum NodeEvent: Sendable {
     case groupClosed(GroupID)
     /// This node's copy of it.
     case catalogChanged
+    /// `NodeCore.contentsView` has changed.
+    case contentsDue
 }
 
 package enum SuspicionCause: UInt8, Sendable {

@@ -39,10 +39,22 @@ package protocol SpaceDirectory: AnyObject {
     func isDropped(_ group: GroupID) -> Bool
     /// Whether a crash may cut off what the group acknowledges: by its strategy, or by the one that it is changing from.
     func mayLoseWrites(_ group: GroupID) -> Bool
+    /// For the service that keeps contents beside the log.
+    var contentsView: ContentsView { get }
+    func contentsChanged(_ progress: ContentsProgress, of group: GroupID)
 }
 
 extension SpaceDirectory {
     package func mayLoseWrites(_ group: GroupID) -> Bool { false }
+
+    /// A directory without a core knows only its members, and begins no rounds.
+    package var contentsView: ContentsView {
+        let (members, version) = self.members
+        return ContentsView(
+            round: 0, voters: members, votersVersion: version, reachable: members.filter { self.isUp($0.node) },
+            expected: members.map(\.node), agreedVersion: Call().version)
+    }
+    package func contentsChanged(_ progress: ContentsProgress, of group: GroupID) {}
 }
 
 /// Why a space is not made or dropped: one sentence, for whoever asked.

@@ -59,6 +59,10 @@ package enum FaultKind: String, Sendable, CaseIterable {
     case deathAfterRot = "death-after-rot"
     /// Service is watched meanwhile, where little else goes wrong (`World+Service`).
     case outage
+    // These three come with `Workload.files`.
+    case deletedChunks = "deleted-chunks"
+    case disksInTurn = "disks-in-turn"
+    case drain
 }
 
 /// How a kind of fault comes into a run.
@@ -199,6 +203,18 @@ extension FaultKind {
             FaultDefinition(
                 weight: 4, explanation: "several nodes die within moments, and one of them stays away for long",
                 inject: World.injectOutage, isOptional: true)
+        case .deletedChunks:
+            FaultDefinition(
+                weight: 4, explanation: "files of chunks are deleted under a node", inject: World.injectDeletedChunks,
+                isOptional: true)
+        case .disksInTurn:
+            FaultDefinition(
+                weight: 2, explanation: "all disks are replaced, each as soon as the one before votes",
+                inject: World.injectDisksInTurn, isOptional: true)
+        case .drain:
+            FaultDefinition(
+                weight: 3, explanation: "a node is drained, or its drain is undone", inject: World.injectDrain,
+                isOptional: true)
         case .deathAtElection:
             .standing(150, "during a candidacy some node is killed and comes back at once")
         case .deathAtStart:

@@ -216,6 +216,16 @@ package struct FaultModel: Sendable, Equatable {
         return model
     }
 
+    /// With the faults that files add, wherever disks may be lost.
+    func including(_ workload: Workload) -> FaultModel {
+        guard workload == .files, self[.wipe] > 0 else { return self }
+        var model = self
+        for kind in [FaultKind.deletedChunks, .disksInTurn, .drain] {
+            model[kind] = max(self[kind], kind.definition.weight)
+        }
+        return model
+    }
+
     /// The model of one run.
     func drawn(_ random: inout Random) -> FaultModel {
         guard self.isSwarm else { return self }

@@ -149,6 +149,7 @@ extension World {
         try self.checkPlacedSpaces()
         try self.checkApplications()
         try self.checkDatabase()
+        try self.checkFiles()
         for group in self.groupsOfAll ?? Self.groups {
             let digests = self.present.map { $0.core?.stateDigest(group) }
             guard digests.allSatisfy({ $0 == digests[0] }) else {

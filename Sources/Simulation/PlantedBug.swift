@@ -54,6 +54,10 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case sealsHalves = "seals-halves"
     case takesSilenceForNo = "takes-silence-for-no"
     case namesUnsyncedPages = "names-unsynced-pages"
+    case countsWithoutChunks = "counts-without-chunks"
+    case trustsDeletedChunks = "trusts-deleted-chunks"
+    case namesOneCopy = "names-one-copy"
+    case retriesWithoutSession = "retries-without-session"
 
     var concernsSpaces: Bool { self == .forgetsDrops || self == .retiresByInference }
 
@@ -115,6 +119,10 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .keepsConnections: "A connection to SQLite, with its cache, outlives transactions that never were."
         case .answersBeforePredecessors: "A transaction ends well before those are committed whose rows it has read."
         case .namesUnsyncedPages: "A snapshot counts before the pages that it names are durable."
+        case .countsWithoutChunks: "A node is up, and votes, as soon as it has the log: its chunks come later."
+        case .trustsDeletedChunks: "A node does not check that its files of chunks still exist."
+        case .namesOneCopy: "An entry names chunks as soon as one disk has them."
+        case .retriesWithoutSession: "A mount retries a change at another node without a number."
         case .sealsHalves: "An entry is made in the middle of a transaction."
         case .takesSilenceForNo: "A commit whose answer is lost counts as one that never was."
         case .breaksInvariant: "After a restart an invariant of the code itself breaks: the process dies of it."
@@ -133,6 +141,9 @@ package enum PlantedBug: String, Sendable, CaseIterable {
 
     /// What clients ask.
     var workload: Workload {
+        if [.countsWithoutChunks, .trustsDeletedChunks, .namesOneCopy, .retriesWithoutSession].contains(self) {
+            return .files
+        }
         if self == .followsOneClock { return .locks }
         if self == .confirmsByApplied { return .writes }
         if [.keepsConnections, .answersBeforePredecessors, .sealsHalves, .takesSilenceForNo, .namesUnsyncedPages]
@@ -170,6 +181,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         switch self {
         case .losesHardState: .elections
         case .emptyDiskVotes: .wipes
+        case .namesOneCopy: .disks
         case .takesTheLeadersWord: .states
         case .cutsAtBadChecksum, .needsBothCopies, .blindScrubber: .rot
         case .deniesHoles: .anyFile

@@ -40,6 +40,10 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case noAcknowledgedWriteLost
     /// Nobody sees half of a transaction, nor a database that SQLite takes for damaged.
     case transactionsAreWhole
+    /// Every acknowledged object has its chunks on some disk, and in the end on all.
+    case objectsReadable
+    /// A node is `up` only when it holds the chunks that were acknowledged before its start.
+    case upWithChunks
     /// A group that a node has dropped does not come back there.
     case droppedStaysDropped
     /// What was refused never takes effect.
@@ -172,5 +176,7 @@ package struct SimulationReport: Sendable {
     package var copiesDeleted = 0
     /// Of a database, that wrote and were seen.
     package var transactions = 0
+    /// Objects of files that were acknowledged.
+    package var objects = 0
     package var answeredWithoutCopy = 0
 }

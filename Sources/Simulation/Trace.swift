@@ -29,6 +29,7 @@ package struct TraceEvent: Sendable, BitwiseCopyable {
         case tailCutOff, writesLost
         case strategyWish
         case twin
+        case chunksDeleted = 200
     }
 
     /// Simulated time since the run began.
@@ -118,6 +119,7 @@ extension TraceEvent: CustomStringConvertible {
         case .unconfirmed: "group \(GroupID(rawValue: self.a)): its snapshot at \(self.b) counts unconfirmed"
         case .journalRot: "segment \(self.b) of its journal rots (\(self.a))"
         case .twin: "a second process comes with its number for \(self.b / 1_000_000) ms, as run \(self.a)"
+        case .chunksDeleted: "\(self.a) of its chunks are deleted"
         case .heldLog: "its log reaches nobody for \(self.a / 1_000_000) ms"
         case .tailCutOff:
             "group \(GroupID(rawValue: self.a & ~0xffff_ffff)): \(self.a & 0xffff_ffff) entries after \(self.b) are cut off and kept"

@@ -2,7 +2,7 @@ import Replication
 
 /// What clients ask, and how often.
 package enum Workload: String, Sendable, CaseIterable {
-    case mixed, reads, writes, hot, pipelined, quiet, locks, applications, placed, database
+    case mixed, reads, writes, hot, pipelined, quiet, locks, applications, placed, database, files
 
     package var explanation: String {
         switch self {
@@ -15,6 +15,7 @@ package enum Workload: String, Sendable, CaseIterable {
         case .applications: "beside `mixed`: jobs and workers that wait, messages, scripts, values of many elements"
         case .placed: "beside `quiet`: spaces on some of the nodes, used through all, whose copies come and go"
         case .database: "beside `quiet`: transactions of SQL at every node, on threads whose order is drawn"
+        case .files: "beside `quiet`: objects of chunks at every node, and mounts that retry at other nodes"
         case .quiet: "a tenth of the requests: most of the time nothing is asked"
         }
     }
@@ -24,7 +25,7 @@ package enum Workload: String, Sendable, CaseIterable {
         switch self {
         case .reads: 10
         case .writes: 90
-        case .mixed, .hot, .pipelined, .quiet, .locks, .applications, .placed, .database: 60
+        case .mixed, .hot, .pipelined, .quiet, .locks, .applications, .placed, .database, .files: 60
         }
     }
 
@@ -33,7 +34,8 @@ package enum Workload: String, Sendable, CaseIterable {
         switch self {
         case .hot: 2...3
         case .locks: 5...5
-        case .mixed, .reads, .writes, .pipelined, .quiet, .applications, .placed, .database: 0...Clients.keys.count - 1
+        case .mixed, .reads, .writes, .pipelined, .quiet, .applications, .placed, .database, .files:
+            0...Clients.keys.count - 1
         }
     }
 
@@ -46,7 +48,8 @@ package enum Workload: String, Sendable, CaseIterable {
     /// A connection's mean pause between two batches of requests. The larger the cluster, the more connections it has;
     /// what they ask together stays the same.
     func meanPause(nodes: Int) -> Nanoseconds {
-        let pause: Nanoseconds = [.quiet, .placed, .database].contains(self) ? .milliseconds(600) : .milliseconds(60)
+        let pause: Nanoseconds =
+            [.quiet, .placed, .database, .files].contains(self) ? .milliseconds(600) : .milliseconds(60)
         return nodes > 3 ? pause * 2 : pause
     }
 }

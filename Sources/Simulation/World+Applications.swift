@@ -1,5 +1,6 @@
 import Cache
 import Catalog
+import Files
 import NodeCore
 import Pages
 import Replication
@@ -57,6 +58,7 @@ extension World {
         let pages = PageCache(bytes: [1, 5, 100][Int(self.options.seed % 3)] * Page.size)
         return { kind, _ in
             if kind == .database { return DatabaseMachine(views!, cache: pages) }
+            if kind == .files { return FilesMachine(hashKey: hashKey) }
             let cache = CacheMachine(shardCount: 16, hashKey: hashKey)
             cache.notifies = true
             guard hasApplications else { return cache }

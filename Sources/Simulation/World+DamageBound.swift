@@ -18,6 +18,8 @@ struct NodeDamage: OptionSet {
     static let vote = NodeDamage(rawValue: 1 << 4)
     /// Neither copy of what it knows of others' runs is good, and it has not heard of them again.
     static let runs = NodeDamage(rawValue: 1 << 5)
+    /// Chunks of files were deleted from its disk, and are not back.
+    static let chunks = NodeDamage(rawValue: 1 << 7)
 }
 
 /// The bound of the fault model, kept in one place (docs/fault-model.md): at any time a minority of the nodes is damaged, in
@@ -34,6 +36,7 @@ extension World {
         if self.isWrong(node) { damage.insert(.state) }
         if self.isDemoted(node) { damage.insert(.vote) }
         if self.hasLostRuns(node) { damage.insert(.runs) }
+        if self.files != nil, self.chunks(of: node).isDamaged { damage.insert(.chunks) }
         return damage
     }
 

@@ -23,7 +23,10 @@ extension World {
 
     func injectWipe(_ draw: inout Random) {
         let node = self.anyNode(&draw)
-        guard self.isMinorityDamaged(with: node) else { return }
+        if self.isMinorityDamaged(with: node) { self.wipe(node, &draw) }
+    }
+
+    func wipe(_ node: SimulatedNode, _ draw: inout Random) {
         self.takeDown(node, &draw)
         self.note(.wiped, node)
         node.disk = SimulatedDisk()

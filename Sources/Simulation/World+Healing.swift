@@ -77,6 +77,7 @@ extension World {
             ("no node on its way", !self.isChangingNodes),
             ("copies where they belong", self.arePlacementsSettled),
             ("a database that serves", self.isDatabaseServed),
+            ("files that serve, with all chunks", self.areFilesSettled),
             ("a complete ledger", self.isLedgerComplete),
             ("right states", self.present.allSatisfy { !self.isWrong($0) && $0.core?.isReady ?? false }),
             ("nothing rotten", self.isClean),

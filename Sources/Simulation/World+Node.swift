@@ -21,7 +21,7 @@ extension World {
         // A third of the first nodes have the program of before, until they are started again. It has no primary-backup for databases.
         node.version =
             isFirst && self.placed == nil && self.founders.contains(node.member)
-                && !(self.database != nil && self.mayLoseTails)
+                && !(self.database != nil && self.mayLoseTails) && (self.files == nil || self.options.seed % 5 == 0)
                 && (self.options.seed &+ UInt64(node.index)) % 3 == 0
             ? CatalogMachine.firstVersion : WireCodec.highestVersion
         let wasOff = node.power == .off
@@ -177,6 +177,7 @@ extension World {
         self.closeConnections(of: node, isTold: isTold)
         self.clients.nodeEnded(node.index)
         self.endDatabase(at: node)
+        self.endFiles(at: node)
         node.life += 1
         node.power = .down
         node.isPaused = false
@@ -321,6 +322,7 @@ extension World {
         for reply in core.effects.replies where reply.client < NodeChanges.firstClient {
             let bytes = core.effects.replyBytes[reply.offset..<reply.offset + reply.count]
             if try self.takePlaced(reply, bytes, node) || self.takeForDatabase(reply, bytes, node) { continue }
+            if self.takeForFiles(reply, bytes, node) { continue }
             if case .notice = reply.outcome {
                 try self.noticed(bytes, node)
                 continue
@@ -472,6 +474,7 @@ extension World {
             self.counts.writesLost += count
             self.note(.writesLost, node, raw(group), UInt64(count))
         case .catalogChanged: self.followStrategy(at: node)
+        case .contentsDue: self.files?.processes[node.index]?.wake()
         case .groupOpened(let group): try self.checkOpened(group, node)
         case .groupClosed: break
         case .copyDeleted: self.counts.copiesDeleted += 1

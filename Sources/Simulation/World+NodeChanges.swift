@@ -36,9 +36,7 @@ extension World {
         let choice = draw.below(8)
         let other = self.anyNode(&draw)
         let incarnation = Incarnation(high: draw.next(), low: draw.next())
-        guard self.changes != nil, asked.isRunning, !asked.isPaused, !asked.isStopping, !self.isChangingNodes,
-            self.voting.allSatisfy({ self.damage(of: $0).isEmpty }), let core = asked.core
-        else { return }
+        guard self.mayChangeNodes(through: asked), let core = asked.core else { return }
         let change: NodeRegister.Change
         let spare = self.present.first { core.register.isAside($0.founder.node) }
         if choice < 4, let machine = self.nodes.first(where: { $0.isOutside && $0.joinsAs == nil }) {
@@ -56,6 +54,16 @@ extension World {
         } else {
             return
         }
+        self.request(change, of: other, through: asked)
+    }
+
+    func mayChangeNodes(through asked: SimulatedNode) -> Bool {
+        self.changes != nil && asked.isRunning && !asked.isPaused && !asked.isStopping && !self.isChangingNodes
+            && self.voting.allSatisfy { self.damage(of: $0).isEmpty }
+    }
+
+    func request(_ change: NodeRegister.Change, of other: SimulatedNode, through asked: SimulatedNode) {
+        let core = asked.core!
         self.counts.nodeChanges += 1
         self.note(.nodeChange, asked, UInt64(other.number))
         self.changes!.lastClient += 1

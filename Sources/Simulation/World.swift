@@ -78,6 +78,7 @@ package final class World {
     var applications: ApplicationLoad?
     var placed: PlacedLoad?
     let database: DatabaseLoad?
+    let files: FilesLoad?
     var tails = Tails()
     var ambush: Ambush?
     var succession = Succession()
@@ -146,6 +147,7 @@ package final class World {
     package init(_ options: SimulationOptions) {
         self.options = options
         self.database = options.workload == .database ? DatabaseLoad() : nil
+        self.files = options.workload == .files ? FilesLoad() : nil
         var random = Random(seed: options.seed ^ options.noise &* 0x9e37_79b9_7f4a_7c15)
         self.schedule = FaultSchedule(options)
         self.requestTimeout = .milliseconds(300) + random.below(.milliseconds(1800))
@@ -156,7 +158,7 @@ package final class World {
         self.maxEvents = options.maxEventsPerSecond * seconds
         self.trace = Trace(limit: options.traceTail)
         let machines = options.nodes + (self.schedule.model[.nodeChange] > 0 ? NodeChanges.machines : 0)
-        if machines > options.nodes { self.changes = NodeChanges() }
+        if machines > options.nodes || self.schedule.model[.drain] > 0 { self.changes = NodeChanges() }
         self.network = SimulatedNetwork(nodes: machines, random: &random)
         self.clients = Clients()
         self.service = ServiceWatch(nodes: options.nodes)
@@ -193,6 +195,8 @@ package final class World {
         self.beginPlacement()
         self.beginDatabase()
         defer { for node in self.nodes { self.endDatabase(at: node) } }
+        self.beginFiles()
+        defer { for node in self.nodes { self.endFiles(at: node) } }
         self.beginNodeChanges()
         for fault in self.schedule.faults { self.queue.add(.fault(fault), at: fault.time) }
         self.queue.add(.heal, at: self.options.faultTime)
@@ -243,6 +247,7 @@ package final class World {
             writesLost: self.counts.writesLost, strategyChanges: self.strategyChanges,
             recovery: self.recoveredAt - self.healedAt)
         report.transactions = self.database?.history.count ?? 0
+        report.objects = self.files?.objects.count { $0.state != .sent } ?? 0
         report.copiesDeleted = self.counts.copiesDeleted
         report.answeredWithoutCopy = self.counts.answeredWithoutCopy
         for operation in self.clients.operations {

@@ -57,6 +57,49 @@ private func withDirectory(_ body: (String) async throws -> Void) async throws {
         try ChunkDisk(directory: directory, key: key, segmentBytes: 1 << 20) { 0 }
     }
 
+    @Test(arguments: ["", "/00000001.chunks"]) func nothingIsWrittenToADeletedFile(deleted: String) async throws {
+        try await withDirectory { directory in
+            let (before, after) = (Contents(0, count: 5000), Contents(1, count: 5000))
+            let first = try disk(directory)
+            #expect(await first.write(before))
+            try FileManager.default.removeItem(atPath: directory + deleted)
+            #expect(await first.write(after))
+            #expect(first.held(in: group) == [after.chunk.name])
+            first.close()
+            let second = try disk(directory)
+            #expect(await second.whenScanned() == [after.chunk.name] && second.has(after))
+            second.close()
+        }
+    }
+
+    /// As `recover` leaves them.
+    @Test func ofTwoCopiesTheGoodOneIsKept() async throws {
+        try await withDirectory { directory in
+            let contents = Contents(0, count: 5000)
+            let first = try disk(directory)
+            #expect(await first.write(contents))
+            first.close()
+            var copy = try Data(contentsOf: URL(fileURLWithPath: directory + "/00000001.chunks"))
+            copy[4096 + 10] ^= 1
+            for number in 2...3 { try copy.write(to: URL(fileURLWithPath: "\(directory)/0000000\(number).chunks")) }
+            let second = try disk(directory)
+            #expect(await second.whenScanned() == [contents.chunk.name] && second.has(contents))
+            second.close()
+        }
+    }
+
+    /// A survivor can have chunks of a writer that the recovered log does not know, and whose number is assigned again.
+    @Test func otherContentsUnderTheSameNameAreReplaced() async throws {
+        try await withDirectory { directory in
+            let (stale, named) = (Contents(0, count: 5000), Contents(0, count: 6000))
+            let disk = try disk(directory)
+            #expect(await disk.write(stale))
+            #expect(disk.lacking([stale.chunk, named.chunk], in: group) == [named.chunk])
+            #expect(await disk.write(named) && disk.has(named))
+            disk.close()
+        }
+    }
+
     @Test func whatIsWrittenIsThereAfterARestart() async throws {
         try await withDirectory { directory in
             let all = [1, 4096, 65536, 65537, 300_000, 2_000_000].enumerated().map { Contents(UInt32($0), count: $1) }

@@ -15,6 +15,7 @@ private let photos = GroupID(space: 5, shard: 0)
 private final class AgreedSpace: SpaceGateway, SpaceDirectory {
     private let machine = FilesMachine(hashKey: HashKey(cluster))
     var members = (members: Stores.members([1, 2, 3]), version: UInt64(1))
+    var names = ["photos"]
 
     func needs(_ node: UInt32) -> Bool { self.machine.needs(Stores.members([node])[0]) }
 
@@ -33,7 +34,7 @@ private final class AgreedSpace: SpaceGateway, SpaceDirectory {
     }
 
     func group(of name: String, _ kind: SpaceKind) -> GroupID? { photos }
-    func names(of kind: SpaceKind) -> [String] { ["photos"] }
+    func names(of kind: SpaceKind) -> [String] { self.names }
     func isUp(_ node: NodeID) -> Bool { true }
     func isDropped(_ group: GroupID) -> Bool { false }
     func catchUp(_ answer: @escaping (Bool) -> Void) { answer(true) }
@@ -53,12 +54,17 @@ private final class Stores: Sendable {
     private let runs = Mutex<UInt64>(0)
     let rot = Mutex<[ChunkRot]>([])
 
-    init() async throws {
+    /// The stores keep up by themselves, and the space does not exist yet.
+    private let keepUp: Bool
+
+    init(keepUp: Bool = false) async throws {
+        self.keepUp = keepUp
         self.loop = self.threads.next()
         self.chunkLoop = self.threads.next()
         let (loop, chunkLoop) = (self.loop, self.chunkLoop)
         (self.space, self.client) = try await loop.submit {
             let space = AgreedSpace()
+            if keepUp { space.names = [] }
             return (
                 NIOLoopBound(space, eventLoop: loop), FilesClient(space, space, loop: loop, serverLoop: chunkLoop)
             )
@@ -83,7 +89,7 @@ private final class Stores: Sendable {
         }
         let member = Self.members([UInt32(node)])[0]
         var options = ChunkStoreOptions(cluster: cluster, member: member, run: run, key: [7], host: "127.0.0.1")
-        options.keepsUp = false
+        options.keepsUp = self.keepUp
         let store = ChunkStore(
             options, disk: disk,
             loop: self.loop, chunkLoop: self.chunkLoop, logger: Logger(label: "chunks")
@@ -93,7 +99,7 @@ private final class Stores: Sendable {
             store.start(self.space.value, self.space.value, host: "127.0.0.1", port: 0) { opened.completeWith($0) }
         }
         _ = try await opened.futureResult.get()
-        try await store.claim(photos)
+        if !self.keepUp { try await store.claim(photos) }
         self.running.withLock { $0[node] = (disk, store) }
     }
 
@@ -183,6 +189,47 @@ private final class Stores: Sendable {
             #expect(try await stores[1].audit(photos).withCopies == [0, 0, 0, 11])
             #expect(try await stores.get("film", at: 1) == contents)
         }
+    }
+
+    @Test func damageEndsWhenTheObjectIsDeleted() async throws {
+        try await withStores { stores in
+            try await stores.put("film", contents, at: 2)
+            try await stores.lookAfterAll()
+            let file = try #require(FileHandle(forUpdatingAtPath: "\(stores.directory)/1/00000001.chunks"))
+            try file.seek(toOffset: 4096)
+            try file.write(contentsOf: [0xaa, 0x55, 0xaa])
+            try file.close()
+            try stores.scrub(1)
+            _ = try await stores.client.send(.remove([Array("film".utf8)], .none), to: photos)
+            try await stores.lookAfterAll()
+            #expect(stores.damaged == 1 && stores.rot.withLock { $0.count } == 2)
+            #expect(stores[1].usage(of: photos).chunks == 0)
+        }
+    }
+
+    @Test func aDeletedSegmentIsNoticedAndFetchedAgain() async throws {
+        try await withStores { stores in
+            try await stores.put("film", contents, at: 2)
+            try await stores.lookAfterAll()
+            try FileManager.default.removeItem(atPath: "\(stores.directory)/1/00000001.chunks")
+            #expect(try await stores[2].audit(photos).withCopies == [0, 0, 11, 0])
+            try await stores.lookAfterAll()
+            #expect(stores.damaged == 11)
+            for node in 2...3 { stores.stop(node) }
+            #expect(try await stores.get("film", at: 1) == contents)
+        }
+    }
+
+    /// The writer gives up before the others would have looked for new spaces by themselves.
+    @Test func aNewSpaceTakesChunksAtOnce() async throws {
+        let stores = try await Stores(keepUp: true)
+        defer { stores.end() }
+        try await stores.loop.submit {
+            stores.space.value.names = ["photos"]
+            for node in 1...3 { stores[node].spacesChanged() }
+        }.get()
+        try await stores.put("film", contents, at: 1)
+        #expect(try await stores.get("film", at: 2) == contents)
     }
 
     /// Node 4 takes the place of node 1: it has all contents before that one is let go of, also what was on its way meanwhile.

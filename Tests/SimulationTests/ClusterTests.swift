@@ -185,6 +185,9 @@ import Testing
             ]
         case .keepsConnections, .answersBeforePredecessors:
             [.linearizability, .noAcknowledgedWriteLost, .transactionsAreWhole]
+        case .countsWithoutChunks: [.upWithChunks]
+        case .trustsDeletedChunks, .namesOneCopy: [.objectsReadable]
+        case .retriesWithoutSession: [.exactlyOnce, .sessionOrder]
         case .sealsHalves: [.transactionsAreWhole]
         case .namesUnsyncedPages: [.snapshotReadable]
         case .takesSilenceForNo: [.refusedNeverApplied]

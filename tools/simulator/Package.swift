@@ -35,7 +35,8 @@ let package = Package(
         layer("Pages", ["PageStore"]),
         layer("SQLText", []),
         layer("Database", ["Pages", "CSQLite", "SQLText"]),
-        layer("Simulation", ["NodeCore", "Cache", "Linearizability", "Database"]),
+        layer("Files", ["Formats"]),
+        layer("Simulation", ["NodeCore", "Cache", "Linearizability", "Database", "Files"]),
         .executableTarget(name: "seeds", dependencies: ["Simulation"], path: "Seeds"),
         // The example needs a whole node, and is tested with that. The tests' own code takes longer to optimise than to run.
         .testTarget(

@@ -19,6 +19,10 @@ public struct GuestMessage: Sendable, Equatable {
         case standing(term: Term, end: LogPosition)
         /// Whether the sender's states have reached its `max-memory`. Of the system group.
         case isFull(Bool)
+        /// Asks for `hasContents`, once the receiver holds all chunks that are named now in the spaces that the catalog has at this
+        /// index. Of the system group; kinds 60 and 61.
+        case askContents(ticket: UInt64, catalog: LogIndex)
+        case hasContents(ticket: UInt64)
     }
 
     package var group: GroupID
@@ -49,6 +53,8 @@ extension GuestMessage.Body {
         case .ready(let version): put(6, version)
         case .standing(let term, let end): put(7, term, end.term, end.index)
         case .isFull(let isFull): put(8, isFull ? 1 : 0)
+        case .askContents(let ticket, let catalog): put(60, ticket, catalog)
+        case .hasContents(let ticket): put(61, ticket)
         }
     }
 
@@ -68,6 +74,8 @@ extension GuestMessage.Body {
         case 6: self = try .ready(version: field())
         case 7: self = try .standing(term: field(), end: LogPosition(term: field(), index: field()))
         case 8: self = try .isFull(field() != 0)
+        case 60: self = try .askContents(ticket: field(), catalog: field())
+        case 61: self = try .hasContents(ticket: field())
         default: throw MalformedBytes("a guest's message of unknown kind")
         }
     }

@@ -12,6 +12,8 @@ public enum WireCodec {
     package static let entryVersion: UInt16 = 3
     /// The lowest that knows spaces on some of the nodes.
     package static let placementVersion: UInt16 = 4
+    /// From it on a node can be asked whether it holds the chunks of files.
+    package static let contentsVersion: UInt16 = 7
     /// A frame's length beyond which it is refused: the largest entry, with room.
     public static let maxFrameBytes = 24 << 20
     public static let headerBytes = 8

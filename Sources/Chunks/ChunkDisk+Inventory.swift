@@ -1,0 +1,59 @@
+package import Files
+import Glibc
+import Journal
+package import Replication
+import Synchronization
+
+extension ChunkDisk: ChunkInventory {
+    package func stored(in group: GroupID) -> [ChunkName]? {
+        self.state.withLock { $0.isScanned ? Array(($0.index[group] ?? [:]).keys) : nil }?.sorted()
+    }
+
+    package func lacking(_ chunks: [Chunk], in group: GroupID) -> [Chunk] {
+        self.state.withLock { state in chunks.filter { !(state.index[group]?[$0.name]?.holds($0) ?? false) } }
+    }
+}
+
+/// Segment files that are deleted under a running node. Their chunks count as damaged, and are fetched again.
+extension ChunkDisk {
+    /// Receives the chunks that are found to have vanished, and the name of their file. Called on any thread.
+    package func onVanished(_ handler: @escaping @Sendable ([(group: GroupID, name: ChunkName)], String) -> Void) {
+        self.state.withLock { $0.vanished = handler }
+    }
+
+    /// Checks that all segments still exist. Blocks for one listing of the directory.
+    package func checkFiles() {
+        let segments = self.state.withLock { Array($0.segments.keys) }
+        guard !segments.isEmpty else { return }
+        var names: Set<String> = []
+        do throws(FileError) { names = Set(try Files.names(in: self.directory)) } catch {
+            guard error.code == ENOENT else { return }
+        }
+        for segment in segments.sorted() where !names.contains(Self.name(of: segment)) { self.markVanished(segment) }
+    }
+
+    /// Whether the segment's name still leads to the file that is open, and the file is not shorter than `length`.
+    func isIntact(_ segment: UInt32, fd: Int32, length: Int) -> Bool {
+        var (opened, named) = (stat(), stat())
+        return fstat(fd, &opened) == 0 && stat(self.path(of: segment), &named) == 0
+            && (opened.st_dev, opened.st_ino) == (named.st_dev, named.st_ino) && opened.st_size >= length
+    }
+
+    func markVanished(_ segment: UInt32) {
+        let (chunks, handler) = self.state.withLock { state in
+            let chunks = (state.segments[segment]?.chunks ?? []).filter { group, name in
+                state.index[group]?[name].map { $0.segment == segment && !$0.isBad } ?? false
+            }
+            for (group, name) in chunks { state.index[group]![name]!.isBad = true }
+            state.changes += UInt64(chunks.count)
+            return (chunks, state.vanished)
+        }
+        if !chunks.isEmpty { handler?(chunks, Self.name(of: segment)) }
+    }
+
+    /// Nil if the copy is still damaged; 0 if it was removed; otherwise the length of the good copy that replaced it.
+    func repairedBytes(of name: ChunkName, in group: GroupID) -> Int? {
+        guard let place = self.state.withLock({ $0.index[group]?[name] }) else { return 0 }
+        return place.isBad ? nil : Int(place.length)
+    }
+}

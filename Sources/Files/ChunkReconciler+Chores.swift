@@ -1,0 +1,60 @@
+internal import Replication
+
+/// The commands by which a node keeps a space's placement and writers up to date.
+extension ChunkReconciler {
+    mutating func chores(
+        _ header: ChunkPage, _ view: ContentsView, _ writer: ChunkWriter, _ disk: some ChunkInventory, _ now: Instant
+    ) -> [Step] {
+        let placement = header.placement
+        var steps: [Step] = []
+        if let command = placement.change(toward: view) { steps.append(.send(command)) }
+        if let own = header.holders.first(where: { $0.member == self.me && $0.run == self.run }),
+            own.writer == writer.number
+        {
+            if writer.settled > own.settled {
+                steps.append(.send(.settle(node: self.me.node.rawValue, writer: own.writer, below: writer.settled)))
+            }
+        } else if view.agreedVersion >= FilesCommand.sessionVersion
+            || (placement.members + view.voters).contains(self.me)
+        {
+            steps.append(.claim)
+        }
+        if self.recovery == nil, self.recovered.placement == placement.version, placement.next.contains(self.me),
+            !placement.whole.contains(self.me)
+        {
+            steps.append(.send(.whole(self.me, version: placement.version)))
+        }
+        steps += self.commandsForAbsentWriters(header, view, disk, now).map { .send($0) }
+        if header.isReleasing { steps.append(.send(.release)) }
+        return steps
+    }
+
+    /// A writer regularly reports which of its numbers are settled. The others do that for one that is away. Otherwise:
+    ///
+    /// 1. Objects fill the disks through node 1, which dies before it has settled their numbers.
+    /// 2. They are deleted. The others cannot tell that no entry will name these chunks again, and make no room.
+    ///
+    /// If the writer was only cut off, the state refuses what it had in progress and accepts what it writes afterwards.
+    private mutating func commandsForAbsentWriters(
+        _ header: ChunkPage, _ view: ContentsView, _ disk: some ChunkInventory, _ now: Instant
+    ) -> [FilesCommand] {
+        var commands: [FilesCommand] = []
+        var awaySince: [UInt32: Instant] = [:]
+        for holder in header.holders where !view.reachable.contains(where: { $0.node == holder.member.node }) {
+            let since = self.awaySince[holder.writer] ?? now
+            let isDue = now - since >= self.timing.absence
+            awaySince[holder.writer] = isDue ? now : since
+            guard isDue else { continue }
+            let node = holder.member.node.rawValue
+            if view.agreedVersion >= FilesCommand.sessionVersion, !header.placement.members.contains(holder.member) {
+                commands.append(.dismiss(node: node, writer: holder.writer))
+            } else if let last = disk.stored(in: self.group)?.last(where: { $0.writer == holder.writer })?.number,
+                last >= holder.settled, last < .max
+            {
+                commands.append(.settle(node: node, writer: holder.writer, below: last + 1))
+            }
+        }
+        self.awaySince = awaySince
+        return commands
+    }
+}

@@ -1,0 +1,328 @@
+package import Replication
+
+/// The chunks on a node's disk.
+package protocol ChunkInventory {
+    /// Grows whenever a chunk is added, removed or found damaged.
+    var changes: UInt64 { get }
+    /// All chunks, including damaged ones, in order. Nil while the disk is being scanned.
+    func stored(in group: GroupID) -> [ChunkName]?
+    /// Those of the chunks that have no good copy here.
+    func lacking(_ chunks: [Chunk], in group: GroupID) -> [Chunk]
+}
+
+/// Decides what a node does so that its disk holds exactly the chunks that one space names. The caller asks for the `next` step,
+/// carries it out, and reports the outcome before it asks again.
+///
+/// A cycle reads the placement, sends the commands that are due, compares the disk with the state, and fetches what is missing. A
+/// *recovery* lasts until everything that was missing at its first comparison is fetched, deleted or lost. One starts when the core
+/// begins a round, the placement changes, or a copy is damaged. At other times a chunk is fetched only when it has been missed twice,
+/// as its writer may still be sending it.
+package struct ChunkReconciler: Sendable {
+    package enum Step: Equatable, Sendable {
+        /// Ask the space, then call `received` or `failed`.
+        case ask(FilesQuery)
+        /// Send it to the space, then call `sent` or `failed`.
+        case send(FilesCommand)
+        /// Claim a writer's number for this run, then call `sent` or `failed`.
+        case claim
+        /// Delete them from the disk.
+        case remove([ChunkName])
+        /// Ask these nodes which of the chunks they have, then call `surveyed`.
+        case survey([ChunkName], at: [MemberID])
+        /// Copy them to the disk, then call `fetched`.
+        case fetch([Transfer])
+        /// Nothing is to be done for so long, unless `wake` is called.
+        case rest(Nanoseconds)
+    }
+
+    package struct Transfer: Equatable, Sendable {
+        package var chunk: Chunk
+        /// In the order in which to try them.
+        package var sources: [MemberID]
+    }
+
+    package enum TransferOutcome: Sendable {
+        case durable, failed, diskFull
+    }
+
+    package struct Timing: Sendable {
+        /// After a failure; it doubles up to `busy`, or up to half of `idle` if only fetching fails.
+        package var retry = Nanoseconds.milliseconds(50)
+        /// Between cycles while something changes; it doubles up to `idle` while nothing does.
+        package var busy = Nanoseconds.seconds(1)
+        package var idle = Nanoseconds.seconds(8)
+        /// A writer that is away for so long is settled by the others. Longer than a client waits for a node that is cut off.
+        package var absence = Nanoseconds.seconds(10)
+
+        package init() {}
+    }
+
+    struct Recovery {
+        var round: UInt64 = 0
+        var placement: UInt64 = 0
+        /// Nil before its first comparison.
+        var owed: Set<ChunkName>?
+        var total = 0
+    }
+
+    struct Comparison {
+        /// Taken before the first page is read: a chunk that arrives later may have a writer that the page does not know.
+        var stored: ArraySlice<ChunkName>
+        var changes: (state: UInt64, disk: UInt64)
+        var after: UInt64 = 0
+        var missing: [Chunk] = []
+    }
+
+    private static let pageChunks: UInt32 = 2000
+    private static let surveyedAtOnce = 256
+    private static let fetchedAtOnce = 16
+
+    let group: GroupID
+    let me: MemberID
+    let run: Run
+    let timing: Timing
+
+    /// The last step that was returned.
+    private var step = Step.rest(0)
+    /// The holders and the placement, as last read.
+    private(set) var header: ChunkPage?
+    private var headerDue = Instant(nanoseconds: 0)
+    private var restsUntil: Instant?
+    private var (retryPause, idlePause): (Nanoseconds, Nanoseconds) = (0, 0)
+    private var (isBusy, hasFailed) = (false, false)
+
+    /// Nil: they are yet to be derived from the header.
+    private var chores: [Step]? = []
+    /// By writer.
+    var awaySince: [UInt32: Instant] = [:]
+
+    private var mayCompare = false
+    private var comparison: Comparison?
+    private var compared: (state: UInt64, disk: UInt64)?
+    private var garbage: [ChunkName] = []
+    /// Named at the last comparison, and not here since.
+    private var missed: Set<ChunkName> = []
+    private var unsurveyed: ArraySlice<Chunk> = []
+    private var transfers: [Transfer] = []
+    /// No node had them. They are lost if a later comparison finds them still named; otherwise they were deleted meanwhile.
+    private var unfound: Set<ChunkName> = []
+    private var lost: Set<ChunkName> = []
+
+    private(set) var recovery: Recovery?
+    private(set) var recovered = Recovery()
+    private var isRecoveryDue = false
+    private var isDiskFull = false
+    /// The last transfer found the disk full, so the next step tries only one.
+    private var isProbingDisk = false
+
+    package init(_ group: GroupID, me: MemberID, run: Run, timing: Timing = Timing()) {
+        self.group = group
+        self.me = me
+        self.run = run
+        self.timing = timing
+    }
+
+    package var progress: ContentsProgress {
+        var progress = ContentsProgress()
+        progress.round = self.recovered.round
+        progress.missing = self.recovery?.owed?.count ?? 0
+        progress.total = self.recovery?.total ?? 0
+        progress.lost = self.lost.count
+        progress.isDiskFull = self.isDiskFull
+        return progress
+    }
+
+    // MARK: Events
+
+    /// The view has changed.
+    package mutating func wake() {
+        self.restsUntil = nil
+        self.headerDue = Instant(nanoseconds: 0)
+        self.retryPause = 0
+    }
+
+    /// A copy here is damaged or has vanished, so earlier comparisons prove nothing.
+    package mutating func damaged() {
+        self.comparison = nil
+        self.recovery?.owed = nil
+        self.isRecoveryDue = true
+        self.wake()
+    }
+
+    // MARK: Steps
+
+    package mutating func next(
+        _ view: ContentsView, writer: ChunkWriter, disk: some ChunkInventory, now: Instant
+    ) -> Step {
+        if let until = self.restsUntil, now < until { return .rest(until - now) }
+        self.restsUntil = nil
+        self.step = self.work(view, writer, disk, now) ?? self.rest(now)
+        return self.step
+    }
+
+    private mutating func work(
+        _ view: ContentsView, _ writer: ChunkWriter, _ disk: some ChunkInventory, _ now: Instant
+    ) -> Step? {
+        if !self.garbage.isEmpty {
+            defer { self.garbage = [] }
+            return .remove(self.garbage)
+        }
+        if now >= self.headerDue {
+            self.headerDue = .init(nanoseconds: .max)
+            self.header = nil
+            return .ask(.chunks(after: .max, limit: 0))
+        }
+        guard let header = self.header else { return nil }
+        if self.chores == nil {
+            self.chores = self.chores(header, view, writer, disk, now).reversed()
+            // A long recovery must not hold up the placement, or the settling of numbers.
+            self.headerDue = now + self.timing.busy
+        }
+        if let chore = self.chores?.popLast() {
+            self.isBusy = true
+            return chore
+        }
+        if !self.transfers.isEmpty {
+            let batch = self.transfers.prefix(self.isProbingDisk ? 1 : Self.fetchedAtOnce)
+            self.transfers.removeFirst(batch.count)
+            return .fetch(Array(batch))
+        }
+        if !self.unsurveyed.isEmpty {
+            let others = header.holders.map(\.member).filter { $0.node != self.me.node && view.reachable.contains($0) }
+            return .survey(self.unsurveyed.prefix(Self.surveyedAtOnce).map(\.name), at: others)
+        }
+        if self.comparison == nil, self.mayCompare { self.considerComparison(header, view, disk) }
+        return self.comparison.map { .ask(.chunks(after: $0.after, limit: Self.pageChunks)) }
+    }
+
+    private mutating func considerComparison(_ header: ChunkPage, _ view: ContentsView, _ disk: some ChunkInventory) {
+        self.mayCompare = false
+        let version = header.placement.version
+        if self.recovery == nil,
+            self.isRecoveryDue || view.round > self.recovered.round || version != self.recovered.placement
+        {
+            self.recovery = Recovery(round: view.round, placement: version)
+        }
+        self.isRecoveryDue = false
+        let changes = (state: header.changes, disk: disk.changes)
+        let isUnchanged = self.compared.map { $0 == changes } ?? false
+        guard !isUnchanged || self.recovery != nil || self.missed.count > self.lost.count else { return }
+        self.isBusy = true
+        self.comparison = disk.stored(in: self.group).map { Comparison(stored: $0[...], changes: changes) }
+    }
+
+    private mutating func rest(_ now: Instant) -> Step {
+        let pause: Nanoseconds
+        if self.hasFailed || self.recovery != nil {
+            let longest = self.hasFailed ? self.timing.busy : self.timing.idle / 2
+            self.retryPause = min(max(self.timing.retry, 2 * self.retryPause), longest)
+            pause = self.retryPause
+        } else {
+            self.retryPause = 0
+            self.idlePause = self.isBusy ? self.timing.busy : min(2 * self.idlePause, self.timing.idle)
+            pause = max(self.timing.busy, self.idlePause)
+        }
+        (self.isBusy, self.hasFailed) = (false, false)
+        self.restsUntil = now + pause
+        self.headerDue = now + pause
+        return .rest(pause)
+    }
+
+    // MARK: Outcomes
+
+    package mutating func received(_ page: ChunkPage, disk: some ChunkInventory) {
+        guard self.header != nil else {
+            (self.header, self.chores, self.mayCompare) = (page, nil, true)
+            return
+        }
+        guard var comparison = self.comparison.take() else { return }
+        let stored = comparison.stored.prefix { $0.rawValue <= page.through }
+        comparison.stored.removeFirst(stored.count)
+        self.garbage = page.compare(with: Array(stored)).garbage
+        comparison.missing += disk.lacking(page.named, in: self.group)
+        comparison.after = page.through
+        if page.isLast { self.finish(comparison) } else { self.comparison = comparison }
+    }
+
+    private mutating func finish(_ comparison: Comparison) {
+        let missing = Set(comparison.missing.map(\.name))
+        self.unfound.formIntersection(missing)
+        self.lost = self.unfound
+        if var recovery = self.recovery {
+            let owed = (recovery.owed ?? missing).intersection(missing).subtracting(self.lost)
+            (recovery.owed, recovery.total) = (owed, max(recovery.total, owed.count))
+            self.recovery = recovery
+        }
+        let (owed, missedBefore) = (self.recovery?.owed ?? [], self.missed)
+        self.unsurveyed = comparison.missing.filter { owed.contains($0.name) || missedBefore.contains($0.name) }[...]
+        self.missed = missing
+        self.compared = comparison.changes
+        self.considerRecovered()
+    }
+
+    private mutating func considerRecovered() {
+        guard let recovery = self.recovery, recovery.owed?.isEmpty ?? false else { return }
+        self.recovered = Recovery(round: recovery.round, placement: recovery.placement)
+        self.recovery = nil
+        (self.isDiskFull, self.isProbingDisk) = (false, false)
+        self.wake()
+    }
+
+    package mutating func sent() {
+        // Numbers are settled all the time while clients write, and nothing here waits for that.
+        if case .send(.settle) = self.step { return }
+        self.headerDue = Instant(nanoseconds: 0)
+    }
+
+    /// A command that fails holds nothing else up: where disks are full, garbage still has to be removed.
+    package mutating func failed() {
+        self.hasFailed = true
+        if case .ask = self.step { self.comparison = nil }
+    }
+
+    /// - Parameter answers: of each node that answered, whether it has each of the chunks.
+    package mutating func surveyed(_ answers: [(member: MemberID, has: [Bool])], _ view: ContentsView) {
+        guard let placement = self.header?.placement else { return }
+        let chunks = self.unsurveyed.prefix(Self.surveyedAtOnce)
+        self.unsurveyed.removeFirst(chunks.count)
+        let answers = answers.filter { $0.has.count == chunks.count }
+        let isComplete = placement.members.allSatisfy { member in
+            member == self.me || answers.contains { $0.member == member } || Self.isGone(member, placement, view)
+        }
+        for (at, chunk) in chunks.enumerated() {
+            let sources = answers.filter { $0.has[at] }.map(\.member)
+            guard !sources.isEmpty else {
+                if isComplete { self.unfound.insert(chunk.name) }
+                continue
+            }
+            self.unfound.remove(chunk.name)
+            self.lost.remove(chunk.name)
+            let first = Int(chunk.name.number) % sources.count
+            self.transfers.append(Transfer(chunk: chunk, sources: Array(sources[first...] + sources[..<first])))
+        }
+    }
+
+    /// Whether a disk will never answer again. One that is merely away may have the only copy of a chunk.
+    private static func isGone(_ member: MemberID, _ placement: Placement, _ view: ContentsView) -> Bool {
+        view.reachable.contains { $0.node == member.node && $0 != member }
+            || view.votersVersion >= placement.version && !view.expected.contains(member.node)
+    }
+
+    package mutating func fetched(_ outcomes: [(name: ChunkName, outcome: TransferOutcome)]) {
+        for (name, outcome) in outcomes where outcome == .durable {
+            self.missed.remove(name)
+            self.recovery?.owed?.remove(name)
+        }
+        self.isProbingDisk = outcomes.contains { $0.outcome == .diskFull }
+        if self.isProbingDisk {
+            self.isDiskFull = true
+            (self.transfers, self.unsurveyed) = ([], [])
+            if self.recovery == nil {
+                self.recovery = self.recovered
+                self.recovery!.owed = self.missed.subtracting(self.lost)
+                self.recovery!.total = self.missed.count - self.lost.count
+            }
+        }
+        self.considerRecovered()
+    }
+}

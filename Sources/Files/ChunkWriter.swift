@@ -1,0 +1,44 @@
+package import Replication
+
+/// Names the chunks that one run of a node writes into one space.
+package struct ChunkWriter: Sendable {
+    /// From the last claim. Chunk numbers continue across claims, so no name repeats whatever a claim returns.
+    package var number: UInt32?
+    private var numbers = ChunkNumbers()
+
+    package init() {}
+
+    /// All chunks with lower numbers are named, or never will be.
+    package var settled: UInt32 { self.numbers.settled }
+
+    /// Nil before the first claim.
+    package mutating func nextName() -> ChunkName? {
+        guard let writer = self.number, let number = self.numbers.next() else { return nil }
+        return ChunkName(writer: writer, number: number)
+    }
+
+    /// The entry that names the chunk has been answered, or none will be sent.
+    package mutating func settle(_ name: ChunkName) { self.numbers.settle(name.number) }
+}
+
+/// Counts the copies of a new chunk until an entry may name it, or too many have failed.
+package struct CopyTally: Sendable {
+    private let placement: Placement
+    private var unanswered: Set<MemberID>
+    private var copies: Set<MemberID> = []
+
+    package init(_ placement: Placement, asked: [MemberID]) {
+        self.placement = placement
+        self.unanswered = Set(asked)
+    }
+
+    package mutating func answered(by member: MemberID, isDurable: Bool) {
+        if self.unanswered.remove(member) != nil, isDurable { self.copies.insert(member) }
+    }
+
+    /// Nil while it depends on answers that are still to come.
+    package var isEnough: Bool? {
+        if self.placement.isEnough(self.copies) { return true }
+        return self.placement.isEnough(self.copies.union(self.unanswered)) ? nil : false
+    }
+}

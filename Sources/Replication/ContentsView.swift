@@ -1,0 +1,40 @@
+/// What a node's core tells the service that keeps a space's contents beside the log.
+package struct ContentsView: Sendable {
+    /// Grows whenever the node has to show that it holds everything that is named.
+    package var round: UInt64
+    /// The voters of the cluster, and a number that grows with each change of them.
+    package var voters: [MemberID]
+    package var votersVersion: UInt64
+    /// The disks that answer now, including this node's.
+    package var reachable: [MemberID]
+    /// The nodes that answer or are expected back.
+    package var expected: [NodeID]
+    package var agreedVersion: UInt16
+
+    package init(
+        round: UInt64, voters: [MemberID], votersVersion: UInt64, reachable: [MemberID], expected: [NodeID],
+        agreedVersion: UInt16
+    ) {
+        self.round = round
+        self.voters = voters
+        self.votersVersion = votersVersion
+        self.reachable = reachable
+        self.expected = expected
+        self.agreedVersion = agreedVersion
+    }
+}
+
+/// What that service reports about one space. All counts are of chunks.
+package struct ContentsProgress: Equatable, Sendable {
+    /// The node has fetched everything that was named when this round began, except what is lost.
+    package var round: UInt64 = 0
+    /// Still to be fetched in the current recovery, out of `total`.
+    package var missing = 0
+    package var total = 0
+    /// Named, and held by no node.
+    package var lost = 0
+    /// The disk has no room for what is missing.
+    package var isDiskFull = false
+
+    package init() {}
+}

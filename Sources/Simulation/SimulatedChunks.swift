@@ -1,0 +1,65 @@
+import Files
+import Replication
+
+/// The chunks on one disk. A chunk has no bytes here: its check stands for them.
+final class SimulatedChunks: ChunkInventory {
+    private enum Condition {
+        case good
+        /// Its file is gone, and the node has not noticed.
+        case deleted
+        case damaged
+    }
+
+    /// It is empty again when the node has another disk or another incarnation.
+    let owner: MemberID
+    private(set) weak var medium: SimulatedDisk?
+    private var copies: [ChunkName: (chunk: Chunk, condition: Condition)] = [:]
+    private(set) var changes: UInt64 = 0
+
+    init(of node: SimulatedNode) {
+        self.owner = node.member
+        self.medium = node.disk
+    }
+
+    // MARK: What the node believes
+
+    func stored(in group: GroupID) -> [ChunkName]? { self.copies.keys.sorted() }
+
+    func lacking(_ chunks: [Chunk], in group: GroupID) -> [Chunk] {
+        chunks.filter { chunk in self.copies[chunk.name].map { $0.chunk != chunk || $0.condition == .damaged } ?? true }
+    }
+
+    func has(_ name: ChunkName) -> Bool { self.copies[name].map { $0.condition != .damaged } ?? false }
+
+    func write(_ chunk: Chunk) {
+        self.copies[chunk.name] = (chunk, .good)
+        self.changes += 1
+    }
+
+    func remove(_ names: [ChunkName]) {
+        for name in names { self.copies[name] = nil }
+        self.changes += 1
+    }
+
+    /// Returns whether a deletion was noticed.
+    func checkFiles() -> Bool {
+        let deleted = self.copies.filter { $0.value.condition == .deleted }.keys
+        for name in deleted { self.copies[name]!.condition = .damaged }
+        self.changes += UInt64(deleted.count)
+        return !deleted.isEmpty
+    }
+
+    // MARK: The truth
+
+    func holds(_ chunk: Chunk) -> Bool { self.copies[chunk.name].map { $0 == (chunk, .good) } ?? false }
+
+    var isDamaged: Bool { self.copies.values.contains { $0.condition != .good } }
+
+    /// Deletes all chunks, or about half of them.
+    func deleteFiles(_ draw: inout Random) -> [ChunkName] {
+        let areAll = draw.chance(1, in: 2)
+        let names = self.copies.keys.sorted().filter { _ in areAll || draw.chance(1, in: 2) }
+        for name in names where self.copies[name]!.condition == .good { self.copies[name]!.condition = .deleted }
+        return names
+    }
+}

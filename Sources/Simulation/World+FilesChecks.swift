@@ -1,0 +1,95 @@
+import Files
+import NodeCore
+import Replication
+
+/// What must hold of a space of files.
+extension World {
+    /// From the applied state of a running node.
+    private func ask(_ query: FilesQuery, at node: SimulatedNode) -> FilesReply? {
+        guard let group = self.files?.group, let machine = node.core?.machine(of: group) else { return nil }
+        var call = Call()
+        _ = query.encoded.withUnsafeBytes { machine.read($0, &call) }
+        return try? FilesReply(call.reply)
+    }
+
+    private func namedChunks(at node: SimulatedNode) -> [Chunk] {
+        var (named, after): ([Chunk], UInt64) = ([], 0)
+        while after < .max, case .chunks(let page)? = self.ask(.chunks(after: after, limit: .max), at: node) {
+            named += page.named
+            after = page.through
+        }
+        return named
+    }
+
+    private func isUp(_ node: SimulatedNode) -> Bool {
+        node.core.map { $0.isReady && !$0.groupStatus.contains(where: \.isRecovering) } ?? false
+    }
+
+    /// At all times: every acknowledged object has its chunks on some disk, and a node is `up` only with those from before its start.
+    func checkChunks() throws {
+        guard let load = self.files else { return }
+        for node in self.present {
+            guard let process = load.processes[node.index], !process.owed.isEmpty, self.isUp(node) else { continue }
+            let named = Set(self.namedChunks(at: node))
+            if let chunk = process.owed.first(where: { named.contains($0) && !process.disk.holds($0) }) {
+                throw Violation(.upWithChunks, "node \(node.number) is up without chunk \(chunk.name)")
+            }
+            process.owed = []
+        }
+        let disks = self.present.map(self.chunks)
+        for (key, object) in load.objects.enumerated() where object.state == .acknowledged {
+            guard let chunk = object.chunks.first(where: { chunk in !disks.contains { $0.holds(chunk) } }) else {
+                continue
+            }
+            throw Violation(.objectsReadable, "no node has chunk \(chunk.name) of object \(key)")
+        }
+    }
+
+    /// Since the healing every node and every mount has served a write, and no node knows of chunks to fetch or to remove.
+    var areFilesSettled: Bool {
+        guard let load = self.files else { return true }
+        guard let group = load.group, self.nodesWithoutPut.isEmpty,
+            !self.hasMountSessions || load.mounts.allSatisfy(\.unserved.isEmpty)
+        else { return false }
+        return self.present.allSatisfy { node in
+            let (named, disk) = (self.namedChunks(at: node), self.chunks(of: node))
+            return self.isUp(node) && disk.lacking(named, in: group).count == node.core!.contentsProgress.lost
+                && Set(named.map(\.name)).isSuperset(of: disk.stored(in: group) ?? [])
+                && (!disk.isDamaged || self.options.bug == .trustsDeletedChunks)
+        }
+    }
+
+    /// At the end.
+    func checkFiles() throws {
+        guard let load = self.files else { return }
+        let first = self.present[0]
+        let named = self.namedChunks(at: first)
+        for node in self.present {
+            guard self.namedChunks(at: node) == named else {
+                throw Violation(.equalStates, "node \(node.number) names other chunks than node \(first.number)")
+            }
+            if let chunk = named.first(where: { !self.chunks(of: node).holds($0) }) {
+                throw Violation(.objectsReadable, "node \(node.number) does not have chunk \(chunk.name) in the end")
+            }
+        }
+        var uploads: [FilesReply.Upload] = []
+        while case .uploads(let page, _)? = self.ask(
+            .uploads(
+                prefix: [], afterKey: uploads.last?.key ?? [], afterUpload: uploads.last?.number ?? 0, limit: .max),
+            at: first), !page.isEmpty
+        {
+            uploads += page
+        }
+        try SimulatedMount.checkOrder(of: uploads)
+        for (number, object) in load.objects.enumerated() where object.state == .acknowledged {
+            guard self.ask(.object(key: FilesLoad.key(number), .all, limit: 1), at: first)?.chunks == object.chunks
+            else {
+                throw Violation(.noAcknowledgedWriteLost, "object \(number) is gone")
+            }
+        }
+        let applied = Set(uploads.map(\.key))
+        if let key = load.mounts.flatMap(\.acknowledged).first(where: { !applied.contains($0) }) {
+            throw Violation(.noAcknowledgedWriteLost, "the change \(key) of a mount is gone")
+        }
+    }
+}

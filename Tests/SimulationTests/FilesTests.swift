@@ -1,0 +1,29 @@
+import Replication
+import Simulation
+import Testing
+
+/// Objects of chunks and mounts at every node: `World+Files` has the load, `World+FilesChecks` its checks.
+@Suite struct SimulatedFilesTests {
+    @Test(arguments: Strategy.allCases, ["default", "disks", "nodes"])
+    func objectsAndMountsSurviveFaults(strategy: Strategy, faults: String) throws {
+        var objects = 0
+        for seed in 1...10 {
+            let token = "\(seed)+nodes=\(3 + seed / 9 * 2)+workload=files+strategy=\(strategy.name)+faults=\(faults)"
+            objects += try World.run(SimulationOptions(token: token)).objects
+        }
+        #expect(objects > 10 * 5)
+    }
+
+    @Test func everyDiskIsReplacedInTurn() throws {
+        for seed in 1...4 {
+            let report = try World.run(
+                SimulationOptions(token: "\(seed)+workload=files+ticks=500+faults=disks-in-turn,every=5000"))
+            #expect(report.disksLost >= 3 && report.objects > 20)
+        }
+    }
+
+    @Test func aRunFollowsFromItsSeed() throws {
+        let hashes = try (0..<3).map { _ in try World.run(SimulationOptions(token: "7+workload=files")).traceHash }
+        #expect(Set(hashes).count == 1)
+    }
+}
