@@ -8,7 +8,7 @@ SWIFT_FILES := Package.swift Sources Tests tools/simulator/Package.swift tools/s
 # More jobs than processors: else the longest chain of modules, which begins with NIO, is taken up last, and ends alone.
 SWIFT_BUILD := swift build -c release --jobs $(shell expr $$(nproc) + 4) --static-swift-stdlib -Xswiftc -enforce-exclusivity=unchecked
 
-.PHONY: help build install setup demo apps test units processes simulation differential rot kills alter bench bars lint format clean
+.PHONY: help build install setup demo apps test units processes simulation differential fuzz rot kills alter bench bars lint format clean
 
 help:
 	@echo "make demo         three nodes on this machine, clients, faults, and the account (STAY=1 leaves them up)"
@@ -17,6 +17,7 @@ help:
 	@echo "make test         all tests, from a clean clone"
 	@echo "make simulation   the simulator's tests alone: whole clusters under drawn faults, in one thread each"
 	@echo "make differential 1,000,000 random requests to us and to redis-server, reply by reply"
+	@echo "make fuzz         each parser of outside input gets random input for 5 minutes (FUZZ_SECONDS, FUZZ_SEED, ONLY=Suite)"
 	@echo "make rot          100 times a node's files rot while it is stopped: it heals, and nothing is lost"
 	@echo "make kills        100 times a space's leader is killed, under each strategy: what is missing of what was acknowledged"
 	@echo "make alter        100 times a space changes its strategy while it is written: what is lost, and the longest pause"
@@ -78,6 +79,18 @@ simulation:
 differential: setup
 	swift build --build-tests
 	for seed in $$(seq 1 2 19); do DIFFERENTIAL_SEED=$$seed swift test --skip-build --filter DifferentialTests || exit; done
+
+# Every suite whose name ends in FuzzTests, one after the other, each with 2 GiB of memory at most.
+FUZZ_SECONDS ?= 300
+FUZZ_SEED ?= $(shell date +%s)
+fuzz: setup
+	swift build --build-tests
+	@suites=$$(swift test list --skip-build | cut -d/ -f1 | grep 'FuzzTests$$' | grep -e '$(ONLY)' | sort -u); \
+	test -n "$$suites" || { echo "no such suite" >&2; exit 1; }; \
+	for suite in $$suites; do \
+		FUZZ_SECONDS=$(FUZZ_SECONDS) FUZZ_SEED=$(FUZZ_SEED) prlimit --data=$$((2 << 30)) \
+			.build/debug/kintsugiPackageTests.xctest --testing-library swift-testing --filter "^$$suite/" || exit; \
+	done
 
 # Some three minutes; each run is bounded by its own patience for each round.
 rot: build

@@ -42,14 +42,16 @@ let package = Package(
     targets: [
         // Pure: no clock, socket, file, thread, task, logger or random source of their own.
         .target(name: "CKintsugi", exclude: ["commands.txt"]),
+        .target(name: "CArithmetic"),
         // Lua 5.1: liblua5.1-0-dev and lua-cjson-dev.
-        .target(name: "CScripts"),
+        .target(name: "CScripts", dependencies: ["CArithmetic"]),
+        layer("ByteText", []),
         layer("Replication", collections),
-        layer("Formats", ["Replication", "CKintsugi"]),
+        layer("Formats", ["ByteText", "Replication", "CKintsugi"]),
         layer(
             "Cache",
             [
-                "Replication", "CKintsugi", "CScripts", "Digests",
+                "Replication", "CArithmetic", "CKintsugi", "CScripts", "Digests",
                 .product(name: "HeapModule", package: "swift-collections"),
             ]
                 + collections),
@@ -92,7 +94,7 @@ let package = Package(
         layer(
             "S3Server",
             [
-                "Chunks", "Files", "Digests", "Formats", "Listening", "Replication", "TLS", logging,
+                "ByteText", "Chunks", "Files", "Digests", "Formats", "Listening", "Replication", "TLS", logging,
                 .product(name: "NIOHTTP1", package: "swift-nio"),
             ] + nio),
         .systemLibrary(name: "CSQLite", providers: [.apt(["libsqlite3-dev"])]),
@@ -108,10 +110,10 @@ let package = Package(
             [
                 "NodeCore", "Formats", "Replication", "Cache", "Catalog", "Files", "Chunks", "Journal", "Transport",
                 "Listening", "RedisServer", "S3Server", "TLS",
-                "Pages", "PostgresServer", "CKintsugi", logging,
+                "Pages", "PostgresServer", "ByteText", "CKintsugi", logging,
             ]
                 + nio + collections),
-        layer("LocalCluster", ["CKintsugi", "Digests", "TLS"]),
+        layer("LocalCluster", ["ByteText", "CKintsugi", "Digests", "TLS"]),
         .target(name: "CFuse"),
         layer("Mount", ["Files", "Replication", "CFuse", "Digests", "Journal", "LocalCluster"]),
         layer("Bench", ["CKintsugi", "TLS", .product(name: "Histogram", package: "hdrhistogram-swift")]),
@@ -121,16 +123,18 @@ let package = Package(
                 "Node", "LocalCluster", "Mount", "Cache", "Database", "Bench", "Simulation", "Journal", "Formats",
                 "Catalog",
                 "Replication", "Listening", "TLS",
-                "CKintsugi", logging,
+                "ByteText", "CKintsugi", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ]),
         .executableTarget(name: "kintsugi", dependencies: ["KintsugiCommand"], swiftSettings: settings),
-        layer("KintsugiNode", ["Node", "Formats", "Journal", "Replication"]),
+        layer("KintsugiNode", ["ByteText", "Node", "Formats", "Journal", "Replication"]),
         .executableTarget(name: "Counter", dependencies: ["KintsugiNode"], path: "Examples/Counter"),
 
+        .target(name: "Fuzzing", dependencies: ["Replication"], path: "Tests/Fuzzing", swiftSettings: settings),
+        tests(of: "ByteText", ["Fuzzing"]),
         tests(of: "Replication", ["Catalog"]),
         tests(of: "Formats", ["Replication"]),
-        tests(of: "Cache", ["Replication"]),
+        tests(of: "Cache", ["Fuzzing", "Replication"]),
         tests(of: "Catalog", ["Replication"]),
         tests(of: "Files", ["Replication", "Formats"]),
         tests(of: "Chunks", ["Files", "Listening", "Replication", logging] + nio),
@@ -144,14 +148,14 @@ let package = Package(
         tests(of: "Journal", ["Formats", "Replication", "CKintsugi"]),
         tests(of: "TLS"),
         tests(of: "Transport", ["Digests", "Formats", "Listening", "Replication", logging] + nio),
-        tests(of: "S3Server", ["Chunks", "Files", "Digests", "Replication", logging] + nio),
-        tests(of: "RedisServer", ["Cache", "Replication", logging] + nio),
+        tests(of: "S3Server", ["Chunks", "Files", "Digests", "Fuzzing", "Replication", logging] + nio),
+        tests(of: "RedisServer", ["Cache", "Fuzzing", "Replication", logging] + nio),
         tests(of: "Linearizability", ["Replication", "Cache"]),
         tests(of: "Simulation", ["NodeCore", "Formats", "Cache", "Catalog", "Replication", "Counter"]),
         tests(of: "KintsugiNode", ["Formats", "Replication"]),
         tests(of: "Bench"),
-        tests(of: "Mount", ["Files", "Replication", "CFuse"]),
-        tests(of: "KintsugiCommand", ["LocalCluster", "Node"]),
+        tests(of: "Mount", ["Files", "Fuzzing", "Replication", "CFuse"]),
+        tests(of: "KintsugiCommand", ["ByteText", "Formats", "Fuzzing", "LocalCluster", "Node", "Replication"]),
     ],
     swiftLanguageModes: [.v6]
 )
