@@ -53,6 +53,8 @@ struct ChunkFrameDecoder: ByteToMessageDecoder {
             let id = buffer.readInteger(endianness: .little, as: UInt64.self),
             let body = buffer.readSlice(length: Int(length) - 9)
         else { throw MalformedBytes("an unknown kind of frame") }
+        // Encryption may begin here: bytes that came before it must not pass for encrypted ones.
+        guard kind != .welcome || buffer.readableBytes == 0 else { throw MalformedBytes("bytes after the welcome") }
         context.fireChannelRead(self.wrapInboundOut(ChunkFrame(kind: kind, id: id, body: body)))
         return .continue
     }

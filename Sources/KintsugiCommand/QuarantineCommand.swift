@@ -1,4 +1,5 @@
 import ArgumentParser
+import ByteText
 import FoundationEssentials
 import LocalCluster
 
@@ -62,7 +63,9 @@ struct QuarantineCommand: ParsableCommand {
 
         func run() throws {
             try QuarantineCommand.ask(["SHOW", self.id], self.target) { (item: Writes) in
-                item.writes.map { "\($0.at)  node \($0.node)  \($0.command.joined(separator: " "))" }.joined(
+                item.writes.map {
+                    "\($0.at)  node \($0.node)  \($0.command.joined(separator: " ").escapedForTerminal())"
+                }.joined(
                     separator: "\n")
             }
         }

@@ -17,7 +17,7 @@ struct Target: ParsableArguments {
             guard let text = LocalCluster.read(passwordFile) else {
                 throw CommandFailure.configuration("The password file \(passwordFile) cannot be read.")
             }
-            view.access.password = text.split(whereSeparator: \.isNewline).first.map(String.init)
+            view.access.password = Access.password(inFile: text)
         }
         if let tls = try self.trust.chosen() { view.access.tls = tls }
         return view

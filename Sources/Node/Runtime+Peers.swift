@@ -84,6 +84,7 @@ extension Runtime: PeerTransportDelegate {
     /// Hands over what the heartbeat thread recorded, then lets the core judge silence: in this order, or a beat that
     /// has arrived would count as missing.
     func readHeartbeats() {
+        self.heartbeats.agree(on: self.core.agreedVersion)
         for node in self.core.peerNodes {
             self.heartbeats.tell(node, self.core.beat(to: node))
             let before = self.heardAt[node]

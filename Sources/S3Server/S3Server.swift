@@ -19,6 +19,8 @@ package struct S3ServerOptions: Sendable {
     package var secretKey: String
     /// Nil: clients speak plain text.
     package var tls: ServerTLS?
+    /// In lower case. Hosts under it name a bucket.
+    package var domain: String?
     package var maxConnections = 2000
     /// A client that neither sends nor reads for so long is let go.
     package var idleTimeout = TimeAmount.seconds(60)
@@ -138,7 +140,9 @@ final class S3Listener: Sendable {
                     if let tls {
                         try channel.pipeline.syncOperations.addHandler(TLSHandler(tls, refusal: Self.wantsTLS))
                     }
-                    try channel.pipeline.syncOperations.configureHTTPServerPipeline(withErrorHandling: true)
+                    try channel.pipeline.syncOperations.configureHTTPServerPipeline(
+                        withErrorHandling: true, withEncoderConfiguration: .init(),
+                        withDecoderLimitConfiguration: ClientWatch.headLimits)
                     let watch = ClientWatch(timeout: idleTimeout)
                     try channel.pipeline.syncOperations.addHandler(watch)
                     let connection = try Connection(wrappingChannelSynchronously: channel)

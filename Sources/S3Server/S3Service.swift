@@ -14,6 +14,7 @@ final class S3Service: Sendable {
     let chunks: ChunkStore
     let keys: AccessKeys
     let logger: Logger
+    let domain: String?
     private let id: UInt32
     private let run: UInt64
     private let lastNumber = Mutex<UInt64>(0)
@@ -27,6 +28,7 @@ final class S3Service: Sendable {
         self.chunks = chunks
         self.keys = AccessKeys(rootID: options.accessKey, rootSecret: options.secretKey)
         self.logger = logger
+        self.domain = options.domain
         self.id = options.node
         self.run = options.run
     }
