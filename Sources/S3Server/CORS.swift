@@ -1,3 +1,4 @@
+import ByteText
 import Chunks
 import Files
 import NIOHTTP1
@@ -23,6 +24,8 @@ struct CORSRules {
             func values(_ name: String) -> [String] { rule.all(name).map(\.value) }
             let (origins, methods) = (values("AllowedOrigin"), values("AllowedMethod"))
             guard !origins.isEmpty, !methods.isEmpty else { throw .malformedXML }
+            // They become headers of answers.
+            guard !rule.children.contains(where: \.value.hasControlCharacters) else { throw .malformedXML }
             if let method = methods.first(where: { !["GET", "PUT", "POST", "DELETE", "HEAD"].contains($0) }) {
                 throw .invalidRequest("Found unsupported HTTP method in CORS config. Unsupported method is \(method).")
             }
@@ -36,9 +39,8 @@ struct CORSRules {
 
     /// One `*` stands for anything.
     private static func matches(_ pattern: String, _ text: String) -> Bool {
-        guard let star = pattern.firstIndex(of: "*") else { return pattern == text }
-        let (start, end) = (pattern[..<star], pattern[pattern.index(after: star)...])
-        return text.utf8.count >= pattern.utf8.count - 1 && text.hasPrefix(start) && text.hasSuffix(end)
+        guard let (start, end) = pattern.cut(at: "*") else { return pattern.hasSameBytes(as: text) }
+        return text.removing(prefix: start)?.removing(suffix: end) != nil
     }
 
     /// What an answer to `origin` says; nil where no rule allows it.
@@ -83,7 +85,7 @@ extension Exchange {
         guard let bytes = try await self.corsDocument(of: bucket), let document = try? XMLElement(parsing: bytes) else {
             return nil
         }
-        return try CORSRules(document).headers(origin: origin, method: method, requested: requested)
+        return (try? CORSRules(document))?.headers(origin: origin, method: method, requested: requested)
     }
 
     /// A page asks, without a signature, whether it may send a request.
@@ -93,8 +95,8 @@ extension Exchange {
         else {
             throw S3Error.invalidRequest("Insufficient information. Origin request header needed.")
         }
-        let requested = (self.request.header("access-control-request-headers") ?? "").split(separator: ",").map {
-            $0.filter { $0 != " " }.lowercased()
+        let requested = (self.request.header("access-control-request-headers") ?? "").fields(",").map {
+            $0.trimmed.lowercased()
         }
         guard let bucket,
             let headers = try await self.corsHeaders(of: bucket, origin: origin, method: method, requested: requested)
@@ -107,23 +109,17 @@ extension Exchange {
         try await self.answer(.ok, headers)
     }
 
-    func serveCORS(of bucket: Bucket) async throws {
-        switch self.request.method {
-        case .GET:
-            guard let document = try await self.corsDocument(of: bucket) else {
-                throw S3Error(.notFound, "NoSuchCORSConfiguration", "The CORS configuration does not exist.")
-            }
-            try await self.answer(.ok, [("content-type", "application/xml")], document)
-        case .PUT:
-            let bytes = try await self.payload!.all(limit: 64 << 10)
-            guard let document = try? XMLElement(parsing: bytes) else { throw S3Error.malformedXML }
-            _ = try CORSRules(document)
-            _ = try await self.node.send(.setting(name: CORSRules.setting, value: bytes), to: bucket.group)
-            try await self.answer(.ok)
-        case .DELETE:
-            _ = try await self.node.send(.setting(name: CORSRules.setting, value: nil), to: bucket.group)
-            try await self.answer(.noContent)
-        default: throw S3Error.methodNotAllowed
+    func getCORS(of bucket: Bucket) async throws {
+        guard let document = try await self.corsDocument(of: bucket) else {
+            throw S3Error(.notFound, "NoSuchCORSConfiguration", "The CORS configuration does not exist.")
         }
+        try await self.answer(.ok, [("content-type", "application/xml")], document)
+    }
+
+    func putCORS(of bucket: Bucket) async throws {
+        let bytes = try await self.payload!.all(limit: 64 << 10)
+        guard let document = try? XMLElement(parsing: bytes) else { throw S3Error.malformedXML }
+        _ = try CORSRules(document)
+        try await self.change(setting: CORSRules.setting, to: bytes, of: bucket)
     }
 }

@@ -1,31 +1,38 @@
+import ByteText
 import Digests
 import NIOHTTP1
 
 /// Undoes `aws-chunked`: `LENGTH[;chunk-signature=S]`, the bytes, and so on to a chunk of no length; then trailers.
-/// Lines end with CR LF.
+/// Lines end with CR LF. minio-go ends its trailers with LF alone, and puts empty lines between and after them.
 struct ChunkedDecoder {
     private enum State {
         case length
         case bytes(left: Int, signature: String?)
         case bytesEnd(signature: String?)
-        case trailer
-        case ended
+        /// `isAfterEmptyLine`: the body may end here.
+        case trailer(isAfterEmptyLine: Bool)
     }
 
     private var state = State.length
     private var line: [UInt8] = []
     /// Nil for a stream without signatures.
     private var signatures: ChunkSignatures?
+    private var trailerLines = 0
+    private var isTrailerSigned = false
     private var digest = StreamingDigest(.sha256)
     private(set) var trailers: [(name: String, value: String)] = []
 
     static let maxLineLength = 4096
-    static let maxTrailers = 16
+    static let maxTrailerLines = 16
 
     private static let malformed = S3Error(
         .badRequest, "InvalidRequest", "The body is not in the form that x-amz-content-sha256 announces.")
 
-    var isEnded: Bool { if case .ended = self.state { true } else { false } }
+    /// The body is whole if it ends here. Trailers of a signed stream have to be signed too.
+    var isEnded: Bool {
+        guard case .trailer(isAfterEmptyLine: true) = self.state, self.line.isEmpty else { return false }
+        return self.signatures == nil || self.trailers.isEmpty || self.isTrailerSigned
+    }
 
     init(signatures: ChunkSignatures?) { self.signatures = signatures }
 
@@ -50,11 +57,14 @@ struct ChunkedDecoder {
                     self.line.append(byte)
                     continue
                 }
-                guard self.line.popLast() == UInt8(ascii: "\r") else { throw Self.malformed }
+                if self.line.last == UInt8(ascii: "\r") {
+                    self.line.removeLast()
+                } else {
+                    guard case .trailer = self.state else { throw Self.malformed }
+                }
                 let line = String(decoding: self.line, as: UTF8.self)
                 self.line.removeAll(keepingCapacity: true)
                 try self.take(line)
-            case .ended: throw Self.malformed
             }
         }
     }
@@ -62,39 +72,37 @@ struct ChunkedDecoder {
     private mutating func take(_ line: String) throws(S3Error) {
         switch self.state {
         case .length:
-            let parts = line.split(separator: ";", omittingEmptySubsequences: false)
+            let parts = line.fields(";", keepingEmpty: true)
             guard let length = parts.first.flatMap({ Int($0, radix: 16) }), length >= 0 else { throw Self.malformed }
-            let signature = parts.dropFirst().first { $0.hasPrefix("chunk-signature=") }.map {
-                String($0.dropFirst(16))
-            }
+            let signature = parts.dropFirst().compactMap { $0.removing(prefix: "chunk-signature=") }.first
             guard self.signatures == nil || signature != nil else { throw Self.malformed }
             if length > 0 {
                 self.state = .bytes(left: length, signature: signature)
             } else {
                 try self.checkChunk(signature)
-                self.state = .trailer
+                self.state = .trailer(isAfterEmptyLine: false)
             }
         case .bytesEnd(let signature):
             guard line.isEmpty else { throw Self.malformed }
             try self.checkChunk(signature)
             self.state = .length
         case .trailer:
-            if line.isEmpty {
-                self.state = .ended
-                return
-            }
-            let pair = line.split(separator: ":", maxSplits: 1)
-            guard pair.count == 2, self.trailers.count < Self.maxTrailers else { throw Self.malformed }
-            let (name, value) = (pair[0].lowercased(), pair[1].split(separator: " ").joined(separator: " "))
-            if name == "x-amz-trailer-signature" {
-                let text = self.trailers.map { "\($0.name):\($0.value)\n" }.joined()
-                try self.signatures?.checkTrailer(value, text)
-                self.signatures = nil
-            } else {
-                self.trailers.append((name, value))
-            }
-        case .bytes, .ended: throw Self.malformed
+            self.trailerLines += 1
+            guard self.trailerLines <= Self.maxTrailerLines else { throw Self.malformed }
+            self.state = .trailer(isAfterEmptyLine: line.isEmpty)
+            if !line.isEmpty { try self.take(trailer: line) }
+        case .bytes: throw Self.malformed
         }
+    }
+
+    private mutating func take(trailer line: String) throws(S3Error) {
+        guard let (name, value) = line.cut(at: ":"), !self.isTrailerSigned else { throw Self.malformed }
+        guard name.lowercased() == "x-amz-trailer-signature" else {
+            return self.trailers.append((name.lowercased(), value.trimmed))
+        }
+        let text = self.trailers.map { "\($0.name):\($0.value)\n" }.joined()
+        try self.signatures?.checkTrailer(value.trimmed, text)
+        self.isTrailerSigned = true
     }
 
     private mutating func checkChunk(_ signature: String?) throws(S3Error) {

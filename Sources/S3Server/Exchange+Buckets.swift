@@ -1,3 +1,4 @@
+import ByteText
 import Chunks
 import Files
 import NIOCore
@@ -6,10 +7,12 @@ import Replication
 
 /// Requests for the service and for a bucket as a whole.
 extension Exchange {
+    static let ownerID = "kintsugi"
+
     static func owner(_ document: inout XMLText, _ name: String) {
         document.element(name) {
-            $0.element("ID", "kintsugi")
-            $0.element("DisplayName", "kintsugi")
+            $0.element("ID", Self.ownerID)
+            $0.element("DisplayName", Self.ownerID)
         }
     }
 
@@ -20,9 +23,10 @@ extension Exchange {
             Self.owner(&$0, "Owner")
             $0.element("AccessControlList") {
                 $0.element("Grant") {
-                    $0.element("Grantee") {
-                        $0.element("ID", "kintsugi")
-                        $0.element("DisplayName", "kintsugi")
+                    let type = #" xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type="CanonicalUser""#
+                    $0.element("Grantee", attributes: type) {
+                        $0.element("ID", Self.ownerID)
+                        $0.element("DisplayName", Self.ownerID)
                     }
                     $0.element("Permission", "FULL_CONTROL")
                 }
@@ -31,12 +35,16 @@ extension Exchange {
         return document
     }
 
-    func serveService(_ buckets: [Bucket]) async throws {
-        guard self.request.method == .GET else { throw S3Error.methodNotAllowed }
+    func getACL(in bucket: Bucket) async throws {
+        if !self.request.key.isEmpty { _ = try await self.look(self.request.key, limit: 0, in: bucket) }
+        try await self.answer(Self.ownersAccess)
+    }
+
+    func listBuckets(_ buckets: [Bucket]) async throws {
         var shown: [(name: String, created: Timestamp)] = []
         let limit = try self.request.number("max-buckets", default: 10_000, 1...10_000)
         let (prefix, after) = (self.request.value("prefix") ?? "", self.request.value("continuation-token") ?? "")
-        let wanted = buckets.filter { self.mayRead($0) && $0.name.hasPrefix(prefix) && $0.name > after }
+        let wanted = buckets.filter { self.mayRead($0) && $0.name.utf8.starts(with: prefix.utf8) && $0.name > after }
         for bucket in wanted.prefix(limit) {
             guard case .usage(_, _, let created) = try await self.node.ask(.usage, in: bucket.group) else { continue }
             // Nobody has written to it yet.
@@ -58,88 +66,61 @@ extension Exchange {
         try await self.answer(document)
     }
 
-    /// What a bucket may have and these have not: the error that says so, or the empty document.
-    private static let absent: [String: (code: String, message: String)] = [
-        "policy": ("NoSuchBucketPolicy", "The bucket policy does not exist."),
-        "lifecycle": ("NoSuchLifecycleConfiguration", "The lifecycle configuration does not exist."),
-        "encryption": (
-            "ServerSideEncryptionConfigurationNotFoundError", "The server side encryption configuration was not found."
-        ),
-        "website": ("NoSuchWebsiteConfiguration", "The specified bucket does not have a website configuration."),
-        "object-lock": (
-            "ObjectLockConfigurationNotFoundError", "Object Lock configuration does not exist for this bucket."
-        ),
-        "replication": ("ReplicationConfigurationNotFoundError", "The replication configuration was not found."),
-        "publicAccessBlock": (
-            "NoSuchPublicAccessBlockConfiguration", "The public access block configuration was not found."
-        ),
-        "ownershipControls": ("OwnershipControlsNotFoundError", "The bucket ownership controls were not found."),
-    ]
-    private static let empty = [
-        "location": "LocationConstraint", "versioning": "VersioningConfiguration", "logging": "BucketLoggingStatus",
-        "notification": "NotificationConfiguration", "accelerate": "AccelerateConfiguration",
-        "requestPayment": "RequestPaymentConfiguration",
-    ]
-
-    func serveBucket(_ bucket: Bucket?) async throws {
-        if self.request.method == .PUT, self.request.query.isEmpty { return try await self.createBucket(bucket) }
-        guard let bucket else { throw S3Error.noSuchBucket }
-        if self.isMount { return try await self.serveMount(in: bucket) }
-        if self.request.has("cors") { return try await self.serveCORS(of: bucket) }
-        if self.request.has("tagging") { return try await self.serveTags(of: bucket) }
-        let special = self.request.query.first { Self.absent[$0.name] != nil || Self.empty[$0.name] != nil }?.name
-        switch self.request.method {
-        case .HEAD: try await self.answer(.ok, [("x-amz-bucket-region", "us-east-1")])
-        case .GET:
-            if let special, let (code, message) = Self.absent[special] { throw S3Error(.notFound, code, message) }
-            if let special, let name = Self.empty[special] {
-                var document = XMLText()
-                document.element(name, isRoot: true) {
-                    if special == "requestPayment" { $0.element("Payer", "BucketOwner") }
-                }
-                return try await self.answer(document)
-            }
-            if self.request.has("acl") { return try await self.answer(Self.ownersAccess) }
-            if self.request.has("uploads") { return try await self.listUploads(in: bucket) }
-            try await self.listObjects(in: bucket)
-        case .POST where self.request.has("delete"): try await self.deleteObjects(in: bucket)
-        case .POST: throw S3Error.notImplemented("uploads by HTML forms")
-        case .DELETE:
-            if special != nil { return try await self.answer(.noContent) }
-            guard self.mayManageBuckets else { throw S3Error.accessDenied }
-            guard case .usage(0, _, _) = try await self.node.ask(.usage, in: bucket.group) else {
-                throw S3Error(.conflict, "BucketNotEmpty", "The bucket you tried to delete is not empty.")
-            }
-            guard case .snapshots([]) = try await self.node.ask(.snapshots(label: ""), in: bucket.group) else {
-                throw S3Error(.conflict, "BucketNotEmpty", "The bucket you tried to delete has snapshots.")
-            }
-            try await self.change { $0.drop(bucket.name, .files, $1) }
-            try await self.answer(.noContent)
-        case .PUT: throw S3Error.notImplemented(special ?? self.request.query.first?.name ?? "such setting")
-        default: throw S3Error.methodNotAllowed
+    static func defaultSetting(_ name: String) -> XMLText {
+        var document = XMLText()
+        document.element(name, isRoot: true) {
+            if name == "RequestPaymentConfiguration" { $0.element("Payer", "BucketOwner") }
         }
+        return document
+    }
+
+    func headBucket(_ bucket: Bucket) async throws {
+        try await self.answer(.ok, [("x-amz-bucket-region", "us-east-1")])
+    }
+
+    func deleteBucket(_ bucket: Bucket) async throws {
+        guard self.mayManageBuckets else { throw S3Error.accessDenied }
+        guard case .usage(0, _, _) = try await self.node.ask(.usage, in: bucket.group) else {
+            throw S3Error(.conflict, "BucketNotEmpty", "The bucket you tried to delete is not empty.")
+        }
+        guard case .snapshots([]) = try await self.node.ask(.snapshots(label: ""), in: bucket.group) else {
+            throw S3Error(.conflict, "BucketNotEmpty", "The bucket you tried to delete has snapshots.")
+        }
+        try await self.change { $0.drop(bucket.name, .files, $1) }
+        try await self.answer(.noContent)
     }
 
     /// Clients make it part of a host's name.
     static func isBucketName(_ name: String) -> Bool {
-        let labels = name.split(separator: ".", omittingEmptySubsequences: false)
+        let labels = name.fields(".", keepingEmpty: true)
         return (3...63).contains(name.utf8.count)
             && labels.allSatisfy { label in
                 !label.isEmpty && !label.hasPrefix("-") && !label.hasSuffix("-")
-                    && label.allSatisfy { "a"..."z" ~= $0 || "0"..."9" ~= $0 || $0 == "-" }
+                    && label.utf8.allSatisfy { (0x61...0x7a).contains($0) || $0.isDigit || $0 == UInt8(ascii: "-") }
             }
             && !(labels.count == 4 && labels.allSatisfy { UInt8($0) != nil })
     }
 
-    private func createBucket(_ bucket: Bucket?) async throws {
-        // As S3 has it in us-east-1: some clients make sure of a bucket before each upload, also with a key for it alone.
-        if let bucket, self.mayRead(bucket) { return try await self.answer(.ok, [("location", "/\(bucket.name)")]) }
-        guard self.mayManageBuckets else { throw S3Error.accessDenied }
+    /// It may name a region, which means nothing here. Any other body is an object that was meant for a bucket in the host's name.
+    private func checkBucketConfiguration() async throws {
+        let bytes = try await self.payload!.all(limit: 64 << 10)
+        guard !bytes.isEmpty else { return }
+        guard let document = try? XMLElement(parsing: bytes), document.name.hasPrefix("CreateBucket") else {
+            throw S3Error.malformedXML
+        }
+        if let other = document.children.first(where: { !$0.children.isEmpty }) {
+            throw S3Error.notImplemented("\(other.name) in a new bucket's configuration")
+        }
+    }
+
+    func createBucket(_ bucket: Bucket?) async throws {
         if self.request.header("x-amz-bucket-object-lock-enabled")?.lowercased() == "true" {
             throw S3Error.notImplemented("object lock")
         }
-        // A region, which means nothing here.
-        _ = try await self.payload!.all(limit: 64 << 10)
+        try await self.checkBucketConfiguration()
+        // As S3 has it in us-east-1: some clients make sure of a bucket before each upload, also with a key for it alone.
+        if let bucket, self.mayRead(bucket) { return try await self.answer(.ok, [("location", "/\(bucket.name)")]) }
+        guard self.mayManageBuckets else { throw S3Error.accessDenied }
         let name = self.request.bucket
         guard Self.isBucketName(name) else {
             throw S3Error(
@@ -165,62 +146,35 @@ extension Exchange {
         }
     }
 
-    private func serveTags(of bucket: Bucket) async throws {
-        let name = Array("tagging".utf8)
-        switch self.request.method {
-        case .GET:
-            guard case .settings(let settings) = try await self.node.ask(.settings(prefix: name), in: bucket.group),
-                let tags = settings.first(where: { $0.name == name })
-            else { throw S3Error(.notFound, "NoSuchTagSet", "The TagSet does not exist.") }
-            try await self.answer(Tags(query: String(decoding: tags.value, as: UTF8.self)).document)
-        case .PUT:
-            let tags = try Tags(try await self.document())
-            _ = try await self.node.send(.setting(name: name, value: Array(tags.query.utf8)), to: bucket.group)
-            try await self.answer(.ok)
-        case .DELETE:
-            _ = try await self.node.send(.setting(name: name, value: nil), to: bucket.group)
-            try await self.answer(.noContent)
-        default: throw S3Error.methodNotAllowed
-        }
+    /// - Parameter value: nil deletes it.
+    func change(setting name: [UInt8], to value: [UInt8]?, of bucket: Bucket) async throws {
+        _ = try await self.node.send(.setting(name: name, value: value), to: bucket.group)
+        try await self.answer(value == nil ? .noContent : .ok)
     }
 
-    private func deleteObjects(in bucket: Bucket) async throws {
-        let document = try await self.document()
-        let objects = document.all("Object")
-        guard document.name == "Delete", (1...1000).contains(objects.count) else { throw S3Error.malformedXML }
-        let keys = try objects.map { object throws(S3Error) in
-            guard let key = object.first("Key") else { throw .malformedXML }
-            return key.text
-        }
-        guard case .removed(let refusals) = try await self.node.send(.remove(keys, .none), to: bucket.group) else {
-            throw S3Error.internalError
-        }
-        let isQuiet = document.first("Quiet")?.value.lowercased() == "true"
-        var answer = XMLText()
-        answer.element("DeleteResult", isRoot: true) {
-            for (key, refusal) in zip(keys, refusals) {
-                if let refusal {
-                    let error = S3Error(refusal)
-                    $0.element("Error") {
-                        $0.element("Key", key)
-                        $0.element("Code", error.code)
-                        $0.element("Message", error.message)
-                    }
-                } else if !isQuiet {
-                    $0.element("Deleted") { $0.element("Key", key) }
-                }
-            }
-        }
-        try await self.answer(answer)
+    func getTags(of bucket: Bucket) async throws {
+        guard case .settings(let settings) = try await self.node.ask(.settings(prefix: Tags.setting), in: bucket.group),
+            let tags = settings.first(where: { $0.name == Tags.setting })
+        else { throw S3Error(.notFound, "NoSuchTagSet", "The TagSet does not exist.") }
+        try await self.answer(Tags(query: String(decoding: tags.value, as: UTF8.self)).document)
+    }
+
+    func putTags(of bucket: Bucket) async throws {
+        let tags = try Tags(try await self.document())
+        try await self.change(setting: Tags.setting, to: Array(tags.query.utf8), of: bucket)
     }
 
     // MARK: Listing
 
     /// ListObjects, ListObjectsV2 and, as each object has one version, ListObjectVersions.
-    private func listObjects(in bucket: Bucket) async throws {
+    func listObjects(in bucket: Bucket) async throws {
         let request = self.request
         let isSecond = request.value("list-type") == "2"
         let isVersions = request.has("versions")
+        guard ["1", "2"].contains(request.value("list-type") ?? "1") else {
+            throw S3Error.notImplemented("such list-type")
+        }
+        try S3Request.checkVersion(request.value("version-id-marker"))
         let isURL = request.value("encoding-type") == "url"
         if let type = request.value("encoding-type"), type != "url" {
             throw S3Error.invalidArgument("Invalid Encoding Method specified in Request.")
@@ -288,6 +242,6 @@ extension Exchange {
     /// Opaque to clients: the key after which to go on.
     private static func token(_ key: [UInt8]) -> String { "k" + PercentEncoding.encode(key) }
     private static func continuation(_ token: String) -> [UInt8]? {
-        token.hasPrefix("k") ? PercentEncoding.decode(token.utf8.dropFirst()) : nil
+        token.removing(prefix: "k").map { PercentEncoding.decode($0.utf8) }
     }
 }

@@ -1,3 +1,4 @@
+import ByteText
 import Chunks
 import Files
 import NIOCore
@@ -6,44 +7,7 @@ import Replication
 
 /// Requests for one object.
 extension Exchange {
-    func serveObject(in bucket: Bucket) async throws {
-        let key = self.request.key
-        if let version = self.request.value("versionId"), version != "null", !version.isEmpty {
-            throw S3Error.notImplemented("versioning")
-        }
-        for (name, what) in [
-            "retention": "object lock", "legal-hold": "object lock", "torrent": "torrents", "restore": "archive",
-            "select": "queries",
-        ]
-        where self.request.has(name) { throw S3Error.notImplemented(what) }
-        switch self.request.method {
-        case .GET where self.request.has("uploadId"): try await self.listParts(in: bucket)
-        case .GET where self.request.has("acl"): try await self.answer(Self.ownersAccess)
-        case .GET where self.request.has("tagging"):
-            let found = try await self.look(key, limit: 0, in: bucket)
-            try await self.answer(Tags(query: ObjectMetadata(found.file.metadata)["x-amz-tagging"] ?? "").document)
-        case .GET where self.request.has("attributes"): try await self.describeObject(in: bucket)
-        case .GET, .HEAD: try await self.getObject(in: bucket)
-        case .PUT where self.request.has("acl"): throw S3Error.notImplemented("access control lists")
-        case .PUT where self.request.has("tagging"):
-            try await self.tag(Tags(try await self.document()).query, in: bucket)
-        case .PUT where self.request.has("uploadId"): try await self.putPart(in: bucket)
-        case .PUT where self.request.header("x-amz-copy-source") != nil: try await self.copyObject(in: bucket)
-        case .PUT: try await self.putObject(in: bucket)
-        case .DELETE where self.request.has("uploadId"): try await self.abortUpload(in: bucket)
-        case .DELETE where self.request.has("tagging"): try await self.tag(nil, in: bucket)
-        case .DELETE:
-            let condition = try self.request.writeCondition()
-            let reply = try await self.node.send(.remove([key], condition), to: bucket.group)
-            if case .removed(let refusals) = reply, let refusal = refusals.first ?? nil { throw S3Error(refusal) }
-            try await self.answer(.noContent)
-        case .POST where self.request.has("uploads"): try await self.beginUpload(in: bucket)
-        case .POST where self.request.has("uploadId"): try await self.completeUpload(in: bucket)
-        default: throw S3Error.methodNotAllowed
-        }
-    }
-
-    private func putObject(in bucket: Bucket) async throws {
+    func putObject(in bucket: Bucket) async throws {
         let condition = try self.request.writeCondition()
         var metadata = try ObjectMetadata(self.request.headers)
         let payload = self.payload!
@@ -56,7 +20,7 @@ extension Exchange {
         try await self.answer(.ok, headers)
     }
 
-    private func getObject(in bucket: Bucket) async throws {
+    func getObject(in bucket: Bucket) async throws {
         for _ in 0..<5 {
             do { return try await self.tryToGetObject(in: bucket) } catch FilesFailure.refused(.changed) {
                 // Replaced since it was found: the new one is what the client wants.
@@ -79,8 +43,14 @@ extension Exchange {
             if sizes != nil { (part, partCount) = (number, place.count) }
             if place.size > 0 { range = .from(place.offset, last: place.offset + place.size - 1) }
         }
+        var ranged: UInt64?
+        if part == nil, range != .all, self.request.header("if-range") != nil {
+            let file = try await self.look(self.request.key, limit: 0, in: bucket).file
+            if self.request.wantsRange(of: file) { ranged = file.number } else { range = .all }
+        }
         let found = try await self.look(
             self.request.key, range, limit: isHead ? 0 : S3Service.pieceBytes, in: bucket)
+        guard ranged == nil || ranged == found.file.number else { throw FilesFailure.refused(.changed) }
         do throws(S3Error) { try self.request.checkRead(of: found.file) } catch {
             guard error.status == .notModified else { throw error }
             return try await self.answer(.notModified, Self.identity(of: found.file))
@@ -95,10 +65,11 @@ extension Exchange {
         headers += ofPart ?? []
         headers.append(("accept-ranges", "bytes"))
         if let partCount { headers.append(("x-amz-mp-parts-count", "\(partCount)")) }
-        for name in [
-            "content-type", "content-language", "expires", "cache-control", "content-disposition", "content-encoding",
-        ] {
+        for name in Route.overridableHeaders {
             guard let value = self.request.value("response-\(name)") else { continue }
+            guard !value.hasControlCharacters else {
+                throw S3Error.invalidArgument("response-\(name) is not valid as a header.")
+            }
             headers.removeAll { $0.0 == name }
             headers.append((name, value))
         }
@@ -131,12 +102,13 @@ extension Exchange {
     }
 
     /// GetObjectAttributes: as many of them as the client names.
-    private func describeObject(in bucket: Bucket) async throws {
+    func describeObject(in bucket: Bucket) async throws {
         let wanted = self.request.headers[canonicalForm: "x-amz-object-attributes"].map { $0.lowercased() }
         guard !wanted.isEmpty else { throw S3Error.invalidRequest("x-amz-object-attributes is missing.") }
         let limit = min(max(self.request.header("x-amz-max-parts").flatMap { Int($0) } ?? 1000, 0), 1000)
         let after = min(max(self.request.header("x-amz-part-number-marker").flatMap { Int($0) } ?? 0, 0), 10_000)
         let file = try await self.look(self.request.key, limit: 0, in: bucket).file
+        try self.request.checkRead(of: file)
         let metadata = ObjectMetadata(file.metadata)
         var document = XMLText()
         document.element("GetObjectAttributesResponse", isRoot: true) {
@@ -163,7 +135,12 @@ extension Exchange {
         [("etag", "\"\(file.tag)\""), ("last-modified", Timestamp(file.modified).http)]
     }
 
-    private func tag(_ tags: String?, in bucket: Bucket) async throws {
+    func getObjectTags(in bucket: Bucket) async throws {
+        let found = try await self.look(self.request.key, limit: 0, in: bucket)
+        try await self.answer(Tags(query: ObjectMetadata(found.file.metadata)["x-amz-tagging"] ?? "").document)
+    }
+
+    func tag(_ tags: String?, in bucket: Bucket) async throws {
         let found = try await self.look(self.request.key, limit: 0, in: bucket)
         var metadata = ObjectMetadata(found.file.metadata)
         metadata["x-amz-tagging"] = tags
@@ -176,9 +153,10 @@ extension Exchange {
 
     /// The object that `x-amz-copy-source` names, with its space.
     func copySource(_ range: FileRange) async throws -> (bucket: Bucket, found: FoundObject) {
-        let text = self.request.header("x-amz-copy-source")!.split(separator: "?", maxSplits: 1)
-        if text.count == 2, text[1] != "versionId=null" { throw S3Error.notImplemented("versioning") }
-        let path = PercentEncoding.decode(text[0].utf8, plusIsSpace: false).drop { $0 == UInt8(ascii: "/") }
+        let text = self.request.header("x-amz-copy-source") ?? ""
+        let (source, query) = text.cut(at: "?") ?? (text, "")
+        guard query.isEmpty || query == "versionId=null" else { throw S3Error.notImplemented("versioning") }
+        let path = PercentEncoding.decode(source.utf8, plusIsSpace: false).drop { $0 == UInt8(ascii: "/") }
         guard let slash = path.firstIndex(of: UInt8(ascii: "/")), slash + 1 < path.endIndex else {
             throw S3Error.invalidArgument("Copy Source must mention the source bucket and key: sourcebucket/sourcekey.")
         }
@@ -203,11 +181,14 @@ extension Exchange {
         return try await self.store(found.source(in: source), to: destination, found.tag, metadata, in: bucket.group)
     }
 
-    private func copyObject(in bucket: Bucket) async throws {
+    func copyObject(in bucket: Bucket) async throws {
         let condition = try self.request.writeCondition()
         let (source, found) = try await self.copySource(.all)
         var metadata = ObjectMetadata(found.file.metadata)
-        let replaces = self.request.header("x-amz-metadata-directive")?.uppercased() == "REPLACE"
+        if let algorithm = try ChecksumAlgorithm(namedIn: self.request), metadata[algorithm.header] == nil {
+            throw S3Error.notImplemented("way to give a copy a checksum that its source lacks")
+        }
+        let replaces = try self.replaces("x-amz-metadata-directive")
         let new = try ObjectMetadata(self.request.headers)
         if replaces {
             let old = metadata
@@ -219,12 +200,20 @@ extension Exchange {
                 "This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata, storage class, website redirect location or encryption attributes."
             )
         }
-        if self.request.header("x-amz-tagging-directive")?.uppercased() == "REPLACE" {
+        if try self.replaces("x-amz-tagging-directive") {
             metadata["x-amz-tagging"] = new["x-amz-tagging"]
         }
         let file = try await self.store(
             found, from: source, to: .object(key: self.request.key, condition), metadata.encoded, in: bucket)
         try await self.answer(Self.copyResult("CopyObjectResult", file))
+    }
+
+    private func replaces(_ directive: String) throws(S3Error) -> Bool {
+        switch self.request.header(directive)?.uppercased() {
+        case nil, "COPY": return false
+        case "REPLACE": return true
+        default: throw .invalidArgument("\(directive) is COPY or REPLACE.")
+        }
     }
 
     static func copyResult(_ name: String, _ file: FileDescription) -> XMLText {

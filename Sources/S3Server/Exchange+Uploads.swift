@@ -1,5 +1,4 @@
 import Chunks
-import Digests
 import Files
 import NIOHTTP1
 import Replication
@@ -15,9 +14,9 @@ extension Exchange {
 
     func beginUpload(in bucket: Bucket) async throws {
         var metadata = try ObjectMetadata(self.request.headers)
-        let algorithm = self.request.header("x-amz-checksum-algorithm")?.uppercased()
-        let type = self.request.header("x-amz-checksum-type")?.uppercased()
-        metadata[ObjectMetadata.checksum] = algorithm.map { "x-amz-checksum-\($0.lowercased())" }
+        let algorithm = try ChecksumAlgorithm(namedIn: self.request)
+        let type = try UploadCompletion.checksumType(in: self.request, of: algorithm)
+        metadata[ObjectMetadata.checksum] = algorithm?.header
         metadata[ObjectMetadata.checksumType] = type
         let reply = try await self.node.send(
             .beginUpload(key: self.request.key, metadata: metadata.encoded), to: bucket.group)
@@ -29,31 +28,37 @@ extension Exchange {
             $0.element("UploadId", Self.text(upload))
         }
         var headers = [("content-type", "application/xml")]
-        if let algorithm { headers.append(("x-amz-checksum-algorithm", algorithm)) }
+        if let algorithm { headers.append(("x-amz-checksum-algorithm", algorithm.rawValue.uppercased())) }
         if let type { headers.append(("x-amz-checksum-type", type)) }
         try await self.answer(.ok, headers, document.bytes)
     }
 
-    func putPart(in bucket: Bucket) async throws {
+    private func part() throws(S3Error) -> ContentDestination {
         let upload = try self.upload()
         guard let number = UInt16(self.request.value("partNumber") ?? ""),
             (1...FilesMachine.maxPartNumber).contains(number)
         else {
-            throw S3Error.invalidArgument(
+            throw .invalidArgument(
                 "Part number must be an integer between 1 and \(FilesMachine.maxPartNumber), inclusive.")
         }
-        let destination = ContentDestination.part(upload: upload, key: self.request.key, number: number)
-        if self.request.header("x-amz-copy-source") != nil {
-            let text = self.request.header("x-amz-copy-source-range")
-            let range = S3Request.range(text)
-            guard text == nil || range != .all else {
-                throw S3Error.invalidArgument("The x-amz-copy-source-range value must be of the form bytes=first-last.")
-            }
-            let (source, found) = try await self.copySource(range)
-            if case .from(_, let last) = range, last >= found.file.size { throw S3Error(.rangeOutside) }
-            let file = try await self.store(found, from: source, to: destination, [], in: bucket)
-            return try await self.answer(Self.copyResult("CopyPartResult", file))
+        return .part(upload: upload, key: self.request.key, number: number)
+    }
+
+    func copyPart(in bucket: Bucket) async throws {
+        let destination = try self.part()
+        let text = self.request.header("x-amz-copy-source-range")
+        let range = S3Request.range(text)
+        guard text == nil || range != .all else {
+            throw S3Error.invalidArgument("The x-amz-copy-source-range value must be of the form bytes=first-last.")
         }
+        let (source, found) = try await self.copySource(range)
+        if case .from(_, let last) = range, last >= found.file.size { throw S3Error(.rangeOutside) }
+        let file = try await self.store(found, from: source, to: destination, [], in: bucket)
+        try await self.answer(Self.copyResult("CopyPartResult", file))
+    }
+
+    func putPart(in bucket: Bucket) async throws {
+        let destination = try self.part()
         let payload = self.payload!
         let file = try await self.receive(to: destination, in: bucket.group) {
             payload.checksumHeader.map { Array("\($0.0):\($0.1)\n".utf8) } ?? []
@@ -64,28 +69,8 @@ extension Exchange {
     func completeUpload(in bucket: Bucket) async throws {
         let upload = try self.upload()
         let condition = try self.request.writeCondition()
-        let document = try await self.document()
-        guard document.name == "CompleteMultipartUpload" else { throw S3Error.malformedXML }
-        let parts = try document.all("Part").map { part throws(S3Error) in
-            guard let number = part.first("PartNumber").flatMap({ UInt16($0.value) }), let tag = part.first("ETag")
-            else {
-                throw .malformedXML
-            }
-            return FilesCommand.UploadPart(number: number, tag: EntityTag(tag.value.filter { $0 != "\"" }) ?? .none)
-        }
-        guard !parts.isEmpty else { throw S3Error.malformedXML }
-        guard zip(parts, parts.dropFirst()).allSatisfy({ $0.number < $1.number }) else {
-            throw S3Error(
-                .badRequest, "InvalidPartOrder",
-                "The list of parts was not in ascending order. The parts list must be specified in order by part number."
-            )
-        }
-        let md5 = StreamingDigest.of(parts.flatMap { $0.tag.md5Bytes }, .md5)
-        let words = md5.withUnsafeBytes {
-            ($0.loadUnaligned(as: UInt64.self), $0.loadUnaligned(fromByteOffset: 8, as: UInt64.self))
-        }
-        let tag = EntityTag(md5: Hash128(low: words.0, high: words.1), parts: UInt32(parts.count))
-        let (file, metadata) = try await self.complete(upload, parts, tag, condition, in: bucket)
+        let completion = try UploadCompletion(self.request, try await self.document())
+        let (file, metadata) = try await self.complete(upload, completion, condition, in: bucket)
         var answer = XMLText()
         answer.element("CompleteMultipartUploadResult", isRoot: true) {
             $0.element("Location", "/\(bucket.name)/\(PercentEncoding.encode(self.request.key, keepingSlashes: true))")
@@ -100,31 +85,25 @@ extension Exchange {
     }
 
     private func complete(
-        _ upload: UInt64, _ parts: [FilesCommand.UploadPart], _ tag: EntityTag, _ condition: Condition,
-        in bucket: Bucket
+        _ upload: UInt64, _ completion: UploadCompletion, _ condition: Condition, in bucket: Bucket
     ) async throws -> (FileDescription, ObjectMetadata) {
         let key = self.request.key
         var metadata = ObjectMetadata([])
-        // An upload that is complete already has an answer as well, for who missed it.
-        if let reply = try? await self.node.ask(
-            .parts(upload: upload, key: key, after: 0, limit: UInt32(FilesMachine.maxPartNumber)), in: bucket.group),
-            case .parts(let known, let encoded, _) = reply
-        {
-            let known = Dictionary(uniqueKeysWithValues: known.map { ($0.number, $0.description) })
-            let chosen = UploadedParts(parts.compactMap { known[$0.number] })
-            metadata = ObjectMetadata(encoded)
-            if let name = metadata[ObjectMetadata.checksum] {
-                let isComposite = metadata[ObjectMetadata.checksumType] != "FULL_OBJECT"
-                metadata[name] = chosen.checksum(name, isComposite: isComposite)
-                metadata[ObjectMetadata.partChecksums] = chosen.checksums(name)
-                if let expected = self.request.header(name), expected != metadata[name] { throw S3Error.badDigest }
-            }
-            metadata[ObjectMetadata.checksum] = nil
-            metadata[ObjectMetadata.checksumType] = nil
-            metadata[ObjectMetadata.parts] = chosen.sizes
+        do {
+            let limit = UInt32(FilesMachine.maxPartNumber)
+            guard
+                case .parts(let known, let begun, _) = try await self.node.ask(
+                    .parts(upload: upload, key: key, after: 0, limit: limit), in: bucket.group)
+            else { throw S3Error.internalError }
+            metadata = try completion.metadata(
+                begun: ObjectMetadata(begun),
+                uploaded: Dictionary(uniqueKeysWithValues: known.map { ($0.number, $0.description) }))
+        } catch FilesFailure.refused(.noSuchUpload) {
+            // An upload that is complete already has an answer as well, for a client that missed it.
         }
         let reply = try await self.node.send(
-            .completeUpload(upload, key: key, parts: parts, tag, metadata: metadata.encoded, condition),
+            .completeUpload(
+                upload, key: key, parts: completion.parts, completion.tag, metadata: metadata.encoded, condition),
             to: bucket.group)
         guard case .written(let file) = reply else { throw S3Error.internalError }
         return (file, ObjectMetadata(file.metadata))
@@ -180,11 +159,17 @@ extension Exchange {
         guard case .uploads(var uploads, var isTruncated) = reply else { throw S3Error.internalError }
         // They are no part of a snapshot.
         if bucket.snapshot != 0 { (uploads, isTruncated) = ([], false) }
+        let (prefix, delimiter) = (self.request.bytes("prefix") ?? [], self.request.bytes("delimiter") ?? [])
+        func commonPrefix(of key: [UInt8]) -> [UInt8]? {
+            guard !delimiter.isEmpty else { return nil }
+            return key.dropFirst(prefix.count).firstRange(of: delimiter).map { Array(key[..<$0.upperBound]) }
+        }
         var document = XMLText()
         document.element("ListMultipartUploadsResult", isRoot: true) {
             $0.element("Bucket", self.request.bucket)
             $0.element("KeyMarker", shown(self.request.bytes("key-marker") ?? []))
-            $0.element("Prefix", shown(self.request.bytes("prefix") ?? []))
+            $0.element("Prefix", shown(prefix))
+            if !delimiter.isEmpty { $0.element("Delimiter", shown(delimiter)) }
             $0.element("MaxUploads", "\(limit)")
             $0.element("IsTruncated", "\(isTruncated)")
             if isURL { $0.element("EncodingType", "url") }
@@ -192,7 +177,7 @@ extension Exchange {
                 $0.element("NextKeyMarker", shown(last.key))
                 $0.element("NextUploadIdMarker", Self.text(last.number))
             }
-            for upload in uploads {
+            for upload in uploads where commonPrefix(of: upload.key) == nil {
                 $0.element("Upload") {
                     $0.element("Key", shown(upload.key))
                     $0.element("UploadId", Self.text(upload.number))
@@ -201,6 +186,12 @@ extension Exchange {
                     $0.element("StorageClass", "STANDARD")
                     $0.element("Initiated", Timestamp(upload.begun).iso)
                 }
+            }
+            // The page before has told of the one that its last upload was in.
+            var last = self.request.bytes("key-marker").flatMap(commonPrefix)
+            for common in uploads.compactMap({ commonPrefix(of: $0.key) }) where common != last {
+                $0.element("CommonPrefixes") { $0.element("Prefix", shown(common)) }
+                last = common
             }
         }
         try await self.answer(document)

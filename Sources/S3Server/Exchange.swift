@@ -1,3 +1,4 @@
+import ByteText
 import Chunks
 import Files
 import Logging
@@ -50,11 +51,11 @@ final class Exchange {
 
     private func carryOut() async throws {
         var buckets = try await self.node.spaces()
-        self.request.locate { name in buckets.contains { $0.name == name } }
+        self.request.locate(under: self.server.domain) { name in buckets.contains { $0.name == name } }
         var found = try await self.bucket(self.request.bucket, of: buckets)
         if found == nil {
             buckets = try await self.node.currentSpaces()
-            self.request.locate { name in buckets.contains { $0.name == name } }
+            self.request.locate(under: self.server.domain) { name in buckets.contains { $0.name == name } }
             found = try await self.bucket(self.request.bucket, of: buckets)
         }
         let bucket = found
@@ -63,10 +64,12 @@ final class Exchange {
             self.commonHeaders =
                 try await self.corsHeaders(of: bucket, origin: origin, method: self.request.method.rawValue) ?? []
         }
+        try self.request.adoptQueryHeaders()
         guard let signature = try Signature(self.request, now: .now) else { throw S3Error.accessDenied }
         let key = try await self.server.keys.key(signature.accessKey, for: bucket, of: buckets, self.node)
         self.key = key
         let signatures = try signature.verify(self.request, secret: key.secret)
+        self.parts.logIn()
         guard key.mayWrite || self.request.method == .GET || self.request.method == .HEAD || self.isMount else {
             throw S3Error.accessDenied
         }
@@ -78,28 +81,72 @@ final class Exchange {
                 "\(self.request.bucket) is a snapshot of \(bucket.name), and stays as it is. Write to \(bucket.name): objects can be copied back there."
             )
         }
+        let operation = try Route.operation(of: self.request)
+        try self.request.checkOwner()
+        try S3Request.checkVersion(self.request.value("versionId"))
+        guard self.request.key.count <= FilesMachine.maxKeyLength else { throw S3Error.keyTooLong }
         self.payload = try Payload(
             self.request, self.parts, payload: signature.payload, signatures: signatures,
             // It is this exchange's own, and goes with it: each would keep the other else.
             proceed: { [unowned self] in try await self.proceed() })
-        guard !self.request.bucket.isEmpty else { return try await self.serveService(buckets) }
-        guard self.request.key.count <= FilesMachine.maxKeyLength else { throw S3Error.keyTooLong }
-        if self.request.key.isEmpty {
-            try await self.serveBucket(bucket)
-        } else if let bucket {
-            try await self.serveObject(in: bucket)
-        } else {
-            throw S3Error.noSuchBucket
+        try await self.serve(operation, in: bucket, of: buckets)
+    }
+
+    private func serve(_ operation: Operation, in found: Bucket?, of buckets: [Bucket]) async throws {
+        var bucket: Bucket {
+            get throws {
+                guard let found else { throw S3Error.noSuchBucket }
+                return found
+            }
+        }
+        switch operation {
+        case .listBuckets: try await self.listBuckets(buckets)
+        case .createBucket: try await self.createBucket(found)
+        case .headBucket: try await self.headBucket(bucket)
+        case .deleteBucket: try await self.deleteBucket(bucket)
+        case .listObjects: try await self.listObjects(in: bucket)
+        case .listUploads: try await self.listUploads(in: bucket)
+        case .deleteObjects: try await self.deleteObjects(in: bucket)
+        case .mount: try await self.serveMount(in: bucket)
+        case .getBucketACL, .getObjectACL: try await self.getACL(in: bucket)
+        case .getCORS: try await self.getCORS(of: bucket)
+        case .putCORS: try await self.putCORS(of: bucket)
+        case .deleteCORS: try await self.change(setting: CORSRules.setting, to: nil, of: bucket)
+        case .getBucketTags: try await self.getTags(of: bucket)
+        case .putBucketTags: try await self.putTags(of: bucket)
+        case .deleteBucketTags: try await self.change(setting: Tags.setting, to: nil, of: bucket)
+        case .getAbsentSetting(let code, let message):
+            throw found == nil ? S3Error.noSuchBucket : S3Error(.notFound, code, message)
+        case .deleteAbsentSetting:
+            _ = try bucket
+            try await self.answer(.noContent)
+        case .getDefaultSetting(let name):
+            _ = try bucket
+            try await self.answer(Self.defaultSetting(name))
+        case .getObject: try await self.getObject(in: bucket)
+        case .putObject: try await self.putObject(in: bucket)
+        case .copyObject: try await self.copyObject(in: bucket)
+        case .deleteObject: try await self.deleteObject(in: bucket)
+        case .describeObject: try await self.describeObject(in: bucket)
+        case .getObjectTags: try await self.getObjectTags(in: bucket)
+        case .putObjectTags: try await self.tag(Tags(try await self.document()).query, in: bucket)
+        case .deleteObjectTags: try await self.tag(nil, in: bucket)
+        case .beginUpload: try await self.beginUpload(in: bucket)
+        case .putPart: try await self.putPart(in: bucket)
+        case .copyPart: try await self.copyPart(in: bucket)
+        case .listParts: try await self.listParts(in: bucket)
+        case .completeUpload: try await self.completeUpload(in: bucket)
+        case .abortUpload: try await self.abortUpload(in: bucket)
         }
     }
 
     /// No space of files has a "_" in its name, so `photos_monday` is the snapshot `monday` of `photos`.
     func bucket(_ name: String, of buckets: [Bucket]) async throws -> Bucket? {
-        if let bucket = buckets.first(where: { $0.name == name }) { return bucket }
-        let parts = name.split(separator: "_", maxSplits: 1)
-        guard parts.count == 2, var bucket = buckets.first(where: { $0.name == parts[0] }),
-            case .snapshots(let snapshots) = try await self.node.ask(
-                .snapshots(label: String(parts[1])), in: bucket.group), let snapshot = snapshots.first
+        if let bucket = buckets.first(where: { $0.name.hasSameBytes(as: name) }) { return bucket }
+        guard let (space, label) = name.cut(at: "_"), !label.isEmpty,
+            var bucket = buckets.first(where: { $0.name.hasSameBytes(as: space) }),
+            case .snapshots(let snapshots) = try await self.node.ask(.snapshots(label: label), in: bucket.group),
+            let snapshot = snapshots.first
         else { return nil }
         bucket.snapshot = snapshot.number
         return bucket
@@ -133,8 +180,7 @@ final class Exchange {
         let isRead = self.isAwaited ? false : try await self.parts.skipBody(limit: 1 << 20)
         if !isRead { self.isKeptAlive = false }
         try await self.answer(error.status, [("content-type", "application/xml")], body)
-        // Many look at the answer only once they have sent all, or cannot: closed at once they would see an error instead.
-        if !isRead, !self.isAwaited { _ = try await self.parts.skipBody(limit: 16 << 20) }
+        if !isRead, !self.isAwaited { try await self.parts.linger() }
     }
 
     // MARK: Answers

@@ -1,3 +1,4 @@
+import ByteText
 import NIOHTTP1
 
 /// What a client says of an object beside its contents: headers that come back with it. Kept as lines `name:value`.
@@ -20,18 +21,11 @@ struct ObjectMetadata {
         "content-type", "cache-control", "content-disposition", "content-encoding", "content-language", "expires",
         "x-amz-website-redirect-location", "x-amz-tagging",
     ]
-    /// What would change who may read an object, or how it is stored: to pass over it would be a lie.
-    private static let refused = [
-        "x-amz-server-side-encryption": "encryption by the server",
-        "x-amz-server-side-encryption-customer-algorithm": "encryption by the server",
-        "x-amz-object-lock-mode": "object lock", "x-amz-object-lock-legal-hold": "object lock",
-    ]
 
     init(_ headers: HTTPHeaders) throws(S3Error) {
         var userBytes = 0
         for (name, value) in headers {
             let name = name.lowercased()
-            if let what = Self.refused[name] { throw .notImplemented(what) }
             if name.hasPrefix("x-amz-meta-") {
                 userBytes += name.utf8.count - 11 + value.utf8.count
                 if let at = self.lines.firstIndex(where: { $0.name == name }) {
@@ -41,7 +35,7 @@ struct ObjectMetadata {
                 }
             } else if name == "content-encoding" {
                 // How it travelled is no property of the object.
-                let codings = value.split(separator: ",").map { $0.filter { $0 != " " } }.filter { $0 != "aws-chunked" }
+                let codings = value.fields(",").map(\.trimmed).filter { $0 != "aws-chunked" }
                 if !codings.isEmpty { self.lines.append((name, codings.joined(separator: ", "))) }
             } else if Self.kept.contains(name) {
                 self.lines.append((name, value))
@@ -126,9 +120,12 @@ struct ObjectMetadata {
 struct Tags {
     var pairs: [(name: String, value: String)] = []
 
+    /// Where a space keeps its own.
+    static let setting = Array("tagging".utf8)
+
     init(query: String) {
-        self.pairs = query.split(separator: "&").map { item in
-            let pair = item.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map {
+        self.pairs = query.fields("&").map { item in
+            let pair = item.fields("=", maxSplits: 1, keepingEmpty: true).map {
                 String(decoding: PercentEncoding.decode($0.utf8, plusIsSpace: true), as: UTF8.self)
             }
             return (pair[0], pair.count == 2 ? pair[1] : "")
@@ -148,10 +145,14 @@ struct Tags {
         guard self.pairs.count <= 10 else {
             throw S3Error(.badRequest, "InvalidTag", "Object tags cannot be greater than 10.")
         }
-        guard Set(self.pairs.map(\.name)).count == self.pairs.count else {
+        guard Set(self.pairs.map { Array($0.name.utf8) }).count == self.pairs.count else {
             throw S3Error(.badRequest, "InvalidTag", "Cannot provide multiple Tags with the same key.")
         }
-        guard self.pairs.allSatisfy({ (1...128).contains($0.name.count) && $0.value.count <= 256 }) else {
+        guard
+            self.pairs.allSatisfy({
+                (1...128).contains($0.name.unicodeScalars.count) && $0.value.unicodeScalars.count <= 256
+            })
+        else {
             throw S3Error(.badRequest, "InvalidTag", "A tag's key has 1 to 128 characters, its value 256 at most.")
         }
     }
@@ -165,7 +166,7 @@ struct Tags {
         var document = XMLText()
         document.element("Tagging", isRoot: true) {
             $0.element("TagSet") {
-                for (name, value) in self.pairs.sorted(by: { $0.name < $1.name }) {
+                for (name, value) in self.pairs.sorted(by: { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }) {
                     $0.element("Tag") {
                         $0.element("Key", name)
                         $0.element("Value", value)

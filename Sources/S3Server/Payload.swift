@@ -10,6 +10,16 @@ final class RequestParts {
     private let watch: ClientWatch
     /// The request that is being read has come to its end.
     private(set) var isAtEnd = true
+    /// Of heads and bodies, until a request's signature has been verified.
+    private var bytesBeforeLogin: Int? = 0
+
+    /// The client has sent more than it may without a valid signature.
+    var exceedsLoginLimit: Bool { self.bytesBeforeLogin ?? 0 > ClientWatch.maxBytesBeforeLogin }
+
+    func logIn() {
+        self.bytesBeforeLogin = nil
+        self.watch.logIn()
+    }
 
     init(_ inbound: NIOAsyncChannelInboundStream<HTTPServerRequestPart>, _ watch: ClientWatch) {
         self.iterator = inbound.makeAsyncIterator()
@@ -27,6 +37,9 @@ final class RequestParts {
         while let part = try await self.next() {
             if case .head(let head) = part {
                 self.isAtEnd = false
+                self.bytesBeforeLogin? += head.headers.reduce(head.uri.utf8.count + 16) {
+                    $0 + $1.name.utf8.count + $1.value.utf8.count + 4
+                }
                 return head
             }
         }
@@ -37,7 +50,9 @@ final class RequestParts {
     func body() async throws -> ByteBuffer? {
         guard !self.isAtEnd else { return nil }
         switch try await self.next() {
-        case .body(let buffer): return buffer
+        case .body(let buffer):
+            self.bytesBeforeLogin? += buffer.readableBytes
+            return buffer
         case .end, .head:
             self.isAtEnd = true
             return nil
@@ -48,11 +63,18 @@ final class RequestParts {
     /// Reads what is left of a body that was refused, so that the client gets to see the answer. False if it is too much.
     func skipBody(limit: Int) async throws -> Bool {
         var left = limit
-        while let buffer = try await self.body() {
+        while !self.exceedsLoginLimit, let buffer = try await self.body() {
             left -= buffer.readableBytes
             if left < 0 { return false }
         }
-        return true
+        return !self.exceedsLoginLimit
+    }
+
+    /// After the connection's last answer. Many clients read it only once they have sent everything; a connection that was closed
+    /// at once would show them an error of the network instead.
+    func linger() async throws {
+        var left = 16 << 20
+        while left >= 0, let buffer = try await self.body() { left -= buffer.readableBytes }
     }
 }
 
@@ -114,7 +136,6 @@ final class Payload {
     private let expectedMD5: [UInt8]?
     private var checksum: Checksum?
     private let expectedLength: Int?
-    private let hasSignedTrailer: Bool
     private(set) var length = 0
     /// Once all of it has been read.
     private(set) var tag = EntityTag.none
@@ -127,7 +148,6 @@ final class Payload {
         self.request = request
         self.parts = parts
         self.proceed = proceed
-        self.hasSignedTrailer = payload == "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER"
         switch payload {
         case "UNSIGNED-PAYLOAD": break
         case "STREAMING-UNSIGNED-PAYLOAD-TRAILER": self.decoder = ChunkedDecoder(signatures: nil)
@@ -215,7 +235,7 @@ final class Payload {
     private func finish() throws(S3Error) {
         if let decoder {
             guard decoder.isEnded else { throw .incompleteBody }
-            for (name, value) in decoder.trailers { self.checksum?.expect(value, from: name) }
+            guard self.checksum != nil || decoder.trailers.isEmpty else { throw Checksum.malformedTrailer }
         }
         guard self.expectedLength == nil || self.expectedLength == self.length else { throw .incompleteBody }
         let md5 = self.md5.finish()
@@ -225,79 +245,10 @@ final class Payload {
                 .badRequest, "XAmzContentSHA256Mismatch",
                 "The provided 'x-amz-content-sha256' header does not match what was computed.")
         }
-        try self.checksum?.finish()
+        try self.checksum?.finish(trailers: self.decoder?.trailers ?? [])
         let words = md5.withUnsafeBytes {
             ($0.loadUnaligned(as: UInt64.self), $0.loadUnaligned(fromByteOffset: 8, as: UInt64.self))
         }
         self.tag = EntityTag(md5: Hash128(low: UInt64(littleEndian: words.0), high: UInt64(littleEndian: words.1)))
-    }
-}
-
-/// One of S3's additional checksums, which the client sends before or after the contents.
-private struct Checksum {
-    private enum State {
-        case cyclic(CyclicChecksum)
-        case digest(StreamingDigest)
-    }
-
-    let name: String
-    private var state: State
-    /// Base64.
-    private(set) var value = ""
-    private var expected: String?
-    private let isPromised: Bool
-
-    private static let names = ["crc32", "crc32c", "crc64nvme", "sha1", "sha256"].map { "x-amz-checksum-\($0)" }
-
-    init?(_ request: S3Request) throws(S3Error) {
-        let given = Self.names.filter { request.header($0) != nil }
-        let promised = request.header("x-amz-trailer")?.lowercased()
-        guard given.count <= 1 else { throw .invalidRequest("Expecting a single x-amz-checksum- header.") }
-        if let promised, !Self.names.contains(promised) {
-            throw .invalidRequest("The value specified in the x-amz-trailer header is not supported.")
-        }
-        guard let name = given.first ?? promised else { return nil }
-        self.name = name
-        self.expected = request.header(name)
-        self.isPromised = promised != nil
-        switch name {
-        case "x-amz-checksum-crc32": self.state = .cyclic(CyclicChecksum(.crc32))
-        case "x-amz-checksum-crc32c": self.state = .cyclic(CyclicChecksum(.crc32c))
-        case "x-amz-checksum-crc64nvme": self.state = .cyclic(CyclicChecksum(.crc64nvme))
-        case "x-amz-checksum-sha1": self.state = .digest(StreamingDigest(.sha1))
-        default: self.state = .digest(StreamingDigest(.sha256))
-        }
-    }
-
-    mutating func update(_ bytes: UnsafeRawBufferPointer) {
-        switch self.state {
-        case .cyclic(var check):
-            check.update(bytes)
-            self.state = .cyclic(check)
-        case .digest(let digest): digest.update(bytes)
-        }
-    }
-
-    mutating func expect(_ value: String, from name: String) {
-        if name == self.name { self.expected = value }
-    }
-
-    mutating func finish() throws(S3Error) {
-        let bytes =
-            switch self.state {
-            case .cyclic(let check): check.bytes
-            case .digest(let digest): digest.finish()
-            }
-        guard let expected else {
-            throw S3Error(
-                .badRequest, "MalformedTrailerError",
-                "The request contained trailing data that was not well-formed or did not conform to our published schema."
-            )
-        }
-        self.value = Base64.encode(bytes)
-        guard let given = Base64.decode(expected), given.count == bytes.count else {
-            throw .invalidRequest("Value for \(self.name) header is invalid.")
-        }
-        guard given == bytes else { throw .badDigest }
     }
 }

@@ -31,8 +31,6 @@ struct S3Error: Error {
     static let noSuchKey = S3Error(.notFound, "NoSuchKey", "The specified key does not exist.")
     static let preconditionFailed = S3Error(
         .preconditionFailed, "PreconditionFailed", "At least one of the pre-conditions you specified did not hold.")
-    static let methodNotAllowed = S3Error(
-        .methodNotAllowed, "MethodNotAllowed", "The specified method is not allowed against this resource.")
     static let internalError = S3Error(
         .internalServerError, "InternalError", "We encountered an internal error. Please try again.")
     static let keyTooLong = S3Error(.badRequest, "KeyTooLongError", "Your key is too long.")

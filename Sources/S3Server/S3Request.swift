@@ -1,3 +1,4 @@
+import ByteText
 import Digests
 import NIOHTTP1
 
@@ -6,7 +7,10 @@ struct S3Request {
     /// Given back with the answer, and in the log.
     let id: String
     let method: HTTPMethod
-    let headers: HTTPHeaders
+    /// As they came, and as a signature covers them.
+    let sentHeaders: HTTPHeaders
+    /// With those that stand in the query, after `adoptQueryHeaders`.
+    private(set) var headers: HTTPHeaders
     /// As it came.
     let uri: String
     /// Decoded.
@@ -21,6 +25,7 @@ struct S3Request {
     init(_ head: HTTPRequestHead, id: String) {
         self.id = id
         self.method = head.method
+        self.sentHeaders = head.headers
         self.headers = head.headers
         self.uri = head.uri
         let parts = head.uri.utf8.split(separator: UInt8(ascii: "?"), maxSplits: 1, omittingEmptySubsequences: false)
@@ -35,12 +40,15 @@ struct S3Request {
             }
     }
 
-    /// Finds bucket and key: in the path, or the bucket before the first point of the host's name.
-    mutating func locate(isBucket: (String) -> Bool) {
+    // MARK: Bucket and key
+
+    /// Finds bucket and key: in the path, or the bucket in the host's name.
+    ///
+    /// - Parameter domain: under which hosts name buckets. Without one, the first label of any name does if there is such a bucket.
+    mutating func locate(under domain: String?, isBucket: (String) -> Bool) {
         var path = self.path.first == UInt8(ascii: "/") ? self.path.dropFirst() : self.path[...]
-        let host = self.headers.first(name: "host") ?? ""
-        if let point = host.firstIndex(of: "."), isBucket(String(host[..<point])) {
-            self.bucket = String(host[..<point])
+        if let bucket = self.bucketInHost(under: domain, isBucket) {
+            self.bucket = bucket
         } else {
             let end = path.firstIndex(of: UInt8(ascii: "/")) ?? path.endIndex
             self.bucket = String(decoding: path[..<end], as: UTF8.self)
@@ -48,6 +56,51 @@ struct S3Request {
         }
         self.key = Array(path)
     }
+
+    private func bucketInHost(under domain: String?, _ isBucket: (String) -> Bool) -> String? {
+        guard let field = self.header("host"), field.utf8.allSatisfy({ $0 < 0x80 }), !field.hasPrefix("[") else {
+            return nil
+        }
+        let name = field.cut(at: ":")?.before ?? field
+        let host = name.removing(suffix: ".") ?? name
+        guard !host.utf8.allSatisfy({ $0.isDigit || $0 == UInt8(ascii: ".") }) else { return nil }
+        guard let domain else { return host.cut(at: ".").flatMap { isBucket($0.before) ? $0.before : nil } }
+        guard let bucket = host.lowercased().removing(suffix: "." + domain), !bucket.isEmpty else { return nil }
+        // A snapshot's name, after the underscore, may have capitals.
+        guard let (space, _) = bucket.cut(at: "_") else { return bucket }
+        return space + host.prefix(bucket.count).dropFirst(space.count)
+    }
+
+    // MARK: Headers in the query
+
+    private static let ofSignature: Set<String> = [
+        "x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-expires", "x-amz-signedheaders", "x-amz-signature",
+    ]
+
+    /// Presigners move `x-amz-*` headers into the query, where the signature covers them.
+    mutating func adoptQueryHeaders() throws(S3Error) {
+        for (given, bytes) in self.query where given.lowercased().utf8.starts(with: "x-amz-".utf8) {
+            let name = given.lowercased()
+            guard given.utf8.allSatisfy({ $0.isLetter || $0.isDigit || "!#$%&'*+-.^_`|~".utf8.contains($0) }),
+                let value = String(validating: bytes, as: UTF8.self), !value.hasControlCharacters
+            else { throw .invalidArgument("An x-amz- parameter of the query is not valid as a header.") }
+            guard !Self.ofSignature.contains(name), !self.isPlaceholder(name, value) else { continue }
+            if let sent = self.sentHeaders.first(name: name) {
+                guard sent.hasSameBytes(as: value) else {
+                    throw .invalidArgument("\(name) has one value in the query and another as a header.")
+                }
+            } else {
+                self.headers.add(name: name, value: value)
+            }
+        }
+    }
+
+    /// AWS's presigner for JavaScript does not know the body, and by default puts the CRC-32 of no bytes into each URL for a PUT.
+    private func isPlaceholder(_ name: String, _ value: String) -> Bool {
+        name == "x-amz-checksum-crc32" && value == "AAAAAA==" && self.value("x-amz-sdk-checksum-algorithm") == "CRC32"
+    }
+
+    // MARK: Values
 
     func has(_ name: String) -> Bool { self.query.contains { $0.name == name } }
     func bytes(_ name: String) -> [UInt8]? { self.query.first { $0.name == name }?.value }
@@ -61,5 +114,9 @@ struct S3Request {
         return min(number, range.upperBound)
     }
 
-    func header(_ name: String) -> String? { self.headers.first(name: name) }
+    /// Several of one name are one list, as HTTP has it.
+    func header(_ name: String) -> String? {
+        let values = self.headers[name]
+        return values.isEmpty ? nil : values.joined(separator: ",")
+    }
 }

@@ -1,3 +1,4 @@
+import ByteText
 import Digests
 import NIOHTTP1
 
@@ -25,15 +26,13 @@ struct Signature {
         var timestamp: String?
         if let authorization = request.header("authorization") {
             self.isInQuery = false
-            guard authorization.hasPrefix(Self.algorithm) else {
+            guard let fields = authorization.removing(prefix: Self.algorithm) else {
                 throw .invalidRequest(
                     "The authorization mechanism you have provided is not supported. Please use \(Self.algorithm).")
             }
-            for field in authorization.dropFirst(Self.algorithm.count).split(separator: ",") {
-                let pair = field.drop { $0 == " " }.split(separator: "=", maxSplits: 1)
-                guard pair.count == 2 else { continue }
-                let value = String(pair[1].prefix { $0 != " " })
-                switch pair[0] {
+            for field in fields.fields(",") {
+                guard let (name, value) = field.trimmed.cut(at: "=") else { continue }
+                switch name {
                 case "Credential": credential = value
                 case "SignedHeaders": headers = value
                 case "Signature": signature = value
@@ -60,21 +59,21 @@ struct Signature {
             return nil
         }
         guard let credential, let headers, let signature, let timestamp, let signedAt = Timestamp(compact: timestamp),
-            let slash = credential.firstIndex(of: "/")
+            let (accessKey, scope) = credential.cut(at: "/"), accessKey.utf8.allSatisfy({ $0 < 0x80 })
         else {
             throw S3Error(
                 .badRequest, "AuthorizationHeaderMalformed",
                 "The signature lacks its credential, signed headers, value or date.")
         }
-        self.accessKey = String(credential[..<slash])
-        self.scope = String(credential[credential.index(after: slash)...])
-        let parts = self.scope.split(separator: "/", omittingEmptySubsequences: false)
+        self.accessKey = accessKey
+        self.scope = scope
+        let parts = scope.fields("/", keepingEmpty: true)
         guard parts.count == 4, parts[3] == "aws4_request", timestamp.hasPrefix(parts[0]), parts[0].count == 8 else {
             throw S3Error(
                 .badRequest, "AuthorizationHeaderMalformed",
                 "The credential's scope is to be DATE/REGION/s3/aws4_request.")
         }
-        self.signedHeaders = headers.split(separator: ";").map { $0.lowercased() }
+        self.signedHeaders = headers.fields(";").map { $0.lowercased() }
         self.signature = signature
         self.timestamp = timestamp
         if self.isInQuery {
@@ -99,19 +98,30 @@ struct Signature {
                     "The difference between the request time and the current time is too large: the request says \(signedAt.iso), and it is \(now.iso) here."
                 )
             }
-            guard self.signedHeaders.contains("host") else {
-                throw S3Error(.forbidden, "AccessDenied", "The host header has to be signed.")
-            }
         }
+        try Self.checkCoverage(of: request, by: self.signedHeaders)
         // Who leaves it out has signed the digest of an empty body, as curl does.
         self.payload =
             request.header("x-amz-content-sha256") ?? (self.isInQuery ? "UNSIGNED-PAYLOAD" : Self.sha256(""))
     }
 
+    /// Else whoever holds a presigned URL could add a header that turns its PUT into a copy of any object.
+    private static func checkCoverage(of request: S3Request, by signed: [String]) throws(S3Error) {
+        // The body's digest has a line of its own in what is signed.
+        let names = request.sentHeaders.map { $0.name.lowercased() }
+            .filter { $0.hasPrefix("x-amz-") && $0 != "x-amz-content-sha256" }
+        let unsigned = (["host"] + names).filter { name in !signed.contains { $0.hasSameBytes(as: name) } }
+        guard unsigned.isEmpty else {
+            throw S3Error(
+                .forbidden, "AccessDenied",
+                "There were headers present in the request which were not signed: \(unsigned.joined(separator: ", ")).")
+        }
+    }
+
     /// For the chunks of a body, where the signature is right.
     func verify(_ request: S3Request, secret: String) throws(S3Error) -> ChunkSignatures {
         var key = Array("AWS4\(secret)".utf8)
-        for part in self.scope.split(separator: "/") { key = HMACSHA256.code(of: Array(part.utf8), key: key) }
+        for part in self.scope.fields("/") { key = HMACSHA256.code(of: Array(part.utf8), key: key) }
         let text = [Self.algorithm, self.timestamp, self.scope, Self.sha256(self.canonical(request))].joined(
             separator: "\n")
         let expected = Hexadecimal.encode(HMACSHA256.code(of: Array(text.utf8), key: key))
@@ -133,7 +143,7 @@ struct Signature {
             .map { "\($0.0)=\($0.1)" }.joined(separator: "&")
         var lines = [request.method.rawValue, PercentEncoding.encode(request.path, keepingSlashes: true), query]
         for name in self.signedHeaders {
-            let values = request.headers[name].map { $0.split(separator: " ").joined(separator: " ") }
+            let values = request.sentHeaders[name].map { $0.fields(" ").joined(separator: " ") }
             lines.append("\(name):\(values.joined(separator: ","))")
         }
         lines += ["", self.signedHeaders.joined(separator: ";"), self.payload]

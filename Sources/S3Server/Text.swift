@@ -1,3 +1,4 @@
+import ByteText
 import Glibc
 import Replication
 
@@ -112,7 +113,7 @@ struct Timestamp: Comparable {
 
     private init?(year: Int?, month: Int?, day: Int?, time: [Int?]) {
         guard let year, let month, let day, time.count == 3, let hour = time[0], let minute = time[1],
-            let second = time[2], (1970...9999).contains(year), (1...12).contains(month), (1...31).contains(day),
+            let second = time[2], (1...9999).contains(year), (1...12).contains(month), (1...31).contains(day),
             (0..<24).contains(hour), (0..<60).contains(minute), (0...60).contains(second)
         else { return nil }
         var parts = tm()
@@ -127,9 +128,9 @@ struct Timestamp: Comparable {
 
     /// As `compact` writes it.
     init?(compact text: String) {
-        let text = Array(text)
-        guard text.count == 16, text[8] == "T", text[15] == "Z" else { return nil }
-        func number(_ range: Range<Int>) -> Int? { Int(String(text[range])) }
+        let text = Array(text.utf8)
+        guard text.count == 16, text[8] == UInt8(ascii: "T"), text[15] == UInt8(ascii: "Z") else { return nil }
+        func number(_ range: Range<Int>) -> Int? { Int(String(decoding: text[range], as: UTF8.self)) }
         self.init(
             year: number(0..<4), month: number(4..<6), day: number(6..<8),
             time: [number(9..<11), number(11..<13), number(13..<15)])
@@ -137,11 +138,11 @@ struct Timestamp: Comparable {
 
     /// As `http` writes it.
     init?(http text: String) {
-        let words = text.split(separator: " ")
-        guard words.count == 6, let month = Self.months.firstIndex(of: String(words[2])) else { return nil }
+        let words = text.fields(" ")
+        guard words.count == 6, let month = Self.months.firstIndex(of: words[2]) else { return nil }
         self.init(
             year: Int(words[3]), month: month + 1, day: Int(words[1]),
-            time: words[4].split(separator: ":").map { Int($0) })
+            time: words[4].fields(":").map { Int($0) })
     }
 }
 

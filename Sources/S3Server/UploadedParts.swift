@@ -83,30 +83,21 @@ struct UploadedParts {
         }
     }
 
-    /// Of the whole object, by the header's name; nil where a part has none.
+    var size: UInt64 { self.parts.reduce(0) { $0 + $1.size } }
+
+    /// Of the whole object; nil where a part has none.
     /// - isComposite: the checksum of the parts' checksums, with their number, in place of that of all bytes.
-    func checksum(_ name: String, isComposite: Bool) -> String? {
-        let values = self.parts.compactMap { ObjectMetadata($0.metadata)[name].flatMap { Base64.decode($0) } }
-        guard values.count == self.parts.count, var whole = values.first else { return nil }
-        let polynomial: CyclicChecksum.Polynomial? =
-            switch name {
-            case "x-amz-checksum-crc32": .crc32
-            case "x-amz-checksum-crc32c": .crc32c
-            case "x-amz-checksum-crc64nvme": .crc64nvme
-            default: nil
-            }
-        if isComposite {
-            let all = values.flatMap { $0 }
-            if let polynomial {
-                var checksum = CyclicChecksum(polynomial)
-                all.withUnsafeBytes { checksum.update($0) }
-                whole = checksum.bytes
-            } else {
-                whole = StreamingDigest.of(all, name.hasSuffix("sha1") ? .sha1 : .sha256)
-            }
-            return Base64.encode(whole) + "-\(self.parts.count)"
+    func checksum(_ algorithm: ChecksumAlgorithm, isComposite: Bool) -> String? {
+        let values = self.parts.compactMap {
+            ObjectMetadata($0.metadata)[algorithm.header].flatMap { Base64.decode($0) }
         }
-        guard let polynomial else { return nil }
+        guard values.count == self.parts.count, var whole = values.first else { return nil }
+        if isComposite {
+            var checksum = RunningChecksum(algorithm)
+            for value in values { value.withUnsafeBytes { checksum.update($0) } }
+            return Base64.encode(checksum.finish()) + "-\(self.parts.count)"
+        }
+        guard let polynomial = algorithm.polynomial else { return nil }
         for (part, value) in zip(self.parts, values).dropFirst() {
             whole = CyclicChecksum.combine(whole, value, length: part.size, polynomial)
         }

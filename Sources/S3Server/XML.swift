@@ -1,3 +1,5 @@
+import ByteText
+
 /// A document as it is written, element by element.
 struct XMLText {
     private(set) var bytes: [UInt8] = Array("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n".utf8)
@@ -5,10 +7,14 @@ struct XMLText {
     private static let namespace = " xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\""
 
     /// - isRoot: of an answer, which S3 gives its namespace.
-    mutating func element(_ name: String, isRoot: Bool = false, _ content: (inout XMLText) -> Void) {
+    /// - attributes: markup, with a blank before each.
+    mutating func element(
+        _ name: String, isRoot: Bool = false, attributes: String = "", _ content: (inout XMLText) -> Void
+    ) {
         self.append(markup: "<")
         self.append(markup: name)
         if isRoot { self.append(markup: Self.namespace) }
+        if !attributes.isEmpty { self.append(markup: attributes) }
         self.append(markup: ">")
         content(&self)
         self.append(markup: "</")
@@ -60,12 +66,7 @@ struct XMLElement {
     func first(_ name: String) -> XMLElement? { self.children.first { $0.name == name } }
     func all(_ name: String) -> [XMLElement] { self.children.filter { $0.name == name } }
     /// Without the blanks around it.
-    var value: String {
-        var text = Substring(String(decoding: self.text, as: UTF8.self))
-        while text.first?.isWhitespace == true { text.removeFirst() }
-        while text.last?.isWhitespace == true { text.removeLast() }
-        return String(text)
-    }
+    var value: String { String(decoding: self.text, as: UTF8.self).trimmed }
 
     struct Malformed: Error {}
 
@@ -101,13 +102,11 @@ struct XMLElement {
             throw Malformed()
         }
 
-        static func isBlank(_ byte: UInt8) -> Bool { byte == 0x20 || (0x09...0x0d).contains(byte) }
-
         /// Blanks, comments, processing instructions, a byte order mark.
         mutating func skipMisc() throws(Malformed) {
             if self.bytes[self.at...].starts(with: [0xef, 0xbb, 0xbf]) { self.at += 3 }
             while self.at < self.bytes.count {
-                if Self.isBlank(self.bytes[self.at]) {
+                if self.bytes[self.at].isBlank {
                     self.at += 1
                 } else if self.starts(with: "<?") {
                     try self.skip(through: "?>")
@@ -123,15 +122,17 @@ struct XMLElement {
             guard depth < Self.maxDepth, self.starts(with: "<") else { throw Malformed() }
             self.at += 1
             let start = self.at
-            while self.at < self.bytes.count, !Self.isBlank(self.bytes[self.at]),
+            while self.at < self.bytes.count, !self.bytes[self.at].isBlank,
                 self.bytes[self.at] != UInt8(ascii: ">"),
                 self.bytes[self.at] != UInt8(ascii: "/")
             {
                 self.at += 1
             }
             let name = String(decoding: self.bytes[start..<self.at], as: UTF8.self)
-            guard !name.isEmpty, !name.hasPrefix("!") else { throw Malformed() }
-            var element = XMLElement(name: name.split(separator: ":").last.map { String($0) } ?? name)
+            guard !name.isEmpty, name.utf8.allSatisfy({ $0 < 0x80 }), name.utf8.first != UInt8(ascii: "!") else {
+                throw Malformed()
+            }
+            var element = XMLElement(name: name.cut(atLast: ":")?.after ?? name)
             // Attributes: up to the end of the tag, but not one inside quotation marks.
             var quote: UInt8?
             while self.at < self.bytes.count, quote != nil || self.bytes[self.at] != UInt8(ascii: ">") {
@@ -151,7 +152,7 @@ struct XMLElement {
                     self.at += 2
                     guard self.bytes[self.at...].starts(with: name.utf8) else { throw Malformed() }
                     self.at += name.utf8.count
-                    while self.at < self.bytes.count, Self.isBlank(self.bytes[self.at]) { self.at += 1 }
+                    while self.at < self.bytes.count, self.bytes[self.at].isBlank { self.at += 1 }
                     guard self.starts(with: ">") else { throw Malformed() }
                     self.at += 1
                     return element

@@ -67,7 +67,7 @@ final class LocalSpaces: SpaceGateway, SpaceDirectory {
 
 /// A server for one test, with the bucket "photos".
 func withServer(
-    idleTimeout: TimeAmount = .seconds(60), delay: TimeAmount = .zero, memory: Int = 64 << 20,
+    idleTimeout: TimeAmount = .seconds(60), delay: TimeAmount = .zero, memory: Int = 64 << 20, domain: String? = nil,
     _ body: (S3Client) async throws -> Void
 ) async throws {
     let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
@@ -90,8 +90,11 @@ func withServer(
         spaces.create("photos", .files) { _ in }
         var options = S3ServerOptions(node: 1, run: 1, accessKey: S3Client.accessKey, secretKey: S3Client.secret)
         options.idleTimeout = idleTimeout
-        let server = S3Server(
-            loop: loop, serverLoop: serverLoop, chunks: chunks, options: options, logger: Logger(label: "s3"))
+        options.domain = domain
+        var logger = Logger(label: "s3")
+        // Each 501 is a warning.
+        logger.logLevel = .error
+        let server = S3Server(loop: loop, serverLoop: serverLoop, chunks: chunks, options: options, logger: logger)
         chunks.start(spaces, spaces, host: "127.0.0.1", port: 0) { _ in
             server.start(spaces, spaces, host: "127.0.0.1", port: 0) { opened.completeWith($0) }
         }
@@ -167,7 +170,7 @@ struct S3Client {
         let timestamp = format.string(from: now)
         let sha256 = payload ?? Hexadecimal.encode(StreamingDigest.of(body, .sha256))
         var fields = headers.reduce(into: [String: String]()) { $0[$1.key.lowercased()] = $1.value }
-        fields["host"] = "127.0.0.1:\(self.port)"
+        fields["host"] = fields["host"] ?? "127.0.0.1:\(self.port)"
         fields["x-amz-date"] = timestamp
         fields["x-amz-content-sha256"] = sha256
         let names = fields.keys.sorted()
