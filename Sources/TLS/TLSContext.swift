@@ -92,6 +92,11 @@ package final class TLSContext: @unchecked Sendable {
         let context = TLSContext(isServer: isServer, lowest: TLS1_3_VERSION)
         precondition(SSL_CTX_set_ciphersuites(context.pointer, "TLS_AES_128_GCM_SHA256") == 1)
         SSL_CTX_set_num_tickets(context.pointer, 0)
+        // A server may ignore the secret and show a certificate instead. None is accepted.
+        if !isServer {
+            SSL_CTX_set_verify(context.pointer, SSL_VERIFY_PEER, nil)
+            SSL_CTX_set_cert_verify_callback(context.pointer, { _, _ in 0 }, nil)
+        }
         return context
     }
 

@@ -39,7 +39,10 @@ package final class ThrowAwayAuthority {
         let names = hosts.map { (isAddress($0) ? "IP:" : "DNS:") + $0 }.joined(separator: ",")
         let certificate = try Self.certificate(
             of: name, key: key, days: self.days, issuer: self.certificate, signedWith: self.key,
-            hosts.isEmpty ? [] : [(NID_subject_alt_name, names)])
+            [
+                (NID_basic_constraints, "critical,CA:FALSE"), (NID_key_usage, "critical,digitalSignature"),
+                (NID_ext_key_usage, "serverAuth,clientAuth"),
+            ] + (hosts.isEmpty ? [] : [(NID_subject_alt_name, names)]))
         defer { X509_free(certificate) }
         return (
             Self.pem { PEM_write_bio_X509($0, certificate) },
@@ -62,8 +65,12 @@ package final class ThrowAwayAuthority {
             X509_get_subject_name(certificate), "CN", MBSTRING_FLAG, name, -1, -1, 0)
         X509_set_issuer_name(certificate, X509_get_subject_name(issuer ?? certificate))
         var isWhole = true
-        for (kind, text) in extensions {
-            let new = X509V3_EXT_conf_nid(nil, nil, kind, text)
+        var context = X509V3_CTX()
+        X509V3_set_ctx(&context, issuer ?? certificate, certificate, nil, nil, 0)
+        // Strict verifiers (RFC 5280) want both identifiers.
+        let identifiers = [(NID_subject_key_identifier, "hash"), (NID_authority_key_identifier, "keyid:always")]
+        for (kind, text) in extensions + identifiers {
+            let new = X509V3_EXT_conf_nid(nil, &context, kind, text)
             isWhole = isWhole && new != nil && X509_add_ext(certificate, new, -1) == 1
             X509_EXTENSION_free(new)
         }

@@ -141,9 +141,18 @@ package enum HandshakeRefusal: UInt8, Sendable, CustomStringConvertible {
 enum Proof {
     static let byteCount = HMACSHA256.byteCount
 
-    /// Of the word that a node was removed, which ends it: so not everyone may say it. Over that node's hello alone.
-    static func ofRemoval(key: [UInt8], hello: [UInt8]) -> [UInt8] {
-        Self.make(3, key: key, dialer: hello, acceptor: [])
+    /// The first version that understands a proof with `inUse`.
+    private static let inUseVersion: UInt16 = 7
+
+    /// A refusal with its proof, for those that can end the refused node; nil for the others. It covers that node's hello, whose
+    /// nonce is fresh.
+    static func proved(_ refusal: HandshakeRefusal, key: [UInt8], hello: [UInt8]) -> [UInt8]? {
+        let labels: [HandshakeRefusal: UInt8] = [.removed: 3, .inUse: 5]
+        return labels[refusal].map { [refusal.rawValue] + Self.make($0, key: key, dialer: hello, acceptor: []) }
+    }
+
+    static func isUnderstood(with refusal: HandshakeRefusal, by hello: Hello) -> Bool {
+        refusal != .inUse || hello.highestVersion >= Self.inUseVersion
     }
 
     /// That both ends have for this connection alone. Who changed a hello on its way has another one.

@@ -19,8 +19,6 @@ package final class Heartbeats: Sendable {
         package var beat: Beat
         /// Where it came from.
         package var source: SocketAddress?
-        /// Of the last beat taken, so that none counts twice or late.
-        fileprivate var number: UInt64
     }
 
     private typealias Told = (beat: Beat?, address: SocketAddress?, source: SocketAddress?)
@@ -32,6 +30,8 @@ package final class Heartbeats: Sendable {
         let heard = Mutex<[Arrival]>([])
         /// What to tell it, and where; also where its own beats come from, if that is elsewhere.
         let told = Mutex<Told>((nil, nil, nil))
+        /// The thread's alone.
+        let freshness = Mutex(BeatFreshness(challenge: .random(in: 0 ... .max)))
 
         init(_ node: NodeID) { self.node = node }
     }
@@ -44,6 +44,7 @@ package final class Heartbeats: Sendable {
     private let socket: Int32
     private let thread = JoinableThread()
     private let isStopping = Atomic<Bool>(false)
+    private let agreedVersion = Atomic<UInt16>(0)
     private let lastTurn = Atomic<UInt64>(0)
     /// Called on the thread, once, where the core has not ended a turn for `stall` while this thread ran: nobody else could say so.
     private let onStall: @Sendable () -> Void
@@ -94,6 +95,9 @@ package final class Heartbeats: Sendable {
 
     /// The core has just finished a turn.
     package func coreTurned(at instant: Instant) { self.lastTurn.store(instant.nanoseconds, ordering: .relaxed) }
+
+    /// The version that all nodes of the cluster speak.
+    package func agree(on version: UInt16) { self.agreedVersion.store(version, ordering: .relaxed) }
 
     package func reach(_ node: NodeID, at address: SocketAddress) {
         guard let slot = self.slot(node) else { return }
@@ -168,15 +172,8 @@ package final class Heartbeats: Sendable {
                 }
                 for at in slots.indices {
                     if let new = slots[at].told.withLockIfAvailable({ $0 }) { told[at] = new }
-                    guard let address = told[at].address else { continue }
-                    var beat = told[at].beat ?? Beat(run: self.local.history.last)
-                    beat.coreAge = now > turn ? now - turn : 0
-                    let sync = self.oldestSync()
-                    beat.syncAge = sync > 0 && now > sync ? now - sync : 0
-                    self.send(beat, number, to: slots[at].node, address, seal)
-                    if let source = told[at].source, source != address {
-                        self.send(beat, number, to: slots[at].node, source, seal)
-                    }
+                    let challenges = slots[at].freshness.withLock { $0.challenges }
+                    self.send(told[at], number, challenges, to: slots[at].node, seal)
                 }
                 nextSend = max(nextSend + self.interval, now)
             }
@@ -192,9 +189,13 @@ package final class Heartbeats: Sendable {
                     }
                 }
                 guard count > 0 else { break }
-                buffer.withUnsafeBytes {
+                let unproved = buffer.withUnsafeBytes {
                     self.receive(UnsafeRawBufferPointer(rebasing: $0[..<count]), from: source, slots, seal)
                 }
+                guard let (at, challenges) = unproved else { continue }
+                // Also to where it came from: the sender may have moved.
+                let from = Self.address(source)
+                self.send((told[at].beat, told[at].address ?? from, from), number, challenges, to: slots[at].node, seal)
             }
         }
     }
@@ -214,7 +215,15 @@ package final class Heartbeats: Sendable {
         }
     }
 
-    private func send(_ beat: Beat, _ number: UInt64, to node: NodeID, _ address: SocketAddress, _ seal: HMACSHA256) {
+    private func send(
+        _ told: Told, _ number: UInt64, _ challenges: BeatFreshness.Challenges, to node: NodeID, _ seal: HMACSHA256
+    ) {
+        guard let address = told.address else { return }
+        let (turn, sync) = (self.lastTurn.load(ordering: .relaxed), self.oldestSync())
+        let now = bootTime.nanoseconds
+        var beat = told.beat ?? Beat(run: self.local.history.last)
+        beat.coreAge = now > turn ? now - turn : 0
+        beat.syncAge = sync > 0 && now > sync ? now - sync : 0
         var out: [UInt8] = []
         out.reserveCapacity(256)
         out.append(littleEndian: Self.magic)
@@ -224,17 +233,23 @@ package final class Heartbeats: Sendable {
         out.append(littleEndian: node.rawValue)
         out.append(littleEndian: number)
         beat.encode(into: &out)
+        challenges.encode(into: &out)
         out.append(contentsOf: out.withUnsafeBytes { seal.code(of: $0) }[..<Self.proofBytes])
-        _ = address.withSockAddr { sendto(self.socket, out, out.count, Int32(MSG_DONTWAIT), $0, socklen_t($1)) }
+        func send(to address: SocketAddress) {
+            _ = address.withSockAddr { sendto(self.socket, out, out.count, Int32(MSG_DONTWAIT), $0, socklen_t($1)) }
+        }
+        send(to: address)
+        if let source = told.source, source != address { send(to: source) }
     }
 
+    /// - Returns: for a beat that does not prove that it is new, its sender's slot and what to answer with.
     private func receive(
         _ bytes: UnsafeRawBufferPointer, from source: sockaddr_storage, _ slots: [Slot], _ seal: HMACSHA256
-    ) {
-        guard bytes.count > Self.proofBytes else { return }
+    ) -> (slot: Int, answer: BeatFreshness.Challenges)? {
+        guard bytes.count > Self.proofBytes else { return nil }
         let body = UnsafeRawBufferPointer(rebasing: bytes.dropLast(Self.proofBytes))
         guard areEqualInConstantTime(seal.code(of: body)[..<Self.proofBytes], bytes.suffix(Self.proofBytes)) else {
-            return
+            return nil
         }
         var reader = ByteReader(body)
         guard (try? reader.read(UInt32.self)) == Self.magic, let high = try? reader.read(UInt64.self),
@@ -242,18 +257,27 @@ package final class Heartbeats: Sendable {
             let member = try? reader.member(), let to = try? reader.read(UInt32.self),
             to == self.local.member.node.rawValue, let number = try? reader.read(UInt64.self),
             let beat = try? Beat(&reader)
-        else { return }
-        guard let slot = slots.first(where: { $0.node == member.node }) else {
-            return self.note(member, at: source)
+        else { return nil }
+        guard let at = slots.firstIndex(where: { $0.node == member.node }) else {
+            self.note(member, at: source)
+            return nil
         }
-        let arrival = Arrival(at: bootTime, beat: beat, source: Self.address(source), number: number)
-        _ = slot.heard.withLockIfAvailable { heard in
-            if let at = heard.firstIndex(where: { $0.beat.run == beat.run }) {
-                guard number > heard[at].number else { return }
-                heard.remove(at: at)
+        let challenges = reader.remaining > 0 ? try? BeatFreshness.Challenges(&reader) : nil
+        let version = self.agreedVersion.load(ordering: .relaxed)
+        let verdict = slots[at].freshness.withLock {
+            $0.judge(beat.run, number: number, challenges, agreedVersion: version) { .random(in: 0 ... .max) }
+        }
+        switch verdict {
+        case .stale: break
+        case .unproved(let answer): return (at, answer)
+        case .fresh:
+            let arrival = Arrival(at: bootTime, beat: beat, source: Self.address(source))
+            _ = slots[at].heard.withLockIfAvailable { heard in
+                heard.removeAll { $0.beat.run == beat.run }
+                heard.append(arrival)
+                if heard.count > 2 { heard.removeFirst() }
             }
-            heard.append(arrival)
-            if heard.count > 2 { heard.removeFirst() }
         }
+        return nil
     }
 }

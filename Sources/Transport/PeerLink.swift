@@ -10,7 +10,7 @@ import Replication
 /// One connection to a peer: its handshake, then frames both ways.
 ///
 /// Handshake messages are u16 length, bytes. The dialler sends its hello; the acceptor answers with its own hello and its
-/// proof, or with a refusal (one byte of length 1, and a proof where the dialler was removed); the dialler with its proof. A
+/// proof, or with a refusal (one byte of length 1, and a proof where it can end the other node); the dialler with its proof. A
 /// probe ends at the acceptor's hello.
 final class PeerLink: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
@@ -185,26 +185,16 @@ final class PeerLink: ChannelInboundHandler {
                 self.dialled?.node, HandshakeRefusal(rawValue: bytes[0]) ?? .malformed, byPeer: true)
             return context.close(promise: nil)
         }
-        if let dialled = self.dialled, bytes.count == 1 + Proof.byteCount,
-            bytes[0] == HandshakeRefusal.removed.rawValue,
-            areEqualInConstantTime(
-                bytes[1...], Proof.ofRemoval(key: self.transport.local.key, hello: self.ownHello)[...])
-        {
-            self.outcome = .declined
-            context.close(promise: nil)
-            return self.transport.removed(by: dialled.node)
-        }
+        if let dialled = self.dialled, self.takeProvedRefusal(bytes, by: dialled.node, context) { return }
         let hello: Hello
         do { hello = try bytes.withUnsafeBytes { try Hello($0) } } catch { return self.refuse(.malformed, context) }
         if let refusal = self.transport.judge(hello) {
             self.transport.refused(hello.member.node, refusal, byPeer: false)
-            if refusal == .removed {
-                self.say(
-                    [refusal.rawValue] + Proof.ofRemoval(key: self.transport.local.key, hello: bytes), context)
-                return context.close(promise: nil)
-            }
+            let proved = Proof.proved(refusal, key: self.transport.local.key, hello: bytes)
             // Another process answers where the peer did: that one is as gone from there as if nobody listened.
-            return self.refuse(refusal, context, outcome: refusal == .inUse ? .refused : .declined)
+            return self.refuse(
+                refusal, context, outcome: refusal == .inUse ? .refused : .declined,
+                proved: Proof.isUnderstood(with: refusal, by: hello) ? proved : nil)
         }
         if let dialled = self.dialled, hello.member.node != dialled.node { return self.refuse(.misdirected, context) }
         self.peerHello = hello
@@ -231,6 +221,18 @@ final class PeerLink: ChannelInboundHandler {
         }
     }
 
+    /// False where the bytes are no refusal of this end's hello by a node with the cluster's key.
+    private func takeProvedRefusal(_ bytes: [UInt8], by node: NodeID, _ context: ChannelHandlerContext) -> Bool {
+        guard let refusal = bytes.first.flatMap(HandshakeRefusal.init),
+            let expected = Proof.proved(refusal, key: self.transport.local.key, hello: self.ownHello),
+            areEqualInConstantTime(bytes, expected)
+        else { return false }
+        self.outcome = .declined
+        context.close(promise: nil)
+        self.transport.refusedWithProof(by: node, refusal)
+        return true
+    }
+
     private func receiveProof(_ bytes: [UInt8], _ context: ChannelHandlerContext) {
         guard let hello = self.peerHello else { return context.close(promise: nil) }
         if bytes.count == 1 {
@@ -239,6 +241,7 @@ final class PeerLink: ChannelInboundHandler {
                 hello.member.node, HandshakeRefusal(rawValue: bytes[0]) ?? .malformed, byPeer: true)
             return context.close(promise: nil)
         }
+        if self.takeProvedRefusal(bytes, by: hello.member.node, context) { return }
         let isValid =
             self.isDialler
             ? Proof.isValid(
@@ -303,10 +306,11 @@ final class PeerLink: ChannelInboundHandler {
     }
 
     private func refuse(
-        _ reason: HandshakeRefusal, _ context: ChannelHandlerContext, outcome: PeerDialling.Outcome = .declined
+        _ reason: HandshakeRefusal, _ context: ChannelHandlerContext, outcome: PeerDialling.Outcome = .declined,
+        proved: [UInt8]? = nil
     ) {
         self.outcome = outcome
-        self.say([reason.rawValue], context)
+        self.say(proved ?? [reason.rawValue], context)
         context.close(promise: nil)
     }
 }

@@ -54,7 +54,7 @@ package protocol PeerTransportDelegate: AnyObject {
     func numberUse(_ member: MemberID, _ history: RunHistory) -> NumberUse
     /// What a peer's program has to know at least.
     var agreedVersion: UInt16 { get }
-    /// A peer does not let this process in, as another one has its number.
+    /// A peer that has the key does not let this process in, as another one has its number.
     func numberTaken(by node: NodeID)
     /// This node was removed from the cluster, as a peer says that has the key.
     func wasRemoved(saidBy node: NodeID)
@@ -418,8 +418,7 @@ package final class PeerTransport {
     func refused(_ node: NodeID?, _ reason: HandshakeRefusal, byPeer: Bool) {
         guard reason != .unclear else { return }
         let at = node.flatMap { self.index(of: $0) }
-        if reason == .inUse, let at, let node {
-            if byPeer { self.delegate?.numberTaken(by: node) }
+        if reason == .inUse, let at {
             // Who is back within milliseconds may come before the word that it was gone.
             let since = self.peers[at].inUseSince ?? bootTime
             self.peers[at].inUseSince = since
@@ -438,9 +437,15 @@ package final class PeerTransport {
             ])
     }
 
-    func removed(by node: NodeID) {
+    /// Only these reach the node: a refusal without a proof is logged, as anyone may have sent it.
+    func refusedWithProof(by node: NodeID, _ reason: HandshakeRefusal) {
         guard !self.isStopped else { return }
-        self.delegate?.wasRemoved(saidBy: node)
+        if reason == .removed {
+            self.delegate?.wasRemoved(saidBy: node)
+        } else {
+            self.delegate?.numberTaken(by: node)
+            self.refused(node, reason, byPeer: true)
+        }
     }
 
     /// The link's connection ended, which had been established.

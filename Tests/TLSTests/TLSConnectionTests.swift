@@ -117,6 +117,18 @@ import Testing
         #expect(self.refusal(of: try pair((directory + "/client.pem", directory + "/client.key"))) == "")
     }
 
+    @Test func aCertificateDoesNotStandInForTheSecret() throws {
+        let (certificates, secret) = (try Certificates(), [UInt8](repeating: 1, count: 32))
+        let dialled = Pair(
+            client: TLSConnection(.secret(isServer: false), secret: secret),
+            server: TLSConnection(try certificates.server()))
+        #expect(self.refusal(of: dialled) != "" && !dialled.client.isReady)
+        let accepted = Pair(
+            client: TLSConnection(try .client(trusting: [certificates.authority])),
+            server: TLSConnection(.secret(isServer: true), secret: secret))
+        #expect(self.refusal(of: accepted) != "" && !accepted.server.isReady)
+    }
+
     @Test func aSecretInCommonIsEnough() throws {
         func pair(_ one: UInt8, _ other: UInt8) -> Pair {
             Pair(

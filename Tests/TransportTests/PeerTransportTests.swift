@@ -238,6 +238,23 @@ struct PeerTransportTests {
         }
     }
 
+    @Test("that its number is in use counts only with a proof of the key", arguments: [true, false], [true, false])
+    func inUse(hasKey: Bool, isRefusedByDialler: Bool) async throws {
+        let key = hasKey ? Self.key : [UInt8](repeating: 8, count: 32)
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let loop = group.next()
+        let one = Node(loop, Self.local(1), peers: [Self.address(2, port: 1)])
+        let two = Node(loop, Self.local(2, key: key), peers: [Self.address(1, port: try await one.listen())])
+        let (refuser, refused) = isRefusedByDialler ? (two, one) : (one, two)
+        try await refuser.on { $0.recorder.inUse = [NodeID(1): .none, NodeID(2): .none] }
+        try await two.start()
+        // Said after half a second of refusals.
+        try await refuser.eventually("the refusals") { $0.log.contains(HandshakeRefusal.inUse.description) }
+        #expect(try await refused.on { $0.recorder.takenBy.isEmpty } == !hasKey)
+        for node in [two, one] { try await node.stop() }
+        try await group.shutdownGracefully()
+    }
+
     @Test("a program whose versions do not meet ours is refused")
     func versions() throws {
         var hello = Hello(
