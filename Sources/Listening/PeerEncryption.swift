@@ -19,7 +19,7 @@ package enum PeerEncryption: String, Sendable, CaseIterable {
 }
 
 extension SocketAddress {
-    fileprivate var isLoopback: Bool {
+    package var isLoopback: Bool {
         switch self {
         case .v4: self.ipAddress?.hasPrefix("127.") ?? false
         case .v6: ["::1", "::ffff:127.0.0.1"].contains(self.ipAddress)

@@ -1,3 +1,4 @@
+import ByteText
 import Catalog
 import Glibc
 import Logging
@@ -26,7 +27,8 @@ struct LineLogHandler: LogHandler {
         } else {
             line = "\(time) \(event.level) \(event.message)"
             for (key, value) in all { line += " \(key)=\(value)" }
-            line += "\n"
+            // Clients choose some of the values.
+            line = line.escapedForTerminal() + "\n"
         }
         LogWriter.standardError.write(line)
     }

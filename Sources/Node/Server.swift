@@ -56,13 +56,7 @@ package final class Server: Sendable {
         let isJSON = configuration.logFormat == "json"
         var logger = Logger(label: "kintsugi") { _ in LineLogHandler(logLevel: level, isJSON: isJSON) }
         logger[metadataKey: "node"] = "\(configuration.node)"
-        if configuration.password == nil, !Self.isLoopback(configuration.redisHost) {
-            throw ServerError(
-                code: 78,
-                message:
-                    "redis.listen is \(configuration.redisHost), which others reach, and no password is set: set one with --password-file, or listen on 127.0.0.1."
-            )
-        }
+        if let error = Self.unprotectedListener(configuration) { throw error }
 
         logger.notice(
             "kintsugi starts",
@@ -135,10 +129,6 @@ package final class Server: Sendable {
         } catch {
             throw unusable ?? ServerError(code: 73, message: error.description)
         }
-    }
-
-    private static func isLoopback(_ host: String) -> Bool {
-        host.hasPrefix("127.") || host == "localhost" || host == "::1"
     }
 
     private func serve(

@@ -18,7 +18,9 @@ package struct ServerConfiguration: Sendable {
     package var peerPort: Int
     /// Where servers of other protocols listen, by their names (`Server.protocols`).
     package var listeners: [String: (host: String, port: Int)]
-    /// What the space `default` holds in the place of a cache: a program's own state. No Redis clients are served then.
+    /// In lower case. Hosts under it name a bucket of S3.
+    package var s3Domain: String?
+    /// What the space `default` holds in the place of a cache: a program's own state. No clients are served then.
     package var makeMachine: (@Sendable () -> any StateMachine)?
     /// Of the default user; nil: clients on loopback only.
     package var password: String?

@@ -18,6 +18,7 @@ extension Runtime {
         var s3 = S3ServerOptions(
             node: parts.identity.node.rawValue, run: parts.identity.run, clusterSecret: parts.nodes.key)
         s3.tls = parts.configuration.tls
+        s3.domain = parts.configuration.s3Domain
         return [
             PostgresSpaces(
                 loop: loop, serverLoop: parts.serverLoop, views: self.databaseViews, node: parts.identity.node,
@@ -31,8 +32,9 @@ extension Runtime {
 
     var chunks: ChunkStore { self.servers.lazy.compactMap { $0 as? ChunkStore }.first! }
 
-    /// Opens their ports.
+    /// Opens their ports. A program that embeds a node has no clients but itself.
     func listenForSpaces() -> EventLoopFuture<Void> {
+        guard self.configuration.makeMachine == nil else { return self.loop.makeSucceededVoidFuture() }
         let opened = self.servers.map { server -> EventLoopFuture<Void> in
             let promise = self.loop.makePromise(of: Void.self)
             let (host, port) = self.configuration.listeners[server.name] ?? ("127.0.0.1", 0)

@@ -89,7 +89,12 @@ final class RedisConnection: ChannelInboundHandler {
     var version = 2
     var name: [UInt8] = []
     var library: (name: [UInt8], version: [UInt8]) = ([], [])
-    var isAuthenticated: Bool
+    var isAuthenticated: Bool {
+        didSet { if self.isAuthenticated != oldValue { self.limitLogin() } }
+    }
+    /// While it has yet to authenticate: what ends the connection, and the bytes of its requests so far.
+    private var loginDeadline: Scheduled<Void>?
+    private var bytesBeforeLogin = 0
     var replyMode = ReplyMode.on
     var noEvict = false
     /// That SELECT named: its group.
@@ -180,6 +185,31 @@ final class RedisConnection: ChannelInboundHandler {
             self.write(Array("-ERR max number of clients reached\r\n".utf8))
             self.closeAfterReplies()
         }
+        self.limitLogin()
+    }
+
+    private func limitLogin() {
+        self.loginDeadline?.cancel()
+        (self.loginDeadline, self.bytesBeforeLogin) = (nil, 0)
+        guard !self.isAuthenticated, let context = self.context else { return }
+        let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
+        self.loginDeadline = context.eventLoop.scheduleTask(in: self.server.options.loginTimeout) {
+            bound.value.cutOff()
+        }
+    }
+
+    /// The next request. One that is not whole yet counts against the limit before login too.
+    private func parse(_ bytes: UnsafeRawBufferPointer, from start: Int) -> RESPParser.Outcome {
+        let outcome = self.parser.parse(bytes, from: start, isTrusted: self.isAuthenticated)
+        guard !self.isAuthenticated else { return outcome }
+        var pending = 0
+        switch outcome {
+        case .command(let end), .nothing(let end): self.bytesBeforeLogin += end - start
+        case .incomplete: pending = bytes.count - start
+        case .failed: return outcome
+        }
+        guard self.bytesBeforeLogin + pending > self.server.options.maxBytesBeforeLogin else { return outcome }
+        return .failed("Protocol error: too many bytes before authentication")
     }
 
     static func text(_ address: SocketAddress?) -> String {
@@ -230,6 +260,8 @@ final class RedisConnection: ChannelInboundHandler {
     func channelInactive(context: ChannelHandlerContext) {
         self.isClosing = true
         (self.context, self.writer) = (nil, nil)
+        self.loginDeadline?.cancel()
+        self.loginDeadline = nil
         self.forget()
         self.noteAsked(-self.asked.count, bytes: -self.asked.bytes)
         self.server.closed(self)
@@ -297,7 +329,7 @@ final class RedisConnection: ChannelInboundHandler {
         var consumed = 0
         input.withUnsafeReadableBytes { bytes in
             while !self.isClosing, !self.shouldPause {
-                switch self.parser.parse(bytes, from: consumed, isTrusted: self.isAuthenticated) {
+                switch self.parse(bytes, from: consumed) {
                 case .command(let end):
                     consumed = end
                     self.command(bytes)

@@ -20,6 +20,9 @@ package struct RedisServerOptions: Sendable {
     package var clientsLimit: Int
     /// So long a request waits until the node takes it in.
     package var requestTimeout = TimeAmount.seconds(5)
+    /// How long a client has for its password, and how many bytes it may send until then.
+    package var loginTimeout = TimeAmount.seconds(60)
+    package var maxBytesBeforeLogin = 64 << 10
     /// No longer than this for a node that starts: its client may know another one.
     package var patienceAtStart = TimeAmount.milliseconds(750)
     /// What the node takes of requests at once, and their bytes.

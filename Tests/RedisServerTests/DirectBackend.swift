@@ -222,7 +222,7 @@ final class TestServer: Sendable {
         clientsLimit: Int = 1 << 30, requestTimeout: TimeAmount = .seconds(5),
         patienceAtStart: TimeAmount = .seconds(5),
         maxRequestBytes: Int = 64 << 20, isDeferred: Bool = false,
-        spaces: [UInt32] = []
+        spaces: [UInt32] = [], loginTimeout: TimeAmount = .seconds(60)
     ) throws {
         let loop = self.group.next()
         let parts = try loop.submit {
@@ -231,6 +231,7 @@ final class TestServer: Sendable {
                 outputLimit: outputLimit, clientsLimit: clientsLimit)
             options.requestTimeout = requestTimeout
             options.patienceAtStart = patienceAtStart
+            options.loginTimeout = loginTimeout
             options.maxRequestBytes = maxRequestBytes
             let server = RedisServer(
                 loop: loop, options: options, logger: Logger(label: "test", factory: { _ in SwiftLogNoOpLogHandler() }))

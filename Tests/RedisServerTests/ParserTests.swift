@@ -1,3 +1,4 @@
+import Fuzzing
 import Replication
 import Testing
 
@@ -5,7 +6,7 @@ import Testing
 
 @Suite struct ParserTests {
     /// All commands in the input, parsed as it arrives in parts; nil after a protocol error.
-    private static func commands(_ input: [UInt8], parts: [Int]) -> [[[UInt8]]]? {
+    fileprivate static func commands(_ input: [UInt8], parts: [Int]) -> [[[UInt8]]]? {
         var parser = RESPParser()
         var commands: [[[UInt8]]] = []
         var consumed = 0
@@ -97,5 +98,23 @@ import Testing
         #expect(outcome("*1\r\n$16385\r\n") == .failed("Protocol error: unauthenticated bulk length"))
         #expect(outcome("*1\r\n$16384\r\n") == .incomplete)
         Array("*11\r\n".utf8).withUnsafeBytes { #expect(parser.parse($0, from: 0) == .incomplete) }
+    }
+}
+
+@Suite struct RESPFuzzTests {
+    private static let requests = [
+        "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$7\r\nvalue\r\n\r\n", "*0\r\n*-1\r\n*1\r\n$0\r\n\r\n", "PING\r\n\r\n",
+        "SET \"a\\x41\\n\" 'b\\'c' d\n", "*1048576\r\n$536870912\r\n",
+    ].map { Array($0.utf8) }
+
+    @Test func inputGivesTheSameCommandsWhereverItIsCut() {
+        for var fuzzer in FuzzInputs("RESP", quick: 10_000) {
+            let input = fuzzer.damage(
+                fuzzer.pick(Self.requests) + fuzzer.pick(Self.requests), marks: Array("*$\r\n\0\"'\\-9 ".utf8))
+            let cuts = (0..<fuzzer.below(5)).map { _ in fuzzer.below(input.count + 1) }.sorted()
+            #expect(
+                ParserTests.commands(input, parts: cuts) == ParserTests.commands(input, parts: []),
+                "seed \(fuzzer.seed)")
+        }
     }
 }
