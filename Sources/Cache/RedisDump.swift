@@ -2,7 +2,7 @@
 struct RedisDump {
     /// Of RDB files, as in Redis 7.0.
     static let version: UInt16 = 10
-    /// The newest that is read: Redis 7.2's, and Valkey's.
+    /// The newest that RESTORE takes: Redis 7.2's, and Valkey 8's.
     static let newestVersion: UInt16 = 11
     /// What stands before a library.
     static let function: UInt8 = 245

@@ -24,6 +24,13 @@ extension RedisFile.Value {
     /// Gives the commands that make the key where there is none. Each may be done again, also after those that follow it, and
     /// changes nothing then: so they may be sent anew where nobody knows what became of them.
     package func forEachCommand(_ body: ([[UInt8]]) throws -> Void) throws {
+        guard self.omitted.isEmpty else {
+            let kept = zip([-1] + self.omitted, self.omitted + [self.bytes.count]).flatMap { self.bytes[$0 + 1..<$1] }
+            return try kept.withUnsafeBytes {
+                try Self(database: self.database, key: self.key, expiry: self.expiry, kind: self.kind, bytes: $0)
+                    .forEachCommand(body)
+            }
+        }
         var reader = RedisDump.Reader(value: self.bytes)
         if self.isAtOnce {
             var dump = RedisDump()

@@ -1,4 +1,4 @@
-/// A file as Redis or Valkey writes it (`dump.rdb`), version 1 to 11, or this (`RedisFileWriter`).
+/// A file as Redis or Valkey writes it (`dump.rdb`), up to Redis 8.8 and Valkey 9, or this (`RedisFileWriter`).
 package struct RedisFile {
     private let bytes: UnsafeRawBufferPointer
 
@@ -24,19 +24,32 @@ package struct RedisFile {
         package var expiry: UInt64?
         let kind: RedisKind
         let bytes: UnsafeRawBufferPointer
+        /// Offsets of the bytes that a newer form has and `kind` has not, ascending.
+        var omitted: [Int] = []
     }
+
+    /// The two projects have numbered their versions and types separately since version 11.
+    enum Origin: String, CaseIterable {
+        case redis = "REDIS"
+        case valkey = "VALKEY"
+
+        var newestVersion: Int64 { self == .redis ? 14 : 80 }
+    }
+
+    private var origin: Origin? { Origin.allCases.first { self.bytes.starts(with: $0.rawValue.utf8) } }
 
     /// - Parameter bytes: of the whole file; they have to stay as long as this is used.
     package init(_ bytes: UnsafeRawBufferPointer) { self.bytes = bytes }
 
     /// Whether it is whole, by its own checksum. Redis writes none where it was told so (`rdbchecksum no`).
     package func check() throws(Malformed) {
-        guard self.bytes.count >= 9, self.bytes.starts(with: "REDIS".utf8),
-            let version = integer(UnsafeRawBufferPointer(rebasing: self.bytes[5..<9].drop { $0 == 0x30 })), version > 0
+        guard self.bytes.count >= 9, let origin = self.origin,
+            case let digits = self.bytes[origin.rawValue.utf8.count..<9].drop(while: { $0 == 0x30 }), !digits.isEmpty,
+            let version = integer(UnsafeRawBufferPointer(rebasing: digits)), version > 0
         else { throw Malformed(description: "it is no file of Redis's") }
-        guard version <= Int64(RedisDump.newestVersion) else {
+        guard version <= origin.newestVersion else {
             throw Malformed(
-                description: "it is of version \(version), and the newest that is read is \(RedisDump.newestVersion)")
+                description: "it is of version \(version), and the newest that is read is \(origin.newestVersion)")
         }
         guard version >= 5 else { return }
         let end = self.bytes.count - 8
@@ -84,24 +97,46 @@ package struct RedisFile {
                 guard reader.length() != nil else { throw damaged }
             case 249:
                 guard reader.byte() != nil else { throw damaged }
+            case 247:  // A module's own settings. Redis 8 comes with modules that write them into every file.
+                guard reader.skipModuleData() else { throw damaged }
+            case 242, 243, 246:
+                throw Malformed(description: "it has \(Self.lackingSection(mark, self.origin)), which Kintsugi lacks")
             default:
                 guard let key = reader.string() else { throw damaged }
-                let name = String(decoding: key.prefix(100), as: UTF8.self)
-                guard let kind = RedisKind(rawValue: mark) else {
-                    throw Malformed(
-                        description: "'\(name)' is of a kind (\(mark)) that is not known here, such as a module's")
-                }
-                let start = reader.offset
-                let length = kind == .string ? reader.skipString() : reader.skip(kind) ? 0 : nil
-                guard let length else { throw Malformed(description: "the value of '\(name)' is damaged") }
-                guard length <= Text.maxStringBytes else {
-                    throw Malformed(description: "'\(name)' is longer than a value may be here: 32 MiB")
-                }
-                let value = UnsafeRawBufferPointer(rebasing: self.bytes[9 + start..<9 + reader.offset])
-                try body(.value(Value(database: database, key: key, expiry: expiry, kind: kind, bytes: value)))
+                var value = try self.value(ofType: mark, key: key, &reader)
+                (value.database, value.expiry) = (database, expiry)
+                try body(.value(value))
                 expiry = nil
             }
         }
+    }
+
+    private func value(ofType type: UInt8, key: [UInt8], _ reader: inout RedisDump.Reader) throws(Malformed) -> Value {
+        let name = String(decoding: key.prefix(100), as: UTF8.self)
+        let damaged = Malformed(description: "the value of '\(name)' is damaged")
+        func lacking(_ what: String) -> Malformed {
+            Malformed(description: "'\(name)' is \(what), which Kintsugi lacks")
+        }
+        let start = reader.offset
+        func bytes(to end: Int) -> UnsafeRawBufferPointer {
+            UnsafeRawBufferPointer(rebasing: self.bytes[9 + start..<9 + end])
+        }
+        if self.origin == .redis, type == 26 || type == 27 {
+            switch reader.streamOfRedis8(hasReleasedEntries: type == 27) {
+            case .damaged: throw damaged
+            case .lacking(let what): throw lacking(what)
+            case .plain(let end, let omitted):
+                return Value(
+                    database: 0, key: key, kind: .newestStream, bytes: bytes(to: end),
+                    omitted: omitted.map { $0 - start })
+            }
+        }
+        guard let kind = RedisKind(rawValue: type) else { throw lacking(Self.lackingType(type, self.origin, &reader)) }
+        guard let length = kind == .string ? reader.skipString() : reader.skip(kind) ? 0 : nil else { throw damaged }
+        guard length <= Text.maxStringBytes else {
+            throw Malformed(description: "'\(name)' is longer than a value may be here: 32 MiB")
+        }
+        return Value(database: 0, key: key, kind: kind, bytes: bytes(to: reader.offset))
     }
 }
 

@@ -150,7 +150,12 @@ struct RedisStreamTail {
 
 extension RedisDump.Reader {
     /// Gives each entry with its fields and values, in the order of their IDs. Nil where the bytes are something else.
-    mutating func stream(_ kind: RedisKind, _ body: (StreamID, [[UInt8]]) -> Void) -> RedisStreamTail? {
+    /// - Parameter afterGroup: reads what a newer form has after each consumer group, and judges whether all its pending entries are
+    ///   some consumer's.
+    mutating func stream(
+        _ kind: RedisKind, afterGroup: (inout Self, _ areOwned: Bool) -> Bool = { $1 },
+        _ body: (StreamID, [[UInt8]]) -> Void
+    ) -> RedisStreamTail? {
         guard let nodes = self.length() else { return nil }
         var (last, count) = (StreamID.zero, 0)
         for _ in 0..<nodes {
@@ -166,10 +171,12 @@ extension RedisDump.Reader {
                 body(id, fields)
             }
         }
-        return self.streamTail(kind, last, count)
+        return self.streamTail(kind, last, count, afterGroup)
     }
 
-    private mutating func streamTail(_ kind: RedisKind, _ last: StreamID, _ count: Int) -> RedisStreamTail? {
+    private mutating func streamTail(
+        _ kind: RedisKind, _ last: StreamID, _ count: Int, _ afterGroup: (inout Self, Bool) -> Bool
+    ) -> RedisStreamTail? {
         var tail = RedisStreamTail()
         guard self.length() == count, let top = self.id(), top >= last else { return nil }
         (tail.head.last, tail.head.added) = (top, Int64(count))
@@ -182,13 +189,13 @@ extension RedisDump.Reader {
         }
         guard let groups = self.length() else { return nil }
         for _ in 0..<groups {
-            guard let group = self.streamGroup(kind) else { return nil }
+            guard let (group, areOwned) = self.streamGroup(kind), afterGroup(&self, areOwned) else { return nil }
             tail.groups.append(group)
         }
         return tail
     }
 
-    private mutating func streamGroup(_ kind: RedisKind) -> RedisStreamTail.Group? {
+    private mutating func streamGroup(_ kind: RedisKind) -> (RedisStreamTail.Group, areOwned: Bool)? {
         guard let name = self.string(), let last = self.id() else { return nil }
         var group = RedisStreamTail.Group(name: name, last: last)
         if kind != .oldestStream {
@@ -215,8 +222,7 @@ extension RedisDump.Reader {
             }
             group.consumers.append(consumer)
         }
-        // Each is somebody's.
-        return pending.isEmpty ? group : nil
+        return (group, pending.isEmpty)
     }
 
     private mutating func rawID() -> StreamID? {

@@ -5,7 +5,7 @@ import Testing
 
 /// Files that somebody hands in may have anything in them.
 @Suite struct DamagedFileTests {
-    private static func file() throws -> [UInt8] {
+    static func file() throws -> [UInt8] {
         let machine = CacheMachine.small()
         let numbers = (0..<300).map { "\($0)" }
         let lines = [
@@ -21,8 +21,7 @@ import Testing
     }
 
     /// How many keys went in; nil where the file was refused.
-    private static func load(_ file: [UInt8]) -> Int? {
-        let machine = CacheMachine.small()
+    static func load(_ file: [UInt8], into machine: CacheMachine = .small()) -> Int? {
         var index: LogIndex = 0
         return try? file.withUnsafeBytes { bytes in
             let file = RedisFile(bytes)
