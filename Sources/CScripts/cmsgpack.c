@@ -4,51 +4,51 @@
 
 /// The library `cmsgpack`: MessagePack (msgpack.org), in the choices that Redis's makes.
 
-enum { DEEPEST = 16 };
+enum { DEEPEST = 16, VALUE_WORK = 50 };
 
 // MARK: Packing
 
 /// A mark, then the number's low `size` bytes, the highest first.
-static void put(buffer *out, uint8_t mark, uint64_t value, int size) {
+static void put(lua_State *L, uint8_t mark, uint64_t value, int size) {
     uint8_t bytes[9] = {mark};
     for (int i = 0; i < size; i++) bytes[1 + i] = (uint8_t)(value >> 8 * (size - 1 - i));
-    buffer_put(out, bytes, (size_t)size + 1);
+    scratch_put(L, bytes, (size_t)size + 1);
 }
 
-static void put_integer(buffer *out, int64_t value) {
+static void put_integer(lua_State *L, int64_t value) {
     if (value >= 0) {
-        if (value <= 127) put(out, (uint8_t)value, 0, 0);
-        else if (value <= UINT8_MAX) put(out, 0xcc, (uint64_t)value, 1);
-        else if (value <= UINT16_MAX) put(out, 0xcd, (uint64_t)value, 2);
-        else if (value <= UINT32_MAX) put(out, 0xce, (uint64_t)value, 4);
-        else put(out, 0xcf, (uint64_t)value, 8);
+        if (value <= 127) put(L, (uint8_t)value, 0, 0);
+        else if (value <= UINT8_MAX) put(L, 0xcc, (uint64_t)value, 1);
+        else if (value <= UINT16_MAX) put(L, 0xcd, (uint64_t)value, 2);
+        else if (value <= UINT32_MAX) put(L, 0xce, (uint64_t)value, 4);
+        else put(L, 0xcf, (uint64_t)value, 8);
     } else {
-        if (value >= -32) put(out, (uint8_t)value, 0, 0);
-        else if (value >= INT8_MIN) put(out, 0xd0, (uint64_t)value, 1);
-        else if (value >= INT16_MIN) put(out, 0xd1, (uint64_t)value, 2);
-        else if (value >= INT32_MIN) put(out, 0xd2, (uint64_t)value, 4);
-        else put(out, 0xd3, (uint64_t)value, 8);
+        if (value >= -32) put(L, (uint8_t)value, 0, 0);
+        else if (value >= INT8_MIN) put(L, 0xd0, (uint64_t)value, 1);
+        else if (value >= INT16_MIN) put(L, 0xd1, (uint64_t)value, 2);
+        else if (value >= INT32_MIN) put(L, 0xd2, (uint64_t)value, 4);
+        else put(L, 0xd3, (uint64_t)value, 8);
     }
 }
 
-static void put_number(buffer *out, double value) {
-    if (value == floor(value) && fabs(value) < 9223372036854775808.0) return put_integer(out, (int64_t)value);
+static void put_number(lua_State *L, double value) {
+    if (value == floor(value) && fabs(value) < 9223372036854775808.0) return put_integer(L, (int64_t)value);
     float narrow = (float)value;
     if ((double)narrow == value) {
         uint32_t bits;
         memcpy(&bits, &narrow, 4);
-        put(out, 0xca, bits, 4);
+        put(L, 0xca, bits, 4);
     } else {
         uint64_t bits;
         memcpy(&bits, &value, 8);
-        put(out, 0xcb, bits, 8);
+        put(L, 0xcb, bits, 8);
     }
 }
 
-static void put_head(buffer *out, size_t count, uint8_t small, size_t limit, uint8_t two, uint8_t four) {
-    if (count <= limit) put(out, (uint8_t)(small | count), 0, 0);
-    else if (count <= UINT16_MAX) put(out, two, count, 2);
-    else put(out, four, count, 4);
+static void put_head(lua_State *L, size_t count, uint8_t small, size_t limit, uint8_t two, uint8_t four) {
+    if (count <= limit) put(L, (uint8_t)(small | count), 0, 0);
+    else if (count <= UINT16_MAX) put(L, two, count, 2);
+    else put(L, four, count, 4);
 }
 
 /// Whether the table on top has the keys 1 to n and no others.
@@ -73,42 +73,43 @@ static int is_array(lua_State *L, size_t *count) {
 }
 
 /// Takes it from the stack.
-static void pack_value(lua_State *L, buffer *out, int depth) {
+static void pack_value(lua_State *L, int depth) {
     size_t count = 0;
     luaL_checkstack(L, 5, "in function pack");
+    charge(VALUE_WORK);
     // Tables may hold themselves: below some depth there are none.
     int type = lua_type(L, -1);
     switch (type == LUA_TTABLE && depth >= DEEPEST ? LUA_TNIL : type) {
     case LUA_TSTRING: {
         const char *text = lua_tolstring(L, -1, &count);
-        if (count <= 31) put(out, (uint8_t)(0xa0 | count), 0, 0);
-        else if (count <= UINT8_MAX) put(out, 0xd9, count, 1);
-        else put_head(out, count, 0, 0, 0xda, 0xdb);
-        buffer_put(out, text, count);
+        if (count <= 31) put(L, (uint8_t)(0xa0 | count), 0, 0);
+        else if (count <= UINT8_MAX) put(L, 0xd9, count, 1);
+        else put_head(L, count, 0, 0, 0xda, 0xdb);
+        scratch_put(L, text, count);
         break;
     }
-    case LUA_TBOOLEAN: put(out, lua_toboolean(L, -1) ? 0xc3 : 0xc2, 0, 0); break;
-    case LUA_TNUMBER: put_number(out, lua_tonumber(L, -1)); break;
+    case LUA_TBOOLEAN: put(L, lua_toboolean(L, -1) ? 0xc3 : 0xc2, 0, 0); break;
+    case LUA_TNUMBER: put_number(L, lua_tonumber(L, -1)); break;
     case LUA_TTABLE:
         if (is_array(L, &count)) {
-            put_head(out, count, 0x90, 15, 0xdc, 0xdd);
+            put_head(L, count, 0x90, 15, 0xdc, 0xdd);
             for (size_t i = 1; i <= count; i++) {
                 lua_rawgeti(L, -1, (int)i);
-                pack_value(L, out, depth + 1);
+                pack_value(L, depth + 1);
             }
         } else {
             count = 0;
             for (lua_pushnil(L); lua_next(L, -2); lua_pop(L, 1)) count++;
-            put_head(out, count, 0x80, 15, 0xde, 0xdf);
+            put_head(L, count, 0x80, 15, 0xde, 0xdf);
             lua_pushnil(L);
             while (lua_next(L, -2)) {
                 lua_pushvalue(L, -2);
-                pack_value(L, out, depth + 1);
-                pack_value(L, out, depth + 1);
+                pack_value(L, depth + 1);
+                pack_value(L, depth + 1);
             }
         }
         break;
-    default: put(out, 0xc0, 0, 0);
+    default: put(L, 0xc0, 0, 0);
     }
     lua_pop(L, 1);
 }
@@ -116,13 +117,12 @@ static void pack_value(lua_State *L, buffer *out, int depth) {
 static int pack(lua_State *L) {
     int count = lua_gettop(L);
     if (count == 0) return luaL_argerror(L, 0, "MessagePack pack needs input.");
-    buffer out = {0};
+    scratch_begin();
     for (int i = 1; i <= count; i++) {
         lua_pushvalue(L, i);
-        pack_value(L, &out, 0);
+        pack_value(L, 0);
     }
-    lua_pushlstring(L, (const char *)out.bytes, out.count);
-    buffer_free(&out);
+    scratch_push(L);
     return 1;
 }
 
@@ -175,6 +175,7 @@ static void unpack_map(lua_State *L, reader *in, uint64_t count) {
 static void unpack_value(lua_State *L, reader *in) {
     // Deep nesting ends here, in an error.
     luaL_checkstack(L, 20, "too many return values at once; use unpack_one or unpack_limit instead.");
+    charge(VALUE_WORK);
     uint8_t mark = *take(L, in, 1);
     if (mark <= 0x7f) return lua_pushnumber(L, mark);
     if (mark >= 0xe0) return lua_pushnumber(L, (int8_t)mark);

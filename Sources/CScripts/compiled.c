@@ -8,7 +8,7 @@ typedef struct {
     buffer text;
     buffer image;
     int is_library;
-    int is_sealed;
+    kintsugi_script_rules rules;
     int64_t work;
     /// By `uses`, when it was wanted last. 0: the place is free.
     uint64_t used;
@@ -19,7 +19,7 @@ static uint64_t uses;
 
 static int is_of(const compiled *one, const kintsugi_script *script) {
     return one->used > 0 && one->text.count == script->text_size && one->is_library == script->is_library
-           && one->is_sealed == script->is_sealed && memcmp(one->text.bytes, script->input.bytes, script->text_size) == 0;
+           && one->rules == script->rules && memcmp(one->text.bytes, script->input.bytes, script->text_size) == 0;
 }
 
 int begin_compiled(kintsugi_script *script) {
@@ -43,7 +43,7 @@ void keep_compiled(const kintsugi_script *script, int64_t work) {
     }
     buffer_free(&place->text);
     buffer_free(&place->image);
-    *place = (compiled){.is_library = script->is_library, .is_sealed = script->is_sealed, .work = work, .used = ++uses};
+    *place = (compiled){.is_library = script->is_library, .rules = script->rules, .work = work, .used = ++uses};
     buffer_put(&place->text, script->input.bytes, script->text_size);
     buffer_put(&place->image, ARENA_BASE, arena_used());
 }

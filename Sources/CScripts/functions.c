@@ -101,6 +101,10 @@ static int register_function(lua_State *L) {
         return fail(L, "ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character "
                        "long", 1);
     }
+    if (script->rules >= KINTSUGI_SCRIPT_PORTABLE
+        && script->output.count + f.name_size + f.description_size > KINTSUGI_SCRIPT_MOST_REPLY_BYTES) {
+        return fail(L, "ERR the names and descriptions of a library's functions may have 16 MiB in all", 1);
+    }
     lua_getfield(L, LUA_REGISTRYINDEX, "functions");
     lua_getfield(L, -1, f.name);
     if (!lua_isnil(L, -1)) return fail(L, "ERR Function already exists in the library", 1);
@@ -152,10 +156,12 @@ void run_library(lua_State *L) {
     int is_failed = lua_pcall(L, 0, 0, 0) != 0;
     script->is_loading = 0;
     if (is_failed) {
+        int is_table = lua_istable(L, -1);
+        if (is_table) lua_getfield(L, -1, "err");
         buffer text = {0};
         size_t size = 0;
         buffer_text(&text, "ERR Error registering functions: ");
-        if (lua_istable(L, -1)) lua_getfield(L, -1, "err"); else buffer_text(&text, "ERR ");
+        if (!is_table) buffer_text(&text, "ERR ");
         const char *message = lua_tolstring(L, -1, &size);
         buffer_put(&text, message, message ? size : 0);
         script->output.count = 0;

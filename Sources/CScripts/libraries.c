@@ -2,6 +2,7 @@
 #include <math.h>
 #include <stdio.h>
 
+#include "arena.h"
 #include "script.h"
 // Wants Lua's types before it.
 #include <lua5.1/lua-cjson.h>
@@ -37,6 +38,11 @@ static int call(lua_State *L, int raises) {
             return fail(L, "ERR Lua redis lib command arguments must be strings or integers", raises);
         }
         if (size > UINT32_MAX) return fail(L, "ERR Invalid argument", raises);
+        // One string may be given thousands of times.
+        if (script->rules >= KINTSUGI_SCRIPT_PORTABLE && script->output.count + size > ARENA_BYTES) {
+            return fail(L, "ERR the arguments of a script's command may have 64 MiB in all", raises);
+        }
+        charge((int64_t)size / 4);
         uint32_t length = (uint32_t)size;
         buffer_put(&script->output, &length, 4);
         buffer_put(&script->output, word, size);
@@ -60,6 +66,7 @@ static int redis_sha1hex(lua_State *L) {
     if (lua_gettop(L) != 1) return fail(L, "ERR wrong number of arguments", 1);
     size_t size;
     const char *text = lua_tolstring(L, 1, &size);
+    charge(text ? (int64_t)size : 0);
     script->output.count = 0;
     buffer_put(&script->output, text, text ? size : 0);
     leave(KINTSUGI_SCRIPT_SHA1);

@@ -123,7 +123,10 @@ void push_reply(lua_State *L, const buffer *reply, int version) {
 
 // MARK: From Lua to the client
 
-enum { DEEPEST = 100 };
+enum { DEEPEST = 100, VALUE_WORK = 100, VISIT_WORK = 10 };
+
+/// Tables that hold each other, or one table many times, make a reply without an end.
+static int is_full(const buffer *out) { return out->count > KINTSUGI_SCRIPT_MOST_REPLY_BYTES; }
 
 static void put_line(buffer *out, char kind, const char *text, size_t count) {
     buffer_put(out, &kind, 1);
@@ -170,9 +173,11 @@ static int get(lua_State *L, const char *name, int type) {
 static void put_pairs(lua_State *L, buffer *out, int depth, int is_map) {
     long long count = 0;
     for (lua_pushnil(L); lua_next(L, -2); lua_pop(L, 1)) count++;
+    charge(count * VISIT_WORK);
     put_number(out, is_map ? '%' : '~', count);
     lua_pushnil(L);
     while (lua_next(L, -2)) {
+        if (is_full(out)) return lua_pop(L, 2);
         lua_pushvalue(L, -2);
         put_value(L, out, depth + 1);
         if (is_map) put_value(L, out, depth + 1); else lua_pop(L, 1);
@@ -201,24 +206,23 @@ static void put_table(lua_State *L, buffer *out, int depth) {
         put_pairs(L, out, depth, 0);
         lua_pop(L, 1);
     } else {
-        buffer elements = {0};
-        long long count = 0;
-        for (int i = 1;; i++) {
-            lua_rawgeti(L, -1, i);
-            if (lua_isnil(L, -1)) break;
-            put_value(L, &elements, depth + 1);
-            count++;
-        }
+        int count = 0;
+        for (lua_rawgeti(L, -1, 1); !lua_isnil(L, -1); lua_rawgeti(L, -1, ++count + 1)) lua_pop(L, 1);
         lua_pop(L, 1);
+        charge((int64_t)count * VISIT_WORK);
         put_number(out, '*', count);
-        buffer_put(out, elements.bytes, elements.count);
-        buffer_free(&elements);
+        for (int i = 1; i <= count && !is_full(out); i++) {
+            lua_rawgeti(L, -1, i);
+            put_value(L, out, depth + 1);
+        }
     }
 }
 
 /// Takes it from the stack.
 static void put_value(lua_State *L, buffer *out, int depth) {
     size_t size;
+    if (is_full(out)) return lua_pop(L, 1);
+    charge(VALUE_WORK);
     if (depth > DEEPEST || !lua_checkstack(L, 8)) {
         const char *text = "ERR reached lua stack limit";
         put_error(out, text, strlen(text));

@@ -23,8 +23,8 @@ static pthread_mutex_t turn = PTHREAD_MUTEX_INITIALIZER;
 static bool is_open;
 /// Whose bytes are in the arena; null where nobody needs them.
 static kintsugi_script *present;
-/// What every script begins with, by whether its tables are sealed.
-static buffer images[2];
+/// What every script begins with, by its rules.
+static buffer images[KINTSUGI_SCRIPT_PORTABLE + 1];
 static lua_State *state;
 /// One stack is kept for the next.
 static char *spare_stack;
@@ -43,6 +43,21 @@ void did_work(int64_t work) {
     if (script->work - script->turn_began > script->turn_limit) leave(KINTSUGI_SCRIPT_PAUSED);
 }
 
+void charge(int64_t work) {
+    if (running->rules >= KINTSUGI_SCRIPT_PORTABLE) did_work(work);
+}
+
+void scratch_begin(void) { running->scratch.count = 0; }
+
+void scratch_put(lua_State *L, const void *bytes, size_t count) {
+    // Lua has no call that raises this error, but for an allocation that fails.
+    if (count > ARENA_BYTES - running->scratch.count) lua_newuserdata(L, ARENA_BYTES);
+    charge((int64_t)count / 4);
+    buffer_put(&running->scratch, bytes, count);
+}
+
+void scratch_push(lua_State *L) { lua_pushlstring(L, (const char *)running->scratch.bytes, running->scratch.count); }
+
 static void *allocate(void *context, void *block, size_t old_size, size_t size) {
     (void)context;
     if (size > old_size) did_work(ALLOCATION_WORK + (int64_t)(size - old_size));
@@ -55,6 +70,18 @@ static void count_steps(lua_State *L, lua_Debug *where) {
     did_work(HOOK_STEPS * STEP_WORK);
 }
 
+static void keep_image(kintsugi_script_rules rules) {
+    lua_gc(state, LUA_GCCOLLECT, 0);
+    buffer_put(&images[rules], ARENA_BASE, arena_used());
+}
+
+static void change_library(const char *name, void (*change)(lua_State *)) {
+    lua_getglobal(state, name);
+    push_contents(state, 1);
+    change(state);
+    lua_settop(state, 0);
+}
+
 static bool make_images(void) {
     if (!arena_open()) return false;
     arena_clear();
@@ -62,37 +89,41 @@ static bool make_images(void) {
     if (!state) return false;
     open_libraries(state);
     lua_sethook(state, count_steps, LUA_MASKCOUNT, HOOK_STEPS);
-    lua_gc(state, LUA_GCCOLLECT, 0);
-    buffer_put(&images[0], ARENA_BASE, arena_used());
+    keep_image(KINTSUGI_SCRIPT_OPEN);
     seal_libraries(state);
-    lua_gc(state, LUA_GCCOLLECT, 0);
-    buffer_put(&images[1], ARENA_BASE, arena_used());
+    keep_image(KINTSUGI_SCRIPT_SEALED);
+    change_library("math", set_portable_math);
+    change_library("cjson", set_json);
+    keep_image(KINTSUGI_SCRIPT_PORTABLE);
     return true;
 }
 
 /// What the handler left: a table with `err`, and where it was.
 void put_failure(lua_State *L, kintsugi_script *script) {
-    buffer text = {0};
     size_t size;
+    const char *prefix = "", *source = NULL, *line = NULL;
+    const char *message;
     if (lua_istable(L, -1)) {
         lua_getfield(L, -1, "err");
-        const char *message = lua_tolstring(L, -1, &size);
-        if (message) buffer_put(&text, message, size); else buffer_text(&text, "ERR unknown error");
+        message = lua_tolstring(L, -1, &size);
+        if (!message) prefix = "ERR ";
         lua_getfield(L, -2, "source");
         lua_getfield(L, -3, "line");
         if (lua_isstring(L, -2) && lua_isstring(L, -1)) {
-            buffer_text(&text, " script: ");
-            buffer_text(&text, script->name);
-            buffer_text(&text, ", on ");
-            buffer_text(&text, lua_tostring(L, -2));
-            buffer_text(&text, ":");
-            buffer_text(&text, lua_tostring(L, -1));
-            buffer_text(&text, ".");
+            source = lua_tostring(L, -2);
+            line = lua_tostring(L, -1);
         }
     } else {
-        const char *message = lua_tolstring(L, -1, &size);
-        buffer_text(&text, "ERR ");
-        if (message) buffer_put(&text, message, size); else buffer_text(&text, "unknown error");
+        message = lua_tolstring(L, -1, &size);
+        prefix = "ERR ";
+    }
+    // Only now: each call above may run the script's own code, and never come back.
+    buffer text = {0};
+    buffer_text(&text, prefix);
+    if (message) buffer_put(&text, message, size); else buffer_text(&text, "unknown error");
+    if (source) {
+        const char *place[] = {" script: ", script->name, ", on ", source, ":", line, "."};
+        for (size_t i = 0; i < sizeof(place) / sizeof(place[0]); i++) buffer_text(&text, place[i]);
     }
     put_error(&script->output, (char *)text.bytes, text.count);
     buffer_free(&text);
@@ -117,7 +148,7 @@ void push_arguments(lua_State *L, kintsugi_script *script) {
 
 /// Makes the value on top a global, which is refused to scripts.
 static void set_global(lua_State *L, const char *name) {
-    if (!running->is_sealed || !push_contents(L, LUA_GLOBALSINDEX)) lua_pushvalue(L, LUA_GLOBALSINDEX);
+    if (running->rules == KINTSUGI_SCRIPT_OPEN || !push_contents(L, LUA_GLOBALSINDEX)) lua_pushvalue(L, LUA_GLOBALSINDEX);
     lua_pushstring(L, name);
     lua_pushvalue(L, -3);
     lua_rawset(L, -3);
@@ -218,6 +249,7 @@ void kintsugi_script_free(kintsugi_script *script) {
     buffer_free(&script->input);
     buffer_free(&script->output);
     buffer_free(&script->answer);
+    buffer_free(&script->scratch);
     buffer_free(&script->aside);
     free(script);
 }
@@ -234,7 +266,7 @@ static void enter(kintsugi_script *script) {
         memcpy(ARENA_BASE, script->aside.bytes, script->aside.count);
         return;
     }
-    const buffer *image = &images[script->is_sealed];
+    const buffer *image = &images[script->rules];
     if (!begin_compiled(script)) memcpy(ARENA_BASE, image->bytes, image->count);
     script->stack = spare_stack;
     spare_stack = NULL;
@@ -273,7 +305,7 @@ void kintsugi_script_is_library(kintsugi_script *script, const char *function) {
     script->function = function ? strdup(function) : NULL;
 }
 
-void kintsugi_script_seal(kintsugi_script *script) { script->is_sealed = 1; }
+void kintsugi_script_follow(kintsugi_script *script, kintsugi_script_rules rules) { script->rules = rules; }
 
 void kintsugi_script_only_compile(kintsugi_script *script) { script->only_compiles = 1; }
 

@@ -17,7 +17,7 @@ struct kintsugi_script {
     /// Its text is a function in the arena's registry.
     int is_compiled;
     int is_library;
-    int is_sealed;
+    kintsugi_script_rules rules;
     /// It registers its functions just now.
     int is_loading;
     /// To be called; null: none.
@@ -28,6 +28,8 @@ struct kintsugi_script {
     buffer output;
     uint32_t output_count;
     buffer answer;
+    /// What a library function builds. The script owns it, as an error or the end of its work may come at any step.
+    buffer scratch;
 
     int64_t work;
     int64_t turn_began;
@@ -47,6 +49,13 @@ extern _Thread_local kintsugi_script *running;
 void leave(kintsugi_script_event event);
 /// Counts work; may pause, or end the script for good.
 void did_work(int64_t work);
+/// Work that only counts under `KINTSUGI_SCRIPT_PORTABLE`.
+void charge(int64_t work);
+
+/// The script's scratch buffer: emptied, added to, and made a string. Adding more than the arena could hold is Lua's error of memory.
+void scratch_begin(void);
+void scratch_put(lua_State *L, const void *bytes, size_t count);
+void scratch_push(lua_State *L);
 
 /// Replies between Lua and the protocol.
 void push_reply(lua_State *L, const buffer *reply, int version);
@@ -57,6 +66,9 @@ void put_error(buffer *out, const char *text, size_t count);
 void open_libraries(lua_State *L);
 /// After that: nobody changes them.
 void seal_libraries(lua_State *L);
+/// Replace functions in the table on top, which has the contents of `math` and of `cjson`.
+void set_portable_math(lua_State *L);
+void set_json(lua_State *L);
 /// Pushes the table with a sealed one's contents; false, and nothing is pushed, for any other value.
 int push_contents(lua_State *L, int at);
 int error_handler(lua_State *L);

@@ -70,10 +70,10 @@ static int next(lua_State *L, format *f, size_t position, item *out) {
 
 static format begin(lua_State *L) { return (format){luaL_checkstring(L, 1), 1, 1}; }
 
-static void put_bytes(buffer *out, uint64_t value, size_t size, int is_little) {
+static void put_bytes(lua_State *L, uint64_t value, size_t size, int is_little) {
     for (size_t i = 0; i < size; i++) {
         uint8_t byte = (uint8_t)(value >> 8 * (is_little ? i : size - 1 - i));
-        buffer_put(out, &byte, 1);
+        scratch_put(L, &byte, 1);
     }
 }
 
@@ -85,19 +85,19 @@ static uint64_t bytes_at(const char *at, size_t size, int is_little) {
 
 static int pack(lua_State *L) {
     format f = begin(L);
-    buffer out = {0};
+    scratch_begin();
     item it;
     int argument = 2;
-    while (next(L, &f, out.count, &it)) {
-        put_bytes(&out, 0, it.padding, 1);
+    while (next(L, &f, running->scratch.count, &it)) {
+        put_bytes(L, 0, it.padding, 1);
         switch (it.kind) {
-        case 'x': put_bytes(&out, 0, 1, 1); break;
+        case 'x': put_bytes(L, 0, 1, 1); break;
         case 'f': case 'd': {
             double number = luaL_checknumber(L, argument++);
             float narrow = (float)number;
             uint64_t value = 0;
             if (it.kind == 'f') memcpy(&value, &narrow, 4); else memcpy(&value, &number, 8);
-            put_bytes(&out, value, it.size, f.is_little);
+            put_bytes(L, value, it.size, f.is_little);
             break;
         }
         case 's': case 'c': {
@@ -105,19 +105,20 @@ static int pack(lua_State *L) {
             const char *text = luaL_checklstring(L, argument++, &size);
             if (it.size == 0) it.size = size;
             luaL_argcheck(L, size >= it.size, argument - 1, "string too short");
-            buffer_put(&out, text, it.size);
-            if (it.kind == 's') put_bytes(&out, 0, 1, 1);
+            scratch_put(L, text, it.size);
+            if (it.kind == 's') put_bytes(L, 0, 1, 1);
             break;
         }
         default: {
             double number = luaL_checknumber(L, argument++);
-            uint64_t value = number < 0 ? (uint64_t)(int64_t)number : (uint64_t)number;
-            put_bytes(&out, value, it.size, f.is_little);
+            // What does not fit gives the least integer, as on x86, on every machine.
+            int fits = number >= -0x1p63 && number < 0x1p64;
+            uint64_t value = !fits ? 1ull << 63 : number < 0 ? (uint64_t)(int64_t)number : (uint64_t)number;
+            put_bytes(L, value, it.size, f.is_little);
         }
         }
     }
-    lua_pushlstring(L, (const char *)out.bytes, out.count);
-    buffer_free(&out);
+    scratch_push(L);
     return 1;
 }
 

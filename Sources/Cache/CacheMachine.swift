@@ -45,6 +45,8 @@ package final class CacheMachine {
     /// The command under way is of an entry before version 5, and does what it did then: scripts may change their tables, and a
     /// few corners of sorted sets and streams differ from Redis's.
     var isBeforeVersion5 = false
+    /// Such entries compute with the processor's own `long double` and mathematical functions.
+    var isBeforeVersion7 = false
     /// For this node's clients: see `Notice`. Only where somebody takes them.
     package var notices: [Notice] = []
     package var notifies = false
@@ -132,7 +134,7 @@ package final class CacheMachine {
         _ command: UnsafeRawBufferPointer, random: UInt64, clock: WallTime, reply: inout ReplyBuffer
     ) -> ReadOutcome {
         self.isReading = true
-        self.isBeforeVersion5 = false
+        (self.isBeforeVersion5, self.isBeforeVersion7) = (false, false)
         self.readClock = clock
         self.needsTime = false
         self.randomBits = random

@@ -1,4 +1,3 @@
-import CKintsugi
 import Replication
 
 extension CommandTable {
@@ -144,13 +143,7 @@ extension CacheMachine {
         let zero: [UInt8] = [0x30]
         var text = [UInt8](repeating: 0, count: 5120)
         func add(_ old: UnsafeRawBufferPointer) -> Int {
-            text.withUnsafeMutableBytes { out in
-                Int(
-                    kintsugi_add_float_text(
-                        old.baseAddress?.assumingMemoryBound(to: CChar.self), old.count,
-                        delta.baseAddress?.assumingMemoryBound(to: CChar.self), delta.count,
-                        out.baseAddress!.assumingMemoryBound(to: CChar.self), out.count))
-            }
+            text.withUnsafeMutableBytes { self.addFloats(old, delta, into: $0) }
         }
         // First what is wrong with the increment itself.
         switch zero.withUnsafeBytes(add) {

@@ -48,7 +48,8 @@ final class ScriptRun {
         self.mayWrite = mayWrite
         self.start = machine.long.start
         self.database = machine.database
-        if !machine.isBeforeVersion5 { kintsugi_script_seal(pointer) }
+        let rules = machine.isBeforeVersion7 ? KINTSUGI_SCRIPT_SEALED : KINTSUGI_SCRIPT_PORTABLE
+        kintsugi_script_follow(pointer, machine.isBeforeVersion5 ? KINTSUGI_SCRIPT_OPEN : rules)
     }
 
     deinit { kintsugi_script_free(self.pointer) }
@@ -173,7 +174,7 @@ extension CacheMachine {
             case KINTSUGI_SCRIPT_DONE where self.isTrying: return Self.pass(&reply)
             case KINTSUGI_SCRIPT_DONE:
                 let output = run.output
-                if output.count > Self.maxTransactionReplyBytes {
+                if output.count > KINTSUGI_SCRIPT_MOST_REPLY_BYTES {
                     reply.error("ERR done; its reply is left out")
                 } else {
                     reply.bytes.append(contentsOf: output)

@@ -1,5 +1,3 @@
-import CKintsugi
-
 extension CommandTable {
     static let strings: [CommandSpec] = [
         CommandSpec(.get, "get", 2, .read, keys: (1, 1, 1)),
@@ -222,16 +220,13 @@ extension CacheMachine {
             let old = record?.value ?? zero
             let delta = self.arguments[1]
             withUnsafeTemporaryAllocation(byteCount: 5120, alignment: 1) { out in
-                let length = kintsugi_add_float_text(
-                    old.baseAddress?.assumingMemoryBound(to: CChar.self), old.count,
-                    delta.baseAddress?.assumingMemoryBound(to: CChar.self), delta.count,
-                    out.baseAddress!.assumingMemoryBound(to: CChar.self), 5120)
+                let length = self.addFloats(old, delta, into: out)
                 guard length > 0 else {
                     return length == 0
                         ? reply.error("ERR increment would produce NaN or Infinity")
                         : reply.error("ERR value is not a valid float")
                 }
-                let text = UnsafeRawBufferPointer(rebasing: out[..<Int(length)])
+                let text = UnsafeRawBufferPointer(rebasing: out[..<length])
                 self.set(key, text, expiry: record?.expiry, form: .text)
                 reply.bulk(text)
             }

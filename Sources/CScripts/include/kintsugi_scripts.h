@@ -17,6 +17,18 @@ typedef struct kintsugi_script kintsugi_script;
 /// About two seconds.
 static const int64_t KINTSUGI_SCRIPT_MOST_WORK = 2000000000;
 
+/// A reply that has passed this size is cut short, and of no use.
+static const size_t KINTSUGI_SCRIPT_MOST_REPLY_BYTES = 16 << 20;
+
+/// What a script can do, by the version of its entry. Each has all of the one before.
+typedef enum {
+    /// It can change its globals, and tables like `redis`, for the one run.
+    KINTSUGI_SCRIPT_OPEN,
+    KINTSUGI_SCRIPT_SEALED,
+    /// Its mathematics does not depend on the processor. All that it builds outside its arena has a limit, and counts as work.
+    KINTSUGI_SCRIPT_PORTABLE,
+} kintsugi_script_rules;
+
 typedef enum {
     /// `output` is its reply, in RESP3.
     KINTSUGI_SCRIPT_DONE,
@@ -40,8 +52,8 @@ kintsugi_script *kintsugi_script_new(
 /// u8 flags (no-writes, allow-oom, allow-stale, no-cluster, allow-cross-slot-keys; the lowest first), u8 whether it has a
 /// description, u32 length, description; or an error.
 void kintsugi_script_is_library(kintsugi_script *script, const char *function);
-/// It cannot change its globals, nor tables like `redis`. Else it can, for the one run.
-void kintsugi_script_seal(kintsugi_script *script);
+/// Before its first run.
+void kintsugi_script_follow(kintsugi_script *script, kintsugi_script_rules rules);
 /// It will not be run: its reply is empty, or what is wrong with the text.
 void kintsugi_script_only_compile(kintsugi_script *script);
 void kintsugi_script_free(kintsugi_script *script);
