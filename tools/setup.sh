@@ -11,7 +11,7 @@ for pair in openssl/evp.h:libssl-dev lua5.1/lua.h:liblua5.1-0-dev lua5.1/lua-cjs
 done
 if [ "${1:-}" != build ]; then
   for pair in redis-server:redis-server redis-cli:redis-tools stress-ng:stress-ng cc:gcc ip:iproute2 nft:nftables curl:curl \
-    psql:postgresql-client sqlite3:sqlite3 fusermount3:fuse3 git:git; do
+    psql:postgresql-client sqlite3:sqlite3 fusermount3:fuse3 git:git openssl:openssl; do
     PATH=$PATH:/usr/sbin:/sbin command -v "${pair%%:*}" >/dev/null || missing+=("${pair##*:}")
   done
   # The system's own Python: the client library comes as a package for that one.

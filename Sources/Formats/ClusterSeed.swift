@@ -1,3 +1,4 @@
+import ByteText
 public import Replication
 
 /// A cluster's birth: its id, its first nodes with the incarnations of their disks, and the key by which they know each
@@ -5,7 +6,8 @@ public import Replication
 ///
 /// The file with which a later node joins is the same, and has the nodes of now besides.
 ///
-/// Text, one `key value` a line, the last line a checksum of those before it.
+/// Text, one `key value` a line, the last line a checksum of those before it. It may travel through any editor: line ends, a byte
+/// order mark, empty lines and blanks around a line do not count.
 public struct ClusterSeed: Sendable, Equatable {
     public struct Node: Sendable, Equatable {
         public var member: MemberID
@@ -73,12 +75,11 @@ public struct ClusterSeed: Sendable, Equatable {
 
     /// Throws with a sentence that says what is wrong.
     public init(text: String) throws(MalformedBytes) {
-        guard let range = text.range(ofLast: "checksum ") else {
-            throw MalformedBytes("the cluster seed has no checksum line")
+        var lines = text.lines.map(\.trimmed).filter { !$0.isEmpty }
+        guard let given = lines.popLast()?.removing(prefix: "checksum ") else {
+            throw MalformedBytes("the cluster seed has no checksum line at its end")
         }
-        let body = String(text[..<range])
-        let given = text[range...].dropFirst("checksum ".count).filter { !$0.isWhitespace }
-        guard Self.checksum(body) == String(given) else {
+        guard Self.checksum(lines.map { $0 + "\n" }.joined()) == given.trimmed else {
             throw MalformedBytes("the cluster seed's checksum does not match: it was changed or cut short")
         }
         var cluster: ClusterID?
@@ -87,8 +88,8 @@ public struct ClusterSeed: Sendable, Equatable {
         var members: [Node] = []
         var version: UInt64 = 0
         var strategy = Strategy.consensus
-        for line in body.split(separator: "\n") {
-            let words = line.split(separator: " ").map(String.init)
+        for line in lines {
+            let words = line.fields(" ")
             switch (words.first, words.count) {
             case ("kintsugi-cluster-seed", 2):
                 guard words[1] == "1" else {
@@ -143,12 +144,12 @@ public struct ClusterSeed: Sendable, Equatable {
     /// `words`: what it is, number, incarnation, HOST:PORT.
     private static func node(_ words: [String], beside others: [Node]) throws(MalformedBytes) -> Node {
         guard let number = UInt32(words[1]), number > 0, let bits = Self.bits(words[2]),
-            let colon = words[3].lastIndex(of: ":"), let port = Int(words[3][words[3].index(after: colon)...]),
+            let (host, digits) = words[3].cut(atLast: ":"), let port = Int(digits),
             (1...65535).contains(port), !others.contains(where: { $0.node.rawValue == number })
         else { throw MalformedBytes("the cluster seed's line '\(words.joined(separator: " "))' does not parse") }
         return Node(
             member: MemberID(node: NodeID(number), incarnation: Incarnation(high: bits.0, low: bits.1)),
-            host: String(words[3][..<colon]), port: port)
+            host: host, port: port)
     }
 
     private static func checksum(_ body: String) -> String {
@@ -164,17 +165,5 @@ public struct ClusterSeed: Sendable, Equatable {
             let low = UInt64(text.suffix(16), radix: 16)
         else { return nil }
         return (high, low)
-    }
-}
-
-extension String {
-    fileprivate func range(ofLast needle: String) -> String.Index? {
-        var found: String.Index?
-        var at = self.startIndex
-        while at < self.endIndex {
-            if self[at...].hasPrefix(needle) { found = at }
-            at = self.index(after: at)
-        }
-        return found
     }
 }

@@ -76,7 +76,7 @@ struct BenchCommand: ParsableCommand {
             guard let text = LocalCluster.read(passwordFile) else {
                 throw CommandFailure.configuration("The password file \(passwordFile) cannot be read.")
             }
-            options.password = text.split(whereSeparator: \.isNewline).first.map(String.init)
+            options.password = Access.password(inFile: text)
         }
         options.tls = try self.trust.chosen()?.context
         let isTerminal = isatty(2) != 0

@@ -1,4 +1,5 @@
 import ArgumentParser
+import ByteText
 import Catalog
 import Formats
 import Glibc
@@ -51,7 +52,9 @@ struct ClusterCommand: ParsableCommand {
                 if access(self.directory.dir + "/cluster.json", F_OK) == 0,
                     access(LocalCluster.tlsFiles(in: self.directory.dir).certificate, F_OK) != 0
                 {
-                    note("Nodes that run speak TLS after `kintsugi cluster restart --dir \(self.directory.dir)`.")
+                    note(
+                        "Nodes that run speak TLS after `kintsugi cluster restart --dir \(self.directory.dir.shellQuoted)`."
+                    )
                 }
                 try withLocalCluster { try LocalCluster.makeCertificate(in: self.directory.dir) }
             }
@@ -63,7 +66,9 @@ struct ClusterCommand: ParsableCommand {
             }
             show(cluster, asJSON: self.directory.json)
             if !self.directory.json, let authority = cluster.clientAccess.tls?.authority {
-                print("Clients speak TLS: redis-cli -p \(cluster.nodes[0].redisPort) --tls --cacert \(authority)")
+                print(
+                    "Clients speak TLS: redis-cli -p \(cluster.nodes[0].redisPort) --tls --cacert \(authority.shellQuoted)"
+                )
             }
         }
     }
@@ -202,7 +207,9 @@ private func show(_ cluster: LocalCluster, asJSON: Bool) {
         return
     }
     for node in cluster.nodes {
-        print("node \(node.id)  redis \(node.redis)  peer \(node.peer)  process \(node.pid)  \(node.dir)")
+        print(
+            "node \(node.id)  redis \(node.redis)  peer \(node.peer)  process \(node.pid)  \(node.dir.escapedForTerminal())"
+        )
     }
 }
 

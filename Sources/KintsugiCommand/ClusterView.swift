@@ -1,3 +1,4 @@
+import ByteText
 import FoundationEssentials
 import Glibc
 import Journal
@@ -75,11 +76,14 @@ struct ClusterView: Sendable {
 
     init(dir: String?, connect: String?) throws {
         switch (dir, connect) {
+        case (let dir?, nil) where LocalCluster.isNodeDirectory(dir):
+            self.addresses = [(0, try Self.address(ofNodeIn: dir))]
+            self.access = Access(nodeDirectory: dir)
         case (let dir?, nil):
             self = ClusterView(try withLocalCluster { try LocalCluster.load(dir) })
         case (nil, let connect?):
-            let addresses = connect.split(separator: ",").compactMap { HostPort(String($0)) }
-            guard !addresses.isEmpty, addresses.count == connect.split(separator: ",").count else {
+            let addresses = connect.fields(",").compactMap { HostPort($0.trimmed) }
+            guard !addresses.isEmpty, addresses.count == connect.fields(",").count else {
                 throw CommandFailure.usage("--connect takes HOST:PORT, or several with commas between.")
             }
             // Whoever answers tells of the others.
@@ -90,6 +94,21 @@ struct ClusterView: Sendable {
             throw CommandFailure.usage(
                 "Say which cluster: --dir DIR of a local one, or --connect HOST:PORT of any node.")
         }
+    }
+
+    /// Where the node of a data directory last served. Never a guess: another cluster may have the default port.
+    private static func address(ofNodeIn directory: String) throws(CommandFailure) -> HostPort {
+        let kept = KeptSettings.read(directory)
+        let fallback = kept[.node].flatMap { UInt16($0) }.map { ServeCommand.defaultRedisAddress(ofNode: Int($0)) }
+        guard var address = (kept[.redisListen] ?? fallback).flatMap(HostPort.init), address.port != 0 else {
+            throw CommandFailure(
+                code: 69,
+                message:
+                    "The node of \(directory) has not served at a fixed address, or its settings cannot be read: use --connect HOST:PORT."
+            )
+        }
+        address.host = ["0.0.0.0": "127.0.0.1", "::": "::1"][address.host] ?? address.host
+        return address
     }
 
     init(_ cluster: LocalCluster) {

@@ -1,3 +1,4 @@
+import ByteText
 import FoundationEssentials
 import Glibc
 
@@ -53,8 +54,8 @@ func encoded(_ value: some Encodable) -> String {
     return String(decoding: data, as: UTF8.self)
 }
 
-/// A line to standard error.
+/// A line to standard error. It may quote anything that a user or a file has said.
 func note(_ text: String) {
-    var bytes = Array((text + "\n").utf8)
+    var bytes = Array((text.escapedForTerminal(keepingLines: true) + "\n").utf8)
     _ = write(2, &bytes, bytes.count)
 }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import ByteText
 
 struct ConfigCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -36,7 +37,7 @@ struct ConfigCommand: ParsableCommand {
             }
             for (setting, line) in lines {
                 let name = setting.rawValue.padded(to: 24)
-                print("\(name)\((line.value ?? "-").padded(to: 28)) \(line.source)")
+                print("\(name)\((line.value ?? "-").padded(to: 28)) \(line.source)".escapedForTerminal())
             }
         }
     }

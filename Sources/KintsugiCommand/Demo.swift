@@ -1,3 +1,4 @@
+import ByteText
 import FoundationEssentials
 import Glibc
 import Journal
@@ -275,10 +276,10 @@ final class Demo {
         for node in self.cluster.nodes { print("  redis-cli -p \(node.redisPort)        node \(node.id)") }
         print(
             """
-              kintsugi status --dir \(self.directory)
-              kintsugi incidents --dir \(self.directory)
-              kintsugi cluster kill --node 1 --dir \(self.directory)
-              kintsugi cluster stop --dir \(self.directory)      and then remove the directory
+              kintsugi status --dir \(self.directory.shellQuoted)
+              kintsugi incidents --dir \(self.directory.shellQuoted)
+              kintsugi cluster kill --node 1 --dir \(self.directory.shellQuoted)
+              kintsugi cluster stop --dir \(self.directory.shellQuoted)      and then remove the directory
             """)
     }
 

@@ -1,4 +1,5 @@
 import ArgumentParser
+import ByteText
 import FoundationEssentials
 import Glibc
 import LocalCluster
@@ -134,11 +135,12 @@ struct FilesCommand: ParsableCommand {
             }
             // Who listens everywhere is reached where it was asked.
             let endpoint = reply.endpoint.replacing("//0.0.0.0:", with: "//\(address.host):")
-            print("export AWS_ENDPOINT_URL=\(endpoint)")
-            print("export AWS_ACCESS_KEY_ID=\(reply.access_key)")
-            print("export AWS_SECRET_ACCESS_KEY=\(reply.secret_key)")
-            print("export AWS_DEFAULT_REGION=\(reply.region)")
-            if let tls = try self.target.view().access.tls { print("export AWS_CA_BUNDLE=\(tls.authority)") }
+            var variables = [
+                ("AWS_ENDPOINT_URL", endpoint), ("AWS_ACCESS_KEY_ID", reply.access_key),
+                ("AWS_SECRET_ACCESS_KEY", reply.secret_key), ("AWS_DEFAULT_REGION", reply.region),
+            ]
+            if let tls = try self.target.view().access.tls { variables.append(("AWS_CA_BUNDLE", tls.authority)) }
+            for (name, value) in variables { print("export \(name)=\(value.shellQuoted)") }
         }
     }
 
@@ -262,7 +264,8 @@ private struct FileCopies: Codable {
         for node in self.away { text += "; node \(node) is away" }
         for part in self.lost.prefix(20) {
             let place = part.snapshot.map { " in the snapshot \($0)" } ?? ""
-            text += "\nno copy within reach: \(part.file)\(place), \(size(Int(part.length))) at \(part.offset)"
+            text +=
+                "\nno copy within reach: \(part.file.escapedForTerminal())\(place), \(size(Int(part.length))) at \(part.offset)"
         }
         if self.lost.count > 20 { text += "\nand \(self.lost.count - 20) more parts: --json shows them" }
         if let damaged { text += "\n\(damaged) damaged places were found, \(self.repaired ?? 0) are repaired" }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import ByteText
 import Formats
 import Glibc
 import LocalCluster
@@ -24,7 +25,7 @@ struct InitCommand: ParsableCommand {
     var out: String?
 
     func run() throws {
-        let peers = self.peers.split(separator: ",").map(String.init)
+        let peers = self.peers.fields(",").map(\.trimmed)
         let strategy = try self.strategy.chosen(copies: peers.count)
         let seed = try Self.seed(for: peers, strategy: strategy).text
         guard let out else { return print(seed, terminator: "") }
@@ -40,7 +41,7 @@ struct InitCommand: ParsableCommand {
     static func seed(for peers: [String], strategy: Strategy) throws(CommandFailure) -> ClusterSeed {
         var nodes: [(node: NodeID, host: String, port: Int)] = []
         for peer in peers {
-            let parts = peer.split(separator: "=", maxSplits: 1).map(String.init)
+            let parts = peer.fields("=", maxSplits: 1)
             guard parts.count == 2, let number = UInt32(parts[0]), (1...65535).contains(number),
                 let address = HostPort(parts[1]),
                 address.port > 0

@@ -50,7 +50,7 @@ enum KeptSettings {
     /// From wherever the node is started next. Links stay as they are: where certificates are renewed, they lead to the newest
     /// one, and what they lead to today may be gone tomorrow.
     static func anchored(_ path: String) -> String {
-        guard !path.hasPrefix("/"), let folder = getcwd(nil, 0) else { return path }
+        guard !path.utf8.starts(with: "/".utf8), let folder = getcwd(nil, 0) else { return path }
         defer { free(folder) }
         return "\(String(cString: folder))/\(path)"
     }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import ByteText
 import FoundationEssentials
 import Glibc
 import LocalCluster
@@ -95,7 +96,7 @@ struct NodeCommand: ParsableCommand {
                         code: 73, message: "\(out) cannot be written: \(String(cString: strerror(errno))).")
                 }
                 let number = self.node.prefix { $0 != "=" }
-                note("on the new machine: kintsugi serve --dir DIR --node \(number) --seed \(out)")
+                note("on the new machine: kintsugi serve --dir DIR --node \(number) --seed \(out.shellQuoted)")
             } else if !self.target.json {
                 print(file, terminator: "")
             }

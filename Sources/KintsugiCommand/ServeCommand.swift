@@ -1,4 +1,5 @@
 import ArgumentParser
+import ByteText
 import CKintsugi
 import Dispatch
 import Formats
@@ -91,7 +92,9 @@ struct ServeCommand: AsyncParsableCommand {
             }
             var status = stat()
             if stat(path, &status) == 0, status.st_mode & 0o077 != 0 {
-                note("\(path) holds the cluster's key, and others on this machine may read it: chmod 600 \(path)")
+                note(
+                    "\(path) holds the cluster's key, and others on this machine may read it: chmod 600 \(path.shellQuoted)"
+                )
             }
             do { seed = try ClusterSeed(text: text) } catch {
                 throw .configuration("The cluster seed \(path) is not usable: \(error).")
@@ -102,7 +105,7 @@ struct ServeCommand: AsyncParsableCommand {
             guard let text = LocalCluster.read(path) else {
                 throw .configuration("The password file \(path) cannot be read: \(String(cString: strerror(errno))).")
             }
-            password = text.split(whereSeparator: \.isNewline).first.map(String.init)
+            password = Access.password(inFile: text)
             guard password?.isEmpty == false else { throw .configuration("The password file \(path) is empty.") }
         }
         // A formatted directory keeps the seed: its addresses count where none is given now.
@@ -110,12 +113,14 @@ struct ServeCommand: AsyncParsableCommand {
             .map { DataDirectory.present($0, given: seed, path: directory) }?
             .nodes.first { $0.node.rawValue == node }
         let moved = settings.text(.peerAdvertise)
-        let redis = settings.text(.redisListen).flatMap(HostPort.init) ?? HostPort("127.0.0.1:\(7000 + Int(node))")!
-        let peer =
-            (settings.text(.peerListen) ?? moved).flatMap(HostPort.init) ?? kept.flatMap {
-                HostPort("\($0.host):\($0.port)")
-            }
-            ?? HostPort("127.0.0.1:\(7100 + Int(node))")!
+        guard let redis = HostPort(settings.text(.redisListen) ?? Self.defaultRedisAddress(ofNode: Int(node))) else {
+            throw .usage("Node \(node) has no default port: say where it serves with --redis-listen HOST:PORT.")
+        }
+        let listed = kept.map { "\($0.host):\($0.port)" }
+        guard let peer = HostPort(settings.text(.peerListen) ?? moved ?? listed ?? "127.0.0.1:\(7100 + Int(node))")
+        else {
+            throw .usage("Node \(node) has no default port: say where it serves with --peer-listen HOST:PORT.")
+        }
         // By Redis's: who can be reached by its clients has a password, which holds here too; and a second cluster on this
         // machine has ports of its own.
         func listener(_ setting: Setting, _ distance: Int) -> (host: String, port: Int) {
@@ -156,9 +161,12 @@ struct ServeCommand: AsyncParsableCommand {
         configuration.tls = try Self.tls(settings)
         configuration.peerEncryption = PeerEncryption(rawValue: settings.text(.peerEncryption)!)!
         configuration.peerAdvertised = moved
+        configuration.s3Domain = settings.text(.s3Domain).flatMap { $0 == "none" ? nil : $0 }
         configuration.peersElsewhere = settings.text(.peerFind).flatMap(Setting.nodes) ?? [:]
         return configuration
     }
+
+    static func defaultRedisAddress(ofNode node: Int) -> String { "127.0.0.1:\(7000 + node)" }
 
     /// What clients are told who this node is by; nil: they speak plain text.
     private static func tls(_ settings: Settings) throws(CommandFailure) -> ServerTLS? {

@@ -1,3 +1,4 @@
+import ByteText
 import Listening
 
 /// Every setting of `kintsugi serve`. This table drives the flags, the names in the environment, the keys of the
@@ -17,6 +18,7 @@ enum Setting: String, CaseIterable, Sendable {
     case peerListen = "peer.listen"
     case postgresListen = "postgres.listen"
     case s3Listen = "s3.listen"
+    case s3Domain = "s3.domain"
     case filesListen = "files.listen"
     case peerAdvertise = "peer.advertise"
     case peerFind = "peer.find"
@@ -39,14 +41,16 @@ enum Setting: String, CaseIterable, Sendable {
         case text
         /// A whole number within a range.
         case number(ClosedRange<Int>)
-        /// A count of bytes: a number, or one with `kb`, `mb`, `gb` (powers of 1024).
+        /// A count of bytes: see `Quantity`.
         case bytes(ClosedRange<Int>)
-        /// A length of time within a range of milliseconds: `250ms`, `4s`, `1m`, `12h`, `7d`; a bare number is milliseconds.
+        /// A length of time within a range of milliseconds: see `Quantity`.
         case duration(ClosedRange<Int>)
         /// `HOST:PORT`.
         case address
         /// `N=HOST:PORT`, several with commas between.
         case nodes
+        /// A host's name.
+        case domain
         case choice([String])
     }
 
@@ -54,6 +58,7 @@ enum Setting: String, CaseIterable, Sendable {
         switch self {
         case .node: .number(1...65535)
         case .peerFind: .nodes
+        case .s3Domain: .domain
         case .dir, .seed, .config, .passwordFile, .tlsCertificate, .tlsKey, .tlsClientAuthority: .text
         case .peerEncryption: .choice(PeerEncryption.allCases.map(\.rawValue))
         case .tls: .choice(["required", "optional", "off"])
@@ -81,7 +86,7 @@ enum Setting: String, CaseIterable, Sendable {
         switch self {
         case .node, .dir, .seed, .config, .passwordFile, .tls, .tlsCertificate, .tlsKey, .tlsClientAuthority,
             .redisListen, .redisAdvertise, .peerListen, .peerAdvertise,
-            .peerFind, .maxMemory, .filesMemory, .postgresListen, .s3Listen, .filesListen:
+            .peerFind, .maxMemory, .filesMemory, .postgresListen, .s3Listen, .s3Domain, .filesListen:
             nil
         case .peerEncryption: "auto"
         case .maxClients: "10000"
@@ -105,7 +110,7 @@ enum Setting: String, CaseIterable, Sendable {
         case .seed: "The cluster's seed: an empty directory is formatted from it."
         case .config: "A YAML file with any of these settings."
         case .passwordFile:
-            "A file that holds the password of Redis clients; without one they may come from this machine only. Kept for later starts; `none` ends it."
+            "A file that holds the password of Redis and PostgreSQL clients; without one all clients may come from this machine only. Kept for later starts; `none` ends it."
         case .tls:
             "Whether clients have to speak TLS: required, optional or off. Default: required where there is a certificate. Kept for later starts."
         case .tlsCertificate:
@@ -120,6 +125,8 @@ enum Setting: String, CaseIterable, Sendable {
         case .peerListen: "Where other nodes are served (TCP and UDP). Default: the seed's address."
         case .postgresListen: "Where PostgreSQL's clients are served. Default: as Redis's, its port + 200."
         case .s3Listen: "Where S3's clients are served. Default: as Redis's, its port + 300."
+        case .s3Domain:
+            "The name under which hosts name buckets: with s3.example.com, photos.s3.example.com is the bucket photos; `none` ends it. Default: the first label of any host name, where there is such a bucket."
         case .filesListen:
             "Where other nodes bring and fetch large contents of files. Default: as peer.listen, its port + 400."
         case .peerAdvertise:
@@ -140,7 +147,7 @@ enum Setting: String, CaseIterable, Sendable {
             "... or after so many seconds with writes; above 128 MiB, once they come to 3 % of the state."
         case .heartbeat: "How often nodes tell each other that they live."
         case .replaceAfter:
-            "After how long a spare takes a lost node's place by itself (10m); 0: never. The same on all nodes."
+            "After how long a spare takes a lost node's place by itself (10m; 2s at least); 0: never. The same on all nodes."
         case .scrubInterval:
             "Within which everything at rest is read once and checked (7d, 12h); 0: only on `kintsugi scrub --now`."
         case .sickAfter: "After how long without progress a node that still answers counts as sick."
@@ -149,21 +156,54 @@ enum Setting: String, CaseIterable, Sendable {
         }
     }
 
-    var environmentName: String {
-        "KINTSUGI_" + String(self.rawValue.uppercased().map { $0 == "." || $0 == "-" ? "_" : $0 })
+    var environmentName: String { Self.environmentName(of: self.rawValue) }
+
+    static func environmentName(of name: String) -> String {
+        let bytes = name.utf8.map { ".-".utf8.contains($0) ? UInt8(ascii: "_") : $0.isLetter ? $0 & ~0x20 : $0 }
+        return "KINTSUGI_" + String(decoding: bytes, as: UTF8.self)
     }
+
+    /// A value as the rest of the program expects it: without blanks around it, and words in their one spelling.
+    func normalized(_ value: String) -> String {
+        switch self.form {
+        // A file of environment variables may have Windows line ends.
+        case .text: return value.removing(suffix: "\r") ?? value
+        case .number, .bytes, .duration, .address, .nodes: return value.trimmed
+        case .domain: return value.trimmed.lowercased().fields(".").joined(separator: ".")
+        case .choice(let choices):
+            let word = value.trimmed.lowercased()
+            let synonyms = [
+                "true": ["on", "required"], "yes": ["on", "required"], "on": ["required"], "false": ["off"],
+                "no": ["off"], "warn": ["warning"],
+            ]
+            return ([word] + (synonyms[word] ?? [])).first(where: choices.contains) ?? value
+        }
+    }
+
+    /// A node that is restarted is away for about as long, and would lose its place for it.
+    private static let leastReplaceAfter = 2000
 
     /// Why a value is not taken; nil where it is.
     func complaint(about value: String) -> String? {
-        switch self.form {
-        case .text: value.isEmpty ? "is empty" : nil
+        if self == .replaceAfter, let time = Quantity.milliseconds(value), (1..<Self.leastReplaceAfter).contains(time) {
+            return "is \(time) ms, so a node that only restarts would be replaced; give 2s at least, such as 10m"
+        }
+        return switch self.form {
+        case .text: value.isEmpty ? "is empty" : value.lines.count > 1 ? "has a line break" : nil
         case .number(let range): Self.complaint(Int(value), range, "a whole number")
-        case .bytes(let range): Self.complaint(Self.bytes(value), range, "a number of bytes such as 1048576 or 64mb")
-        case .duration(let range): Self.complaint(Self.milliseconds(value), range, "a time such as 250ms or 4s")
+        case .bytes(let range):
+            Self.complaint(Quantity.bytes(value), range, "a number of bytes such as 1048576 or 64mb")
+        case .duration(let range): Self.complaint(Quantity.milliseconds(value), range, "a time such as 250ms or 4s")
         case .address: HostPort(value) == nil ? "is not HOST:PORT" : nil
         case .nodes: Self.nodes(value) == nil ? "is not N=HOST:PORT,…" : nil
+        case .domain: Self.isDomain(value) ? nil : "is not a host's name such as s3.example.com"
         case .choice(let choices): choices.contains(value) ? nil : "is none of \(choices.joined(separator: ", "))"
         }
+    }
+
+    private static func isDomain(_ text: String) -> Bool {
+        text.utf8.contains(where: \.isLetter)
+            && text.utf8.allSatisfy { $0.isLetter || $0.isDigit || ".-_".utf8.contains($0) }
     }
 
     private static func complaint(_ value: Int?, _ range: ClosedRange<Int>, _ what: String) -> String? {
@@ -173,31 +213,12 @@ enum Setting: String, CaseIterable, Sendable {
 
     static func nodes(_ text: String) -> [UInt32: String]? {
         var nodes: [UInt32: String] = [:]
-        for part in text.split(separator: ",", omittingEmptySubsequences: false) {
-            let sides = part.split(separator: "=", maxSplits: 1).map(String.init)
+        for part in text.fields(",", keepingEmpty: true) {
+            let sides = part.fields("=", maxSplits: 1).map(\.trimmed)
             guard sides.count == 2, let node = UInt32(sides[0]), HostPort(sides[1]) != nil else { return nil }
             nodes[node] = sides[1]
         }
         return nodes
-    }
-
-    static func bytes(_ text: String) -> Int? {
-        let lower = text.lowercased()
-        for (suffix, shift) in [("kb", 10), ("mb", 20), ("gb", 30)] where lower.hasSuffix(suffix) {
-            guard let number = Int(lower.dropLast(2)), number >= 0, number < 1 << 24 else { return nil }
-            return number << shift
-        }
-        return Int(lower)
-    }
-
-    static func milliseconds(_ text: String) -> Int? {
-        for (suffix, factor) in [
-            ("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000),
-        ] where text.hasSuffix(suffix) {
-            guard let number = Int(text.dropLast(suffix.count)), number >= 0, number < 1 << 24 else { return nil }
-            return number * factor
-        }
-        return Int(text)
     }
 }
 
@@ -207,12 +228,13 @@ struct HostPort: Equatable, Sendable {
     var port: Int
 
     init?(_ text: String) {
-        guard let colon = text.lastIndex(of: ":"), let port = Int(text[text.index(after: colon)...]),
-            (0...65535).contains(port)
+        guard let (host, digits) = text.cut(atLast: ":"), let port = Int(digits), (0...65535).contains(port) else {
+            return nil
+        }
+        self.host = host.removing(prefix: "[")?.removing(suffix: "]") ?? host
+        guard !self.host.isEmpty, !host.hasControlCharacters,
+            !host.unicodeScalars.contains(where: \.properties.isWhitespace)
         else { return nil }
-        let host = text[..<colon]
-        guard !host.isEmpty, !host.contains(where: \.isWhitespace) else { return nil }
-        self.host = host.hasPrefix("[") && host.hasSuffix("]") ? String(host.dropFirst().dropLast()) : String(host)
         self.port = port
     }
 }

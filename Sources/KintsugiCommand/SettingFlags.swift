@@ -23,6 +23,7 @@ extension Setting {
         case .bytes: "bytes"
         case .duration: "time"
         case .address: "host:port"
+        case .domain: "name"
         case .nodes: "n=host:port,…"
         case .choice: "word"
         }
@@ -46,6 +47,7 @@ struct SettingFlags: ParsableArguments {
     @Option(name: Setting.peerListen.flag, help: Setting.peerListen.help) var peerListen: String?
     @Option(name: Setting.postgresListen.flag, help: Setting.postgresListen.help) var postgresListen: String?
     @Option(name: Setting.s3Listen.flag, help: Setting.s3Listen.help) var s3Listen: String?
+    @Option(name: Setting.s3Domain.flag, help: Setting.s3Domain.help) var s3Domain: String?
     @Option(name: Setting.filesListen.flag, help: Setting.filesListen.help) var filesListen: String?
     @Option(name: Setting.peerAdvertise.flag, help: Setting.peerAdvertise.help) var peerAdvertise: String?
     @Option(name: Setting.maxMemory.flag, help: Setting.maxMemory.help) var maxMemory: String?
@@ -71,7 +73,8 @@ struct SettingFlags: ParsableArguments {
             .tlsClientAuthority: self.tlsClientAuthority, .redisListen: self.redisListen,
             .redisAdvertise: self.redisAdvertise, .peerListen: self.peerListen,
             .postgresListen: self.postgresListen,
-            .s3Listen: self.s3Listen, .filesListen: self.filesListen, .peerAdvertise: self.peerAdvertise,
+            .s3Listen: self.s3Listen, .s3Domain: self.s3Domain, .filesListen: self.filesListen,
+            .peerAdvertise: self.peerAdvertise,
             .maxMemory: self.maxMemory, .filesMemory: self.filesMemory, .maxClients: self.maxClients,
             .requestTimeout: self.requestTimeout,
             .segmentBytes: self.segmentBytes, .checkpointBytes: self.checkpointBytes,
@@ -93,6 +96,7 @@ struct SettingFlags: ParsableArguments {
                 settings.fill(from: [.node: "\(node)"], source: directory)
             }
         }
+        settings.warnings.forEach(note)
         return settings
     }
 }

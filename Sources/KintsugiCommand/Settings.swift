@@ -1,3 +1,4 @@
+import ByteText
 import LocalCluster
 
 /// Settings as they were found: by flag, else in the environment, else in the file, else the default.
@@ -17,6 +18,7 @@ struct Settings {
     init(flags: [Setting: String], environment: [String: String]) throws(CommandFailure) {
         let known = Set(Setting.allCases.map(\.environmentName))
         for name in environment.keys.sorted() where name.hasPrefix("KINTSUGI_") && !known.contains(name) {
+            if Self.isOfKubernetes(name, environment[name] ?? "") { continue }
             throw .configuration(
                 "\(name) in the environment is not a setting.\(Self.suggestion(for: name, among: known))")
         }
@@ -31,10 +33,12 @@ struct Settings {
             ),
         ]
         if let path = flags[.config] ?? environment[Setting.config.environmentName] {
-            sources.append((path, try Self.file(path)))
+            sources.append((path, try Self.file(Setting.config.normalized(path))))
         }
         for setting in Setting.allCases {
-            if let (source, values) = sources.first(where: { $0.values[setting] != nil }), let value = values[setting] {
+            if let (source, values) = sources.first(where: { $0.values[setting] != nil }),
+                let value = values[setting].map(setting.normalized)
+            {
                 if let complaint = setting.complaint(about: value) {
                     throw .configuration("\(setting.rawValue) from \(source) \(complaint): '\(value)'.")
                 }
@@ -43,6 +47,24 @@ struct Settings {
             if self.found[setting] == nil, let value = setting.fallback {
                 self.found[setting] = Found(value: value, source: Self.fallback)
             }
+        }
+    }
+
+    /// Beside a Service called `kintsugi` or `kintsugi-…`, Kubernetes gives every pod variables such as `KINTSUGI_SERVICE_HOST`,
+    /// `KINTSUGI_SERVICE_PORT_REDIS`, `KINTSUGI_PORT=tcp://…` and `KINTSUGI_PORT_7001_TCP_ADDR`.
+    private static func isOfKubernetes(_ name: String, _ value: String) -> Bool {
+        let words = name.fields("_")
+        if words.last == "PORT", ["tcp", "udp", "sctp"].contains(value.cut(at: ":")?.before) { return true }
+        return zip(words, words.dropFirst()).contains { first, second in
+            first == "SERVICE" && ["HOST", "PORT"].contains(second) || first == "PORT" && UInt16(second) != nil
+        }
+    }
+
+    /// Of values that are taken, and may not be what was meant.
+    var warnings: [String] {
+        Setting.allCases.compactMap { setting in
+            guard case .duration = setting.form, let found = self.found[setting] else { return nil }
+            return Quantity.warning(aboutDuration: found.value, "\(setting.rawValue) from \(found.source)")
         }
     }
 
@@ -61,9 +83,9 @@ struct Settings {
     /// Of a setting that has a default; its value has been checked.
     func number(_ setting: Setting) -> Int { Int(self.found[setting]!.value)! }
 
-    func bytes(_ setting: Setting) -> Int? { self.found[setting].map { Setting.bytes($0.value)! } }
+    func bytes(_ setting: Setting) -> Int? { self.found[setting].map { Quantity.bytes($0.value)! } }
 
-    func milliseconds(_ setting: Setting) -> Int { Setting.milliseconds(self.found[setting]!.value)! }
+    func milliseconds(_ setting: Setting) -> Int { Quantity.milliseconds(self.found[setting]!.value)! }
 
     // MARK: The file
 
@@ -71,9 +93,15 @@ struct Settings {
         guard let text = LocalCluster.read(path) else {
             throw .configuration("The configuration file \(path) cannot be read.")
         }
+        return try Self.values(inFile: text, path: path)
+    }
+
+    static func values(inFile text: String, path: String) throws(CommandFailure) -> [Setting: String] {
         var values: [Setting: String] = [:]
         for (name, value) in try SettingsFile(text, path: path).values {
-            guard let setting = Setting(rawValue: name) else {
+            // `tls.certificate`, which a nested file has, is `tls-certificate`.
+            let spelt = Setting.environmentName(of: name)
+            guard let setting = Setting.allCases.first(where: { $0.environmentName.hasSameBytes(as: spelt) }) else {
                 throw .configuration(
                     "\(name) in \(path) is not a setting."
                         + Self.suggestion(for: name, among: Set(Setting.allCases.map(\.rawValue))))
@@ -86,7 +114,7 @@ struct Settings {
     }
 
     private static func suggestion(for name: String, among known: Set<String>) -> String {
-        let nearest = known.map { (Self.distance(name, $0), $0) }.min { $0 < $1 }
+        let nearest = known.map { (Self.distance(String(name.prefix(100)), $0), $0) }.min { $0 < $1 }
         guard let nearest, nearest.0 <= 3 else { return " `kintsugi config show` lists all." }
         return " Did you mean \(nearest.1)?"
     }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import ByteText
 import FoundationEssentials
 import Glibc
 import LocalCluster
@@ -217,10 +218,11 @@ struct SpaceCommand: ParsableCommand {
 
     /// As a node takes it.
     private static func maxLag(_ text: String) throws(CommandFailure) -> String {
-        let parts = text.split(separator: ",").map(String.init)
-        guard parts.count == 3, let entries = UInt64(parts[0]), let bytes = Setting.bytes(parts[1]),
-            let time = Setting.milliseconds(parts[2])
+        let parts = text.fields(",").map(\.trimmed)
+        guard parts.count == 3, let entries = UInt64(parts[0]), let bytes = Quantity.bytes(parts[1]),
+            let time = Quantity.milliseconds(parts[2])
         else { throw .usage("--max-lag is ENTRIES,BYTES,TIME, as in 10000,16mb,1s.") }
+        if let warning = Quantity.warning(aboutDuration: parts[2], "the time of --max-lag") { note(warning) }
         return "\(entries),\(bytes),\(time)"
     }
 

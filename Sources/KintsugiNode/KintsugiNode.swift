@@ -1,3 +1,4 @@
+import ByteText
 import Formats
 import FoundationEssentials
 import Journal
@@ -54,7 +55,9 @@ public final class KintsugiNode: Sendable {
     private static func configuration(
         _ number: Int, _ directory: String, _ seedFile: String?
     ) throws -> ServerConfiguration {
-        let seed = try seedFile.map { try ClusterSeed(text: String(contentsOfFile: $0, encoding: .utf8)) }
+        let seed = try seedFile.map {
+            try ClusterSeed(text: String(fileContents: Array(Data(contentsOf: URL(filePath: $0)))))
+        }
         let known = seed ?? DataDirectory.seed(path: directory)?.seed
         guard let own = known?.nodes.first(where: { Int($0.node.rawValue) == number }) else {
             throw ServerError(

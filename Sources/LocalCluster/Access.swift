@@ -1,3 +1,4 @@
+import ByteText
 import Glibc
 package import TLS
 
@@ -10,6 +11,16 @@ package struct Access: Sendable {
     package init(password: String? = nil, tls: ClientTLS? = nil) {
         self.password = password
         self.tls = tls
+    }
+
+    /// The first line that has anything, without blanks at its end.
+    package static func password(inFile text: String) -> String? {
+        text.lines.map { String(decoding: Array($0.utf8).trimmedEnd, as: UTF8.self) }.first { !$0.isEmpty }
+    }
+
+    /// As the node of a data directory last served.
+    package init(nodeDirectory: String) {
+        self = LocalCluster.clientAccess(to: [LocalNode(id: 0, pid: 0, dir: nodeDirectory, redis: "", peer: "")])
     }
 }
 
@@ -53,8 +64,7 @@ extension LocalCluster {
     // MARK: Certificates of its own
 
     private static func tlsFiles(beside certificate: String) -> (certificate: String, key: String, authority: String) {
-        let directory = certificate.split(separator: "/", omittingEmptySubsequences: false).dropLast()
-            .joined(separator: "/")
+        let directory = certificate.cut(atLast: "/")?.before ?? ""
         return (directory + "/node.pem", directory + "/node.key", directory + "/ca.pem")
     }
 
@@ -65,6 +75,7 @@ extension LocalCluster {
 
     /// Makes a certificate, where there is none yet, whose authority is forgotten at once: for trying out.
     package static func makeCertificate(in directory: String) throws(LocalClusterError) {
+        try self.refuseNodeDirectory(directory)
         guard self.makeDirectories(directory + "/tls") else {
             throw LocalClusterError(
                 code: 73, message: "\(directory)/tls cannot be made: \(String(cString: strerror(errno))).")

@@ -1,3 +1,4 @@
+import ByteText
 import CKintsugi
 import FoundationEssentials
 import Glibc
@@ -24,7 +25,7 @@ package struct LocalNode: Codable, Sendable, Equatable {
     /// What its clients have to say, as it last served; nil: nothing.
     package var password: String? {
         guard let file = Self.settings(in: self.dir)["password-file"], file != "none" else { return nil }
-        return LocalCluster.read(file)?.split(whereSeparator: \.isNewline).first.map(String.init)
+        return LocalCluster.read(file).flatMap(Access.password(inFile:))
     }
 
     /// What a node last served with, in its data directory.
@@ -33,9 +34,8 @@ package struct LocalNode: Codable, Sendable, Equatable {
     /// Its lines, which are `key value`.
     package static func settings(in directory: String) -> [String: String] {
         var found: [String: String] = [:]
-        for line in (LocalCluster.read(Self.settingsPath(in: directory)) ?? "").split(whereSeparator: \.isNewline) {
-            let words = line.split(separator: " ", maxSplits: 1).map(String.init)
-            if words.count == 2 { found[words[0]] = words[1] }
+        for line in (LocalCluster.read(Self.settingsPath(in: directory)) ?? "").lines {
+            if let (key, value) = line.cut(at: " "), !value.isEmpty { found[key] = value }
         }
         return found
     }
@@ -70,15 +70,31 @@ package struct LocalCluster: Codable, Sendable {
             guard errno != EACCES else {
                 throw LocalClusterError(code: 69, message: "\(path) is another user's: run this as that user.")
             }
+            try Self.refuseNodeDirectory(directory)
             throw LocalClusterError(
                 code: 69,
                 message:
-                    "There is no local cluster in \(directory): start one with `kintsugi cluster start --dir \(directory)`."
+                    "There is no local cluster in \(directory): start one with `kintsugi cluster start --dir \(directory.shellQuoted)`."
             )
         }
         do { return try JSONDecoder().decode(LocalCluster.self, from: Data(text.utf8)) } catch {
             throw LocalClusterError(code: 73, message: "\(path) does not parse: \(error).")
         }
+    }
+
+    /// The data directory of a single node, as `kintsugi serve` makes it.
+    package static func isNodeDirectory(_ directory: String) -> Bool {
+        access(directory + "/cluster.json", F_OK) != 0
+            && ["a", "b"].contains { access("\(directory)/node.identity.\($0)", F_OK) == 0 }
+    }
+
+    static func refuseNodeDirectory(_ directory: String) throws(LocalClusterError) {
+        guard Self.isNodeDirectory(directory) else { return }
+        throw LocalClusterError(
+            code: 73,
+            message:
+                "\(directory) is a node's data directory, not a local cluster's: `kintsugi serve --dir \(directory.shellQuoted)` starts that node."
+        )
     }
 
     private func save(_ directory: String) throws(LocalClusterError) {
@@ -114,6 +130,7 @@ package struct LocalCluster: Codable, Sendable {
 
     /// The node was removed from the cluster: it is started no more.
     package static func forget(_ id: Int, in directory: String) throws(LocalClusterError) {
+        guard !Self.isNodeDirectory(directory) else { return }
         try Self.change(directory) { nodes in nodes.removeAll { $0.id == id } }
     }
 
@@ -131,6 +148,7 @@ package struct LocalCluster: Codable, Sendable {
         directory: String, count: Int, basePort: Int?, protocols: [String], program: String, options: [String],
         makeSeed: ([String]) -> String, progress: (String) -> Void
     ) throws(LocalClusterError) -> LocalCluster {
+        try Self.refuseNodeDirectory(directory)
         guard Self.makeDirectories(directory) else {
             throw LocalClusterError(
                 code: 73, message: "\(directory) cannot be made: \(String(cString: strerror(errno))).")
@@ -408,9 +426,9 @@ package struct LocalCluster: Codable, Sendable {
     }
 
     static func makeDirectories(_ path: String) -> Bool {
-        var partial = path.hasPrefix("/") ? "/" : ""
-        for part in path.split(separator: "/") {
-            partial += (partial.isEmpty || partial.hasSuffix("/") ? "" : "/") + part
+        var partial = path.utf8.starts(with: "/".utf8) ? "/" : ""
+        for part in path.fields("/") {
+            partial += part + "/"
             if mkdir(partial, 0o700) != 0, errno != EEXIST { return false }
         }
         return true
@@ -424,10 +442,12 @@ package struct LocalCluster: Codable, Sendable {
         var chunk = [UInt8](repeating: 0, count: 65536)
         while true {
             let count = Glibc.read(fd, &chunk, chunk.count)
+            // A directory can be opened, and would pass for an empty file.
+            guard count >= 0 else { return nil }
             guard count > 0 else { break }
             bytes.append(contentsOf: chunk[..<count])
         }
-        return String(decoding: bytes, as: UTF8.self)
+        return String(fileContents: bytes)
     }
 
     package static func write(_ path: String, _ bytes: [UInt8]) -> Bool {
