@@ -243,11 +243,39 @@ package final class DatabaseSession {
 
     /// As `commit`, of pages that SQLite did not write: its connection has others in its cache.
     func commit(_ pages: [Page]) throws {
+        try self.commit(Dictionary(uniqueKeysWithValues: pages.enumerated().map { (UInt32($0 + 1), $1) }))
+    }
+
+    private func commit(_ written: [UInt32: Page]) throws {
         let turn = self.turn!
         self.close()
         self.forget()
-        let written = Dictionary(uniqueKeysWithValues: pages.enumerated().map { (UInt32($0 + 1), $1) })
         try self.database.end(turn, written: written)
+    }
+
+    /// Empties, in a transaction of its own, those tables that the statements drop and that have unreadable pages. Then they can
+    /// be dropped.
+    ///
+    /// - Returns: false if there is none.
+    package func emptyDamagedTables(droppedBy statements: [String]) throws -> Bool {
+        try self.beginWriting()
+        var roots: [UInt32] = []
+        for text in statements where text.hasPrefix("DROP TABLE ") {
+            guard let program = try self.connection!.prepare("EXPLAIN " + text) else { continue }
+            while try program.step() {
+                // The columns are address, opcode, and the operands: here the root page, a register, and the database.
+                guard program[column: 1] == .text("Destroy"), program[column: 4] == .integer(0),
+                    case .integer(let root) = program[column: 2]
+                else { continue }
+                roots.append(UInt32(root))
+            }
+        }
+        guard let written = DamagedTrees.emptying(roots, in: self.pages) else {
+            try self.rollback()
+            return false
+        }
+        try self.commit(written)
+        return true
     }
 
     /// What the connection reads.

@@ -9,6 +9,9 @@ package final class PageGathering: SlotHolder {
     /// Rot comes in patches: so many pages after a bad one are looked at.
     private static let neighbours = 256
 
+    /// Sent in place of a page that no node can read. The receiver goes on, and has that page as a bad one.
+    package static let lostPage: [UInt8] = [0]
+
     /// Pages that have their slots, of a snapshot that never became whole.
     struct Remnant {
         let list: PageList
@@ -88,9 +91,24 @@ package final class PageGathering: SlotHolder {
     /// - Throws: `MalformedBytes` where it was of no use.
     package func take(_ piece: SnapshotPiece) throws -> UInt64? {
         let before = self.wanted
-        try self.take(piece.bytes, at: piece.offset)
+        if piece.bytes == Self.lostPage, piece.offset == before {
+            try self.skipPage()
+        } else {
+            try self.take(piece.bytes, at: piece.offset)
+        }
         guard self.wanted != before else { throw MalformedBytes("a page is not the one that is named") }
         return self.wanted
+    }
+
+    private func skipPage() throws {
+        if self.slots[self.position] == PageShelf.noSlot {
+            self.slots[self.position] = self.shelf.takeSlot()
+            try self.shelf.write([UInt8](repeating: 0, count: PageName.pageBytes), to: [self.slots[self.position]])
+        }
+        self.shelf.heap.doubt(
+            PagePlace(position: self.position, slot: self.slots[self.position], name: self.list.names[self.position]))
+        self.position += 1
+        if let next = self.wanted { try self.take([], at: next) }
     }
 
     /// Takes a peer's bytes as far as they are right. Where `wanted` is the same afterwards, they were of no use.

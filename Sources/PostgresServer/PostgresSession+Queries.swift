@@ -174,6 +174,19 @@ extension PostgresSession {
 
     /// - Parameter describes: sends RowDescription first, as the simple protocol does.
     func execute(_ prepared: Prepared, _ values: [SQLValue], formats: [Int16] = [], describes: Bool) throws {
+        let isFirst = self.block == .idle
+        do {
+            try self.executeOnce(prepared, values, formats: formats, describes: describes)
+        } catch let error
+            where isFirst && prepared.statement.tag == "DROP TABLE" && PostgresError(error).code == "58030"
+        {
+            // A page is lost. The table is emptied first, and the statement runs again as after a conflict.
+            self.sql.abandon()
+            throw try self.sql.emptyDamagedTables(droppedBy: prepared.statement.sql) ? DatabaseError.undone : error
+        }
+    }
+
+    private func executeOnce(_ prepared: Prepared, _ values: [SQLValue], formats: [Int16], describes: Bool) throws {
         let statement = prepared.statement
         if self.block == .failed {
             switch statement.action {

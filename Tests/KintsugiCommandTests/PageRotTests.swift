@@ -40,15 +40,7 @@ struct PageRotTests {
         }
 
         func awaitCheckpoints(_ count: Int, at node: Int) throws {
-            try Self.until("a checkpoint") { try self.count("checkpoint done group=2", at: node) >= count }
-        }
-
-        static func until(_ what: String, _ isSo: () throws -> Bool) throws {
-            let deadline = Date() + 60
-            while try !isSo() {
-                guard Date() < deadline else { throw Failure("waited in vain for \(what)") }
-                usleep(100_000)
-            }
+            try until("a checkpoint") { try self.count("checkpoint done group=2", at: node) >= count }
         }
 
         func heap(_ node: Int) throws -> String {
@@ -79,7 +71,7 @@ struct PageRotTests {
         for node in [3, 1] { #expect(try shop.sql(Shop.sum, at: node) == Shop.whole) }
 
         #expect(try shop.kintsugi("space", "drop", "shop").code == 0)
-        try Shop.until("all nodes to close the file") {
+        try until("all nodes to close the file") {
             try !Program.run(
                 "sh", ["-c", "ls -l /proc/[0-9]*/fd 2>/dev/null | grep '\(shop.cluster.path)/.*[.]pages'"]
             ).output
@@ -105,9 +97,28 @@ struct PageRotTests {
         }
         try shop.cluster.restart(2)
         for node in [2, 1, 3] {
-            try Shop.until("the page at \(node)") { try shop.sql(Shop.sum, at: node) == Shop.whole }
+            try until("the page at \(node)") { try shop.sql(Shop.sum, at: node) == Shop.whole }
         }
         #expect(try shop.count("role changed group=2", at: 1) < 40)
+    }
+
+    @Test("a page that is bad everywhere costs its table alone, which can be dropped; a new disk gets the rest")
+    func atAllNodes() throws {
+        let shop = try Shop()
+        #expect(try shop.sql("INSERT INTO other VALUES ('kept')", at: 1) == "")
+        for node in 1...3 { try shop.rot(page: 500, at: node) }
+        #expect(try shop.sql(Shop.sum, at: 1).contains("bad on this node's disk"))
+
+        try shop.cluster.kill(3)
+        try FileManager.default.removeItem(atPath: "\(shop.cluster.path)/3/journal")
+        try FileManager.default.removeItem(atPath: "\(shop.cluster.path)/3/snapshots")
+        try shop.cluster.restart(3)
+        try until("the other table at the new disk") { try shop.sql("SELECT * FROM other", at: 3) == "kept\n" }
+        #expect(try shop.sql(Shop.sum, at: 3).contains("ERROR"), "the lost page is not made up")
+
+        #expect(try shop.sql("DROP TABLE t", at: 1) == "")
+        #expect(try shop.sql("CREATE TABLE t AS SELECT n FROM generate_series(1, 100000) n", at: 2) == "")
+        for node in 1...3 { #expect(try shop.sql("SELECT count(*) FROM t, other", at: node) == "100000\n") }
     }
 
     @Test("`recover` takes each page from a survivor that has it")
