@@ -2,13 +2,14 @@
 SHELL := /bin/bash
 BUILD := .build/release
 PREFIX := /usr/local
+PYTHON := .build/python/bin/python
 SWIFT_FILES := Package.swift Sources Tests tools/simulator/Package.swift tools/simulator/Seeds
 # Exclusive access is checked in the tests, which are built for debugging; checking it here costs 6 % and finds nothing new.
 # Swift's runtime is linked in: the program runs where no toolchain is.
 # More jobs than processors: else the longest chain of modules, which begins with NIO, is taken up last, and ends alone.
 SWIFT_BUILD := swift build -c release --jobs $(shell expr $$(nproc) + 4) --static-swift-stdlib -Xswiftc -enforce-exclusivity=unchecked
 
-.PHONY: help build install setup demo apps test units processes simulation differential fuzz rot kills alter bench bars lint format clean
+.PHONY: help build install setup demo apps test units processes simulation differential fuzz soak rot kills alter bench bars lint format clean
 
 help:
 	@echo "make demo         three nodes on this machine, clients, faults, and the account (STAY=1 leaves them up)"
@@ -21,6 +22,7 @@ help:
 	@echo "make rot          100 times a node's files rot while it is stopped: it heals, and nothing is lost"
 	@echo "make kills        100 times a space's leader is killed, under each strategy: what is missing of what was acknowledged"
 	@echo "make alter        100 times a space changes its strategy while it is written: what is lost, and the longest pause"
+	@echo "make soak         clients of all protocols and mounts under mixed faults, for 20 minutes under each strategy"
 	@echo "make bench        throughput and latency, beside Redis and the machine's limit"
 	@echo "make bars         every figure in docs/performance.md, measured anew"
 	@echo "make lint format  the code's form: checked, mended"
@@ -111,8 +113,20 @@ bench: build
 bars: build
 	@Benchmarks/bars.py
 
-lint:
+# 20 minutes for each strategy. Needs root, for network namespaces and mounts.
+soak: setup build $(PYTHON)
+	for strategy in consensus in-sync primary-backup; do \
+		$(PYTHON) -B tools/soak/soak.py --kintsugi $(BUILD)/kintsugi --strategy $$strategy || exit; \
+	done
+
+$(PYTHON): tools/python/requirements.txt
+	@tools/setup.sh python
+	@python3 -m venv --copies .build/python
+	@$@ -m pip install --quiet --disable-pip-version-check --requirement $< || { rm $@; exit 1; }
+
+lint: $(PYTHON)
 	@swift format lint --strict --parallel --recursive $(SWIFT_FILES)
+	@tools/python/lint.sh
 
 format:
 	@swift format --in-place --parallel --recursive $(SWIFT_FILES)
