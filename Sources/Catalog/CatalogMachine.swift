@@ -128,6 +128,13 @@ package final class CatalogMachine: StateMachine, DigestedState {
             self.records[group]?.settle(member)
         case .replayed(let number): isDone = self.tails.mark(number) { $0.isReplayed = true }
         case .dropped(let number): isDone = self.tails.mark(number) { $0.isDropped = true }
+        case .streamEnded(let end):
+            self.tails.note(end)
+            isDone = true
+        case .holds(let file, let number): isDone = self.tails.hold(file, in: number)
+        case .lacks(let name, let node):
+            self.tails.withdraw(name, of: node)
+            isDone = true
         case nil: isDone = false
         }
         reply.put(UInt8(isDone ? 1 : 0))
@@ -326,6 +333,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
             if hasRegister { self.register.encode(into: &fields) }
             if hasTails { self.tails.encode(into: &fields) }
             if hasVersion { fields.put(self.version) }
+            self.tails.encodeStreamEnds(into: &fields)
             out.append(contentsOf: fields.bytes)
         }
         return out
@@ -362,7 +370,8 @@ package final class CatalogMachine: StateMachine, DigestedState {
             self.tails = tails
         }
         if !reader.isAtEnd {
-            guard let version = reader.take(UInt16.self), reader.isAtEnd else { throw Malformed() }
+            guard let version = reader.take(UInt16.self), self.tails.readStreamEnds(&reader), reader.isAtEnd
+            else { throw Malformed() }
             self.version = version
         }
     }
@@ -402,14 +411,15 @@ package final class CatalogMachine: StateMachine, DigestedState {
 
     /// The quarantine as the command line prints it, oldest first.
     package func tailsJSON() -> String {
-        let rows = self.tails.items.filter { !$0.isDropped && $0.writes > 0 }.map { item in
+        let rows = self.tails.listed.map { item in
             let at = self.incidents.lastIndex { incident in
                 incident.changes.contains { $0.group == item.group && $0.term == item.term }
             }
             let incident = at.map { "\"\(self.firstNumber &+ UInt64($0))\"" } ?? "null"
             return """
                 {"id":"q-\(item.number)","space":"\(self.spaces[item.group]?.name ?? "\(item.group)")",\
-                "incident":\(incident),"writes":\(item.writes),"bytes":\(item.bytes),"replayed":\(item.isReplayed)}
+                "incident":\(incident),"writes":\(item.writes),"bytes":\(item.bytes),"replayed":\(item.isReplayed),\
+                "nodes":[\(item.holders.map { "\($0)" }.joined(separator: ","))]}
                 """
         }
         return "{\"items\":[\(rows.joined(separator: ","))]}"

@@ -61,6 +61,7 @@ extension Incident.Cause {
     package var text: String {
         switch self {
         case .diskLost: "disk lost"
+        case .rolledBack: "rolled back"
         case .diskFull: "disk full"
         case .diskReadOnly: "read-only"
         case .diskError: "i/o error"

@@ -25,6 +25,8 @@ package struct Incident: Sendable, Equatable {
         case diverged = 12
         /// It came back with an empty disk, or an older copy of its own.
         case diskLost = 16
+        /// Its disk and a majority's were older copies, and the cluster continued with them: acknowledged writes may be lost.
+        case rolledBack = 17
         // Of its own disk, as it found by itself.
         case diskFull = 32
         case diskReadOnly = 33

@@ -23,6 +23,8 @@ package struct TailLedger: Equatable, Sendable {
             self.told.reduce(self.files.map(\.writes).max() ?? 0) { $0 &+ $1.writes }
         }
         package var bytes: UInt64 { self.files.map(\.bytes).max() ?? 0 }
+        /// The nodes that have any of its files, sorted.
+        package var holders: [NodeID] { Set(self.files.map(\.node)).subtracting([TailLedger.nobody]).sorted() }
         /// Whether what a node's clients wrote is lost as far as it stands in the files.
         package func concerns(_ origin: NodeID) -> Bool {
             self.told.contains { $0.node == origin } || self.files.contains { $0.origins.contains(origin) }
@@ -52,6 +54,25 @@ package struct TailLedger: Equatable, Sendable {
         package var writes: UInt64
     }
 
+    /// A node's stream of commands into a group broke off with its primary's term. Commands after `answered` had no reply. They
+    /// were sent again or reported as failed, so a copy of them in a file is not a lost write, and must not be replayed.
+    package struct StreamEnd: Equatable, Sendable {
+        package var group: GroupID
+        package var node: NodeID
+        package var stream: Run
+        package var answered: UInt64
+        /// The node knows how many of its answered commands were lost, and tells (`Told`). Otherwise the files count them.
+        package var isCounted: Bool
+
+        package init(group: GroupID, node: NodeID, stream: Run, answered: UInt64, isCounted: Bool) {
+            self.group = group
+            self.node = node
+            self.stream = stream
+            self.answered = answered
+            self.isCounted = isCounted
+        }
+    }
+
     package enum Word: Equatable, Sendable {
         /// A file is durable, of entries from this one on.
         case kept(File, GroupID, first: LogIndex, term: Term)
@@ -61,17 +82,31 @@ package struct TailLedger: Equatable, Sendable {
         case settled(GroupID, MemberID)
         case replayed(UInt64)
         case dropped(UInt64)
+        // From version 7 on.
+        case streamEnded(StreamEnd)
+        /// The node has a copy of one of the item's files, or has counted more lost writes in it.
+        case holds(File, item: UInt64)
+        /// The node's copy of a file is missing or corrupt.
+        case lacks(name: String, NodeID)
     }
 
     package static let maxItems = 1000
+    package static let maxStreamEnds = 8192
+    /// In place of a file's node: the last copy is gone. The record stays for its count.
+    package static let nobody = NodeID(0)
 
     /// Oldest first.
     package private(set) var items: [Item] = []
     private var lastNumber: UInt64 = 0
+    /// Oldest first.
+    private var streamEnds: [StreamEnd] = []
 
     package init() {}
 
     package subscript(number number: UInt64) -> Item? { self.items.first { $0.number == number && !$0.isDropped } }
+
+    /// Those that cost a write, and that nobody has dropped.
+    package var listed: [Item] { self.items.filter { !$0.isDropped && $0.writes > 0 } }
 
     /// Of a change of leader.
     package func item(of group: GroupID, _ term: Term) -> Item? {
@@ -79,11 +114,42 @@ package struct TailLedger: Equatable, Sendable {
     }
 
     /// Whether the file was told of, and what became of it.
-    package func item(with name: String, of node: NodeID) -> Item? {
-        self.items.first { $0.files.contains { $0.name == name && $0.node == node } }
+    /// - Parameter node: nil: by any node.
+    package func item(with name: String, of node: NodeID?) -> Item? {
+        self.items.first { $0.files.contains { $0.name == name && $0.node == node ?? $0.node } }
+    }
+
+    package func end(of stream: Run, from node: NodeID, into group: GroupID) -> StreamEnd? {
+        self.streamEnds.last { $0.stream == stream && $0.node == node && $0.group == group }
     }
 
     // MARK: Changes
+
+    mutating func note(_ end: StreamEnd) {
+        guard self.end(of: end.stream, from: end.node, into: end.group) == nil else { return }
+        self.streamEnds.append(end)
+        if self.streamEnds.count > Self.maxStreamEnds { self.streamEnds.removeFirst() }
+    }
+
+    /// - Returns: false where there is no such item.
+    mutating func hold(_ file: File, in number: UInt64) -> Bool {
+        self.mark(number) { item in
+            item.files.removeAll { $0.name == file.name && ($0.node == file.node || $0.node == Self.nobody) }
+            item.files.append(file)
+        }
+    }
+
+    mutating func withdraw(_ name: String, of node: NodeID) {
+        for at in self.items.indices {
+            let files = self.items[at].files
+            guard let own = files.firstIndex(where: { $0.name == name && $0.node == node }) else { continue }
+            if files.count(where: { $0.name == name }) > 1 {
+                self.items[at].files.remove(at: own)
+            } else {
+                self.items[at].files[own].node = Self.nobody
+            }
+        }
+    }
 
     mutating func keep(_ file: File, _ group: GroupID, _ beginning: TermHistory.Beginning) {
         guard self.item(with: file.name, of: file.node) == nil else { return }
@@ -145,6 +211,17 @@ extension TailLedger.Word {
         case .dropped(let number):
             out.put(UInt8(5))
             out.put(number)
+        case .streamEnded(let end):
+            out.put(UInt8(6))
+            out.put(end)
+        case .holds(let file, let number):
+            out.put(UInt8(7))
+            out.put(file)
+            out.put(number)
+        case .lacks(let name, let node):
+            out.put(UInt8(8))
+            out.put(name)
+            out.put(node.rawValue)
         }
     }
 
@@ -169,6 +246,15 @@ extension TailLedger.Word {
         case 5:
             guard let item = number() else { return nil }
             self = .dropped(item)
+        case 6:
+            guard let end = reader.streamEnd() else { return nil }
+            self = .streamEnded(end)
+        case 7:
+            guard let file = reader.tailFile(), let item = number() else { return nil }
+            self = .holds(file, item: item)
+        case 8:
+            guard let name = reader.text(), let node = reader.take(UInt32.self) else { return nil }
+            self = .lacks(name: name, NodeID(node))
         default: return nil
         }
     }
@@ -183,6 +269,14 @@ extension FieldWriter {
         self.put(UInt16(file.origins.count))
         for origin in file.origins { self.put(origin.rawValue) }
     }
+
+    fileprivate mutating func put(_ end: TailLedger.StreamEnd) {
+        self.put(end.group.rawValue)
+        self.put(end.node.rawValue)
+        self.put(end.stream)
+        self.put(end.answered)
+        self.put(UInt8(end.isCounted ? 1 : 0))
+    }
 }
 
 extension FieldReader {
@@ -196,6 +290,16 @@ extension FieldReader {
             origins.append(NodeID(origin))
         }
         return TailLedger.File(node: NodeID(node), name: name, writes: writes, bytes: bytes, origins: origins)
+    }
+
+    fileprivate mutating func streamEnd() -> TailLedger.StreamEnd? {
+        guard let group = self.take(UInt64.self), let node = self.take(UInt32.self),
+            let stream = self.take(UInt64.self),
+            let answered = self.take(UInt64.self), let isCounted = self.take(UInt8.self)
+        else { return nil }
+        return TailLedger.StreamEnd(
+            group: GroupID(rawValue: group), node: NodeID(node), stream: stream, answered: answered,
+            isCounted: isCounted == 1)
     }
 }
 
@@ -246,5 +350,26 @@ extension TailLedger {
             }
             self.items.append(item)
         }
+    }
+}
+
+/// The ends of streams follow the catalog's version, and only if there are any: u16 count, then for each u64 group, u32 node,
+/// u64 stream, u64 last answered command, u8 1 if counted.
+extension TailLedger {
+    func encodeStreamEnds(into out: inout FieldWriter) {
+        guard !self.streamEnds.isEmpty else { return }
+        out.put(UInt16(self.streamEnds.count))
+        for end in self.streamEnds { out.put(end) }
+    }
+
+    /// - Returns: false if they do not parse.
+    mutating func readStreamEnds(_ reader: inout FieldReader) -> Bool {
+        guard !reader.isAtEnd else { return true }
+        guard let count = reader.take(UInt16.self) else { return false }
+        for _ in 0..<count {
+            guard let end = reader.streamEnd() else { return false }
+            self.streamEnds.append(end)
+        }
+        return true
     }
 }

@@ -1,5 +1,14 @@
 package import Pages
 
+/// A lock's holder was asked for a sign of life.
+struct UnansweredHolder {
+    /// Of the lock. The count of signs starts again when a process holds none.
+    var number: UInt64
+    /// As they were before the question.
+    var signs: UInt64
+    var since: Deadline
+}
+
 /// Advisory locks of this node's sessions.
 extension Database {
     /// A process that holds locks gives a sign within this time after a question; else it is gone.
@@ -27,22 +36,16 @@ extension Database {
         var isTaken = false
         defer { if !isTaken { self.monitor.locked { _ = self.locks.remove(number) } } }
         let began = self.monitor.now
-        /// The process that has it, its signs, and since when there is no other.
-        var silent: (writer: Lane.Writer, signs: UInt64, since: Deadline)?
         while true {
+            let (before, asked) = (self.latest.state.locks, self.monitor.now)
             // Twice is once, so an answer that is lost does no harm.
             isTaken = try self.say(.take(hold, session: session, number: number))
             if isTaken { return number }
-            guard self.monitor.now < deadline else { return nil }
-            // What the state says from here on is newer than that answer.
-            let locks = try self.current().state.locks
-            if let obstacle = locks.obstacle(to: hold, for: owner)?.writer {
-                let signs = locks.signs(of: obstacle)
-                if silent?.writer != obstacle || silent?.signs != signs { silent = (obstacle, signs, self.monitor.now) }
-                if silent!.since.advanced(milliseconds: Self.lockPatience) < self.monitor.now {
-                    _ = try self.say(.forget(obstacle))
-                }
+            if let gone = self.silentHolder(of: hold, for: owner, before: before, asked: asked) {
+                _ = try self.say(.forget(gone))
+                continue
             }
+            guard self.monitor.now < deadline else { return nil }
             let next = min(deadline, self.monitor.now.advanced(milliseconds: Self.questionEvery))
             while self.monitor.now < next, self.latest.state.locks.obstacle(to: hold, for: owner) != nil {
                 if isCancelled() { throw .cancelled }
@@ -52,6 +55,31 @@ extension Database {
                         for: self.locksChanged, until: self.monitor.now.advanced(milliseconds: Self.freeEvery))
                 }
             }
+        }
+    }
+
+    /// The process that holds a lock and has not answered an earlier question in time. Questions are remembered across calls, as
+    /// `pg_try_advisory_lock` asks only once.
+    ///
+    /// - Parameter before: as they were before the question that was just refused.
+    private func silentHolder(
+        of hold: AdvisoryLocks.Hold, for owner: AdvisoryLocks.Owner, before: AdvisoryLocks, asked: Deadline
+    ) -> Lane.Writer? {
+        // A machine that was made anew shows its states only once it is asked.
+        guard let locks = try? self.current().state.locks, let (writer, number) = locks.holder(of: hold, against: owner)
+        else { return nil }
+        return self.monitor.locked {
+            self.unansweredHolders = self.unansweredHolders.filter { writer, question in
+                locks.has(question.number, of: writer) && locks.signs(of: writer) == question.signs
+            }
+            if let question = self.unansweredHolders[writer] {
+                return question.since.advanced(milliseconds: Self.lockPatience) < asked ? writer : nil
+            }
+            if before.has(number, of: writer) {
+                self.unansweredHolders[writer] = UnansweredHolder(
+                    number: number, signs: before.signs(of: writer), since: self.monitor.now)
+            }
+            return nil
         }
     }
 

@@ -2,14 +2,15 @@ package import Pages
 
 /// LISTEN and NOTIFY.
 extension Database {
-    /// - Parameter hear: called on any thread, with what was said while the session listens to this database; nil: no more.
-    package func listen(_ session: Int32, _ hear: (@Sendable ([Notices.Notice]) -> Void)?) throws(DatabaseError) {
+    /// - Parameter hear: called on any thread, with what was said while the session listens to this database, or with nil if
+    ///   this node may have missed some of it. Nil: no more.
+    package func listen(_ session: Int32, _ hear: (@Sendable ([Notices.Notice]?) -> Void)?) throws(DatabaseError) {
+        // What is said from here on comes: the machine knows now whom to show its states.
+        if hear != nil { _ = try self.current() }
         self.monitor.locked {
             self.listeners[session] = hear
             self.work.signal()
         }
-        // What is said from here on comes: the machine knows now whom to show its states.
-        if hear != nil { _ = try self.current() }
     }
 
     /// Says something to all who listen at any node, in the order of the log.

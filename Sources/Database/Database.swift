@@ -67,12 +67,14 @@ package final class Database: @unchecked Sendable {
     /// Nodes that gave no sign any more, and until when that counts: a process that comes back has a lane of its own.
     var missed: [NodeID: Deadline] = [:]
     /// Sessions that listen.
-    var listeners: [Int32: @Sendable ([Notices.Notice]) -> Void] = [:]
+    var listeners: [Int32: @Sendable ([Notices.Notice]?) -> Void] = [:]
     /// Of what was said, how much they have heard.
     private var heard: UInt64 = 0
     /// Numbers of the advisory locks that sessions have, or want.
     var locks: Set<UInt64> = []
     var lastLock: UInt64 = 0
+    /// Other processes' locks that sessions here have asked for in vain, by process.
+    var unansweredHolders: [Lane.Writer: UnansweredHolder] = [:]
     let locksChanged = Monitor.Condition()
     var lookedAt: Deadline
     /// All that was committed anywhere before this instant is in `published`; nil: nobody has asked yet.
@@ -150,9 +152,10 @@ package final class Database: @unchecked Sendable {
     private func publish(_ state: DatabaseState, isFirst: Bool) {
         let listeners = self.monitor.locked {
             defer { self.heard = state.notices.number }
-            return state.notices.number == self.heard ? [] : Array(self.listeners.values)
+            return state.notices.number == self.heard && !isFirst ? [] : Array(self.listeners.values)
         }
-        for hear in listeners { hear(state.notices.last) }
+        // A machine that was made anew has applied entries that nobody here saw.
+        for hear in listeners { hear(isFirst ? nil : state.notices.last) }
         self.monitor.locked {
             if state.locks.questions != self.answeredQuestions { self.work.signal() }
             if !self.locks.isEmpty { self.locksChanged.signal() }

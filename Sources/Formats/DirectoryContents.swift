@@ -8,15 +8,19 @@ package struct DirectoryContents {
     package var next: [UInt8]?
     package var hasSegments: Bool
     package var hasSnapshots: Bool
+    /// The node has met a peer, which it does only with its journal open.
+    package var hasPeerRuns: Bool
 
     package init(
-        identityA: [UInt8]?, identityB: [UInt8]?, next: [UInt8]?, hasSegments: Bool, hasSnapshots: Bool
+        identityA: [UInt8]?, identityB: [UInt8]?, next: [UInt8]?, hasSegments: Bool, hasSnapshots: Bool,
+        hasPeerRuns: Bool = false
     ) {
         self.identityA = identityA
         self.identityB = identityB
         self.next = next
         self.hasSegments = hasSegments
         self.hasSnapshots = hasSnapshots
+        self.hasPeerRuns = hasPeerRuns
     }
 
     package enum Finding: Equatable {
@@ -34,7 +38,7 @@ package struct DirectoryContents {
 
     package enum Reason: Equatable {
         case identityUnreadable
-        /// A snapshot is made of entries that the journal had.
+        /// Other files show that there was a journal.
         case journalGone
         /// `node.identity.next` is there and cannot be read. Only a disk that was lost has one, and by now it may be without
         /// its journal, with the old identity still there: under that it must not vote. Which incarnation was begun is not
@@ -67,7 +71,7 @@ package struct DirectoryContents {
         guard let identity else {
             return self.identityA == nil && self.identityB == nil ? .none : .lost(nil, .identityUnreadable)
         }
-        if self.hasSnapshots, !self.hasSegments { return .lost(identity, .journalGone) }
+        if self.hasSnapshots || self.hasPeerRuns, !self.hasSegments { return .lost(identity, .journalGone) }
         return .whole(identity)
     }
 

@@ -25,6 +25,15 @@ package struct NodeIdentity: Sendable, Equatable {
         self.history.begin(RunMark(run: self.run, token: token))
     }
 
+    /// Makes an older copy of a disk acceptable to its peers again. A full history that begins after every run that they know of
+    /// covers those runs (`RunHistory.covers`).
+    ///
+    /// - Parameter token: as for `begin`.
+    package mutating func supersede(runsThrough last: Run, token: () -> UInt64) {
+        self.run = max(self.run, last)
+        for _ in 0..<RunHistory.limit { self.begin(token: token()) }
+    }
+
     package var journal: JournalIdentity {
         JournalIdentity(cluster: self.cluster, node: self.node, incarnation: self.incarnation)
     }

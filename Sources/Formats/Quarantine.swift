@@ -46,6 +46,12 @@ package enum Quarantine {
         return "\(group.rawValue)-\(index + 1)-\(hash).tail"
     }
 
+    /// Whether `name(of:_:after:)` could have made it. A name from a peer becomes part of a path.
+    package static func isName(_ name: String) -> Bool {
+        name.utf8.count <= 80 && name.hasSuffix(".tail")
+            && name.utf8.dropLast(5).allSatisfy("0123456789abcdef-".utf8.contains)
+    }
+
     package static func encode(_ group: GroupID, _ entries: [Entry]) -> [UInt8] {
         var out: [UInt8] = []
         out.append(littleEndian: Self.magic)

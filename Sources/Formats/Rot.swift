@@ -65,4 +65,6 @@ package enum Rot: Sendable, Equatable {
     /// A finished file, or one that should be there.
     case snapshot(GroupID, index: LogIndex, reason: String)
     case file(NodeFile, reason: String)
+    /// A file of the quarantine.
+    case tail(name: String, reason: String)
 }

@@ -40,7 +40,7 @@ extension DataDirectory {
         }
     }
 
-    private func changed(_ change: (inout NodeIdentity) throws -> String?) throws(DirectoryRefused) -> DataDirectory {
+    func changed(_ change: (inout NodeIdentity) throws -> String?) throws(DirectoryRefused) -> DataDirectory {
         var identity = self.identity
         let aside: String?
         do {
@@ -87,7 +87,8 @@ extension DataDirectory {
         return DirectoryContents(
             identityA: try bytes(copies[0]), identityB: try bytes(copies[1]), next: try bytes(path + "/" + Self.next),
             hasSegments: try names("/journal").contains { SegmentFiles.number(of: $0) != nil },
-            hasSnapshots: try names("/snapshots").contains { $0.hasSuffix(".snapshot") })
+            hasSnapshots: try names("/snapshots").contains { $0.hasSuffix(".snapshot") },
+            hasPeerRuns: try names("").lazy.compactMap(NodeFile.init).contains { $0 == .peerRunsA || $0 == .peerRunsB })
     }
 
     /// Steps 2 to 4, from wherever they were left.

@@ -99,8 +99,11 @@ public final class Journal: Sendable {
     package static func recover(
         directory: String, identity: JournalIdentity
     ) throws(FileError) -> (RecoveredJournal, blank: [UInt32]) {
-        let recovered = RecoveredJournal(
+        // Listed first: beside a running node a later head might name a segment that was not read.
+        let names = try Files.names(in: directory)
+        var recovered = RecoveredJournal(
             try Self.scan(directory: directory, identity: identity).map { ($0.file, $0.scan) })
+        recovered.checkHead(among: names)
         return (recovered, recovered.blankFiles)
     }
 

@@ -22,6 +22,8 @@ package protocol ScrubbedFiles: Sendable {
 /// for longer than the interval, which is 7 days by default. Where there is little to read it goes no faster for that than
 /// `restingRate`. Where a pass has come to is not kept over a restart.
 ///
+/// Between passes and during them it also checks every two seconds that the files are still there (`MissingFiles`).
+///
 /// What it finds it says, once for each pass; what is done about it is the core's to decide (`NodeCore+Scrub`).
 package final class Scrubber: Sendable {
     /// Bytes a second, where that is enough.
@@ -63,6 +65,7 @@ package final class Scrubber: Sendable {
         case pages(GroupID)
         case segment(UInt32, generation: UInt64)
         case contents(UInt32)
+        case tail(String)
     }
 
     private struct State {
@@ -75,7 +78,9 @@ package final class Scrubber: Sendable {
         var progress: Progress
         /// What the node's state rests on.
         var named: [(group: GroupID, mark: SnapshotMark)] = []
+        var tails: [String] = []
         var verified: [Target: UInt64] = [:]
+        var missing = MissingFiles()
     }
 
     /// The pass is to end before its time. So it does with a `FileError` that says nothing of the file.
@@ -121,6 +126,9 @@ package final class Scrubber: Sendable {
 
     /// The snapshots that must be there.
     package func expect(_ named: [(group: GroupID, mark: SnapshotMark)]) { self.state.withLock { $0.named = named } }
+
+    /// The files of the quarantine that must be there.
+    package func expect(tails: [String]) { self.state.withLock { $0.tails = tails } }
 
     /// Begins a pass at once, at `urgentRate`, in place of one that is under way.
     /// - Returns: its number.
@@ -171,10 +179,9 @@ package final class Scrubber: Sendable {
             if isClosing { return }
             if let next {
                 self.perform(next.number, isUrgent: next.isUrgent, interval: next.interval)
-            } else if let pause {
-                self.signal.wait(atMost: pause)
             } else {
-                self.signal.wait()
+                self.signal.wait(atMost: min(pause ?? .max, MissingFiles.interval))
+                self.lookForMissingFiles()
             }
         }
     }
@@ -265,6 +272,7 @@ package final class Scrubber: Sendable {
                     extent.durableBlocks * JournalFormat.blockBytes
                 ))
         }
+        for name in self.state.withLock({ $0.tails }) { all.append((.tail(name), size(self.path(ofTail: name)) ?? 0)) }
         for (file, bytes) in self.contents?.atRest ?? [] { all.append((.contents(file), bytes)) }
         return all
     }
@@ -273,6 +281,8 @@ package final class Scrubber: Sendable {
     private func path(_ group: GroupID, _ index: LogIndex) -> String {
         self.directory + "/snapshots/" + SnapshotFormat.name(group, index)
     }
+
+    private func path(ofTail name: String) -> String { self.directory + "/quarantine/" + name }
 
     private func named(_ group: GroupID) -> LogIndex? {
         self.state.withLock { $0.named.first { $0.group == group }?.mark.index }
@@ -292,7 +302,40 @@ package final class Scrubber: Sendable {
         case .pages(let group): try self.checkPages(of: group, rate)
         case .segment(let file, let generation): try self.check(file, generation: generation, rate)
         case .contents(let file): try self.contents?.check(file) { try self.pace($0, rate) }
+        case .tail(let name): try self.checkTail(name, rate)
         }
+    }
+
+    private func checkTail(_ name: String, _ rate: Int) throws {
+        do {
+            let reader = try DirectReader(self.path(ofTail: name)) { try self.pace($0, rate) }
+            _ = try Quarantine.decode(reader.read(at: 0, count: reader.size))
+        } catch let error where error is MalformedBytes || (error as? FileError)?.isOfFile == true {
+            if self.state.withLock({ $0.tails.contains(name) }) { self.found(.tail(name: name, reason: "\(error)")) }
+        }
+    }
+
+    /// A pass may take days to reach a file, and a deleted segment goes on taking writes meanwhile.
+    private func lookForMissingFiles() {
+        let now = bootTime()
+        var (missing, named, tails, interval) = self.state.withLock {
+            ($0.missing, $0.named, $0.tails, $0.progress.interval)
+        }
+        guard interval > 0, missing.isDue(now: now) else { return }
+        let reason = "it is missing"
+        var expected = NodeFile.allCases.filter { !$0.comesLater }.map { (self.path($0), Rot.file($0, reason: reason)) }
+        expected += named.map {
+            (self.path($0.group, $0.mark.index), .snapshot($0.group, index: $0.mark.index, reason: reason))
+        }
+        expected += tails.map { (self.path(ofTail: $0), .tail(name: $0, reason: reason)) }
+        expected += self.extents().filter { $0.durableBlocks > 0 }.map { extent in
+            let place = JournalRot(block: 0, sequence: 0, ranges: nil, text: reason)
+            let segment = RottenSegment(
+                file: extent.file, generation: extent.generation, extent: extent.highest, places: [place])
+            return (self.directory + "/journal/" + SegmentFiles.name(of: extent.file), .journal(segment))
+        }
+        for rot in missing.look(for: expected, now: now) { self.found(rot) }
+        self.state.withLock { $0.missing = missing }
     }
 
     /// Only what is bad each time is: a file may be replaced, or be written over, while it is read.
@@ -418,6 +461,7 @@ package final class Scrubber: Sendable {
         while true {
             let isOver = self.state.withLock { $0.isClosing || $0.wantsPass }
             if isOver { throw Interrupted() }
+            self.lookForMissingFiles()
             let now = bootTime()
             guard now < until else { return }
             self.signal.wait(atMost: until - now)

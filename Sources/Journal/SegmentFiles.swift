@@ -44,6 +44,22 @@ final class SegmentFiles: @unchecked Sendable {
         let fd = try self.descriptor(of: plan, path: path)
         try Files.write(fd, plan.bytes, at: plan.offset, path: path)
         try Files.sync(fd, path: path)
+        if plan.offset == 0 { try self.moveHead(to: plan.generation) }
+    }
+
+    /// See `JournalHead`.
+    private func moveHead(to generation: UInt64) throws(FileError) {
+        let path = self.directory + "/" + JournalHead.name(of: generation)
+        do throws(FileError) {
+            if let old = try Files.names(in: self.directory).first(where: { JournalHead.generation(of: $0) != nil }) {
+                return try Files.rename(self.directory + "/" + old, path, directory: self.directory)
+            }
+            close(try Files.open(path, O_WRONLY | O_CREAT))
+            try Files.syncDirectory(self.directory)
+        } catch {
+            // A vote on a full disk must not depend on room for a name.
+            guard error.code == ENOSPC || error.code == EDQUOT else { throw error }
+        }
     }
 
     /// Removes them, in this order, before another file is written over, which none of them may outlive
@@ -84,7 +100,10 @@ final class SegmentFiles: @unchecked Sendable {
         let file = plan.file
         let bytes = plan.fileBlocks * JournalFormat.blockBytes
         if let at = self.open.firstIndex(where: { $0.file == file }) {
-            guard plan.offset == 0, Files.size(self.open[at].fd) < bytes else { return self.open[at].fd }
+            // A free file may have been deleted since it was last used.
+            guard plan.offset == 0, Files.size(self.open[at].fd) < bytes || access(path, F_OK) != 0 else {
+                return self.open[at].fd
+            }
             close(self.open.remove(at: at).fd)
         }
         var fd: Int32

@@ -29,6 +29,10 @@ package final class SnapshotStore: Sendable {
             failure: String?)
         /// Entries that were cut off are in their file, durably; or the disk refused it.
         case tailKept(GroupID, after: LogIndex, failure: String?)
+        /// The same for a peer's file.
+        case tailCopied(name: String, failure: String?)
+        /// A piece of such a file for a peer. A size of 0 means that it cannot be read.
+        case tailLent(name: String, offset: UInt64, size: UInt64, bytes: [UInt8], to: NodeID)
         /// A file's rebuilding needs a peer's bytes from `offset` on, for the frame that begins at `frame`.
         case repairNeeds(GroupID, LogIndex, frame: UInt64, offset: UInt64)
         /// The file is rebuilt and durable; `bytes` of it are new.
@@ -135,18 +139,6 @@ package final class SnapshotStore: Sendable {
     package func keepTail(_ group: GroupID, after index: LogIndex, name: String, _ bytes: [UInt8]) {
         self.add(.keepTail(group, after: index, name: name, bytes))
     }
-    /// Removes such a file.
-    package func dropTail(_ name: String) {
-        let path = self.quarantine + "/" + name
-        self.perform { unlink(path) }
-    }
-    /// Files of entries that were cut off. Reads them: to be called before the store has work, or as `perform`'s.
-    package func tails() -> [(name: String, bytes: [UInt8])] {
-        Files.list(self.quarantine).filter { $0.hasSuffix(".tail") }.compactMap { name in
-            (try? Files.read(self.quarantine + "/" + name)).map { (name, $0) }
-        }
-    }
-    private var quarantine: String { self.directory + "/../quarantine" }
     /// Removes one file.
     package func drop(_ group: GroupID, index: LogIndex) { self.add(.drop(group, index)) }
     /// Files of snapshots before `index`, but for those that are named, are not needed any more: the journal durably names a
@@ -259,7 +251,8 @@ package final class SnapshotStore: Sendable {
                 case .drop(let group, let index):
                     self.retire(self.path(group, index), of: group, &spare)
                     shelves.tidy(group)
-                case .keepTail(let group, let index, let name, let bytes): self.keep(group, index, name, bytes)
+                case .keepTail(let group, let index, let name, let bytes):
+                    self.completion(.tailKept(group, after: index, failure: self.writeTail(name, bytes)))
                 case .remove(let group, let index, let kept):
                     self.removeOlder(group, than: index, keeping: kept, &spare)
                     shelves.tidy(group, isDropped: index == .max)
@@ -422,22 +415,6 @@ package final class SnapshotStore: Sendable {
     private static func size(_ path: String) -> Int {
         var status = stat()
         return stat(path, &status) == 0 ? Int(status.st_size) : 0
-    }
-
-    private func keep(_ group: GroupID, _ index: LogIndex, _ name: String, _ bytes: [UInt8]) {
-        let directory = self.quarantine
-        let path = directory + "/" + name
-        do {
-            try Files.makeDirectory(directory)
-            let fd = try Files.open(path + ".part", O_RDWR | O_CREAT | O_TRUNC)
-            defer { Glibc.close(fd) }
-            try Files.write(fd, bytes, at: 0, path: path)
-            try Files.sync(fd, path: path)
-            try Files.rename(path + ".part", path, directory: directory)
-            self.completion(.tailKept(group, after: index, failure: nil))
-        } catch {
-            self.completion(.tailKept(group, after: index, failure: "\(error)"))
-        }
     }
 
     private func setAside(_ group: GroupID, _ index: LogIndex) {

@@ -5,6 +5,7 @@ import Simulation
 /// Many runs, one seed after the other, in child processes. At a failure: its seed, the shortest schedule, the trace.
 final class Campaign {
     private let first: SimulationOptions
+    private let drawn: [SimulationOptions.Drawn]
     private let runs: Int
     private let goesOn: Bool
     private let shrinks: Bool
@@ -23,8 +24,12 @@ final class Campaign {
     /// By number of the run, from 0.
     private var results: [RunResult?]
 
-    init(_ first: SimulationOptions, runs: Int, jobs: Int, goesOn: Bool, shrinks: Bool) throws {
+    init(
+        _ first: SimulationOptions, drawing drawn: [SimulationOptions.Drawn], runs: Int, jobs: Int, goesOn: Bool,
+        shrinks: Bool
+    ) throws {
         self.first = first
+        self.drawn = drawn
         self.runs = runs
         self.goesOn = goesOn
         self.shrinks = shrinks
@@ -52,7 +57,7 @@ final class Campaign {
         // What was under way beside the first failure and above it depends on chance: it does not count.
         var count = self.given
         if !self.goesOn, let at = self.results.firstIndex(where: { $0?.verdict.isFailure ?? false }) { count = at + 1 }
-        var result = CampaignResult(options: self.first, runs: count, wall: wall)
+        var result = CampaignResult(options: self.options(0), runs: count, wall: wall)
         for (number, run) in self.results[..<count].enumerated() {
             guard let run else { continue }
             result.simulated += run.simulatedNanoseconds
@@ -71,7 +76,7 @@ final class Campaign {
     private func options(_ number: Int) -> SimulationOptions {
         var options = self.first
         options.seed &+= UInt64(number)
-        return options
+        return options.drawing(self.drawn)
     }
 
     /// The shortest run that fails alike, and what it came to.

@@ -59,6 +59,10 @@ struct NodeStatus: Codable, Sendable, Equatable {
     /// Where other protocols than Redis's are served, by their names.
     var listeners: [String: String]?
     var chunks: Chunks?
+    /// The spaces that it cannot serve; nil from an earlier release.
+    var unserved: [String]?
+    /// If it waits because its disk is an older copy: what the operator can do.
+    var rolled_back: String?
 }
 
 /// A cluster as seen from outside: the Redis addresses of its nodes.

@@ -24,7 +24,7 @@ public struct KintsugiCommand: ParsableCommand {
             IncidentsCommand.self, SpaceCommand.self, QuarantineCommand.self, NodeCommand.self, FilesCommand.self,
             MountCommand.self,
             DatabaseCommand.self, ScrubCommand.self, TransferCommand.self, JournalCommand.self, RecoverCommand.self,
-            DoctorCommand.self, DrillCommand.self, BenchCommand.self, CompareCommand.self,
+            ResumeCommand.self, DoctorCommand.self, DrillCommand.self, BenchCommand.self, CompareCommand.self,
             SimulateCommand.self,
             ConfigCommand.self,
         ])

@@ -10,8 +10,9 @@ struct SimulateCommand: ParsableCommand {
             Real cores, on simulated disks, links and clocks. A run that breaks a promise names its seed, looks for the \
             shortest schedule of faults that still breaks it, and prints what happened. The seed it prints gives the \
             run again, with all its options.
-              kintsugi simulate                                       100 runs from a seed of its own choice
+              kintsugi simulate                                       100 runs over all kinds, strategies and faults
               kintsugi simulate --runs 5000 --nodes 5
+              kintsugi simulate --draw --strategy in-sync             all kinds and faults, under one strategy
               kintsugi simulate --seed 104                            one run, again and again the same
               kintsugi simulate --seed 104+ticks=40+keep=3,6          the shortest run, as it was printed
               kintsugi simulate --ticks 180000                        an hour of faults in each run
@@ -50,6 +51,12 @@ struct SimulateCommand: ParsableCommand {
             "Make this mistake, to see it found; only simulated nodes can. 'list' shows them.", valueName: "name"))
     var planted: String?
     @Option(help: ArgumentHelp("Processes that run at once. Default: one a processor.", valueName: "n")) var jobs: Int?
+    @Flag(
+        help: """
+            Draw each run's nodes, strategy, workload and faults from its seed, except those that are given. This is the \
+            default unless --seed, --strategy, --workload, --faults or --planted is given.
+            """)
+    var draw = false
     @Flag(help: "Go on after a failure, and count.") var keepGoing = false
     @Flag(help: "Do not look for a shorter schedule.") var noShrink = false
     @Flag(help: "Print one JSON object, on one line.") var json = false
@@ -65,7 +72,8 @@ struct SimulateCommand: ParsableCommand {
         let jobs = self.jobs ?? max(1, Int(sysconf(Int32(_SC_NPROCESSORS_ONLN))))
         guard (1...256).contains(jobs) else { throw CommandFailure.usage("--jobs \(jobs): 1 to 256.") }
         let campaign = try Campaign(
-            options, runs: runs, jobs: min(jobs, runs), goesOn: self.keepGoing, shrinks: !self.noShrink)
+            options, drawing: try self.drawn(), runs: runs, jobs: min(jobs, runs), goesOn: self.keepGoing,
+            shrinks: !self.noShrink)
         let result = try campaign.run()
         if self.json {
             note(result.text)
@@ -90,6 +98,19 @@ struct SimulateCommand: ParsableCommand {
         } catch {
             throw CommandFailure.usage("\(error)")
         }
+    }
+
+    private func drawn() throws -> [SimulationOptions.Drawn] {
+        let choices = [self.seed, self.strategy, self.workload, self.faults, self.planted]
+        guard self.draw || choices.allSatisfy({ $0 == nil }) else { return [] }
+        guard self.planted == nil, self.seed.map({ UInt64($0) != nil }) ?? true else {
+            throw CommandFailure.usage("--draw takes a plain number as --seed, and no --planted.")
+        }
+        let given: [(SimulationOptions.Drawn, String?)] = [
+            (.nodes, self.nodes), (.strategy, self.strategy), (.workload, self.workload), (.faults, self.faults),
+            (.ticks, self.ticks),
+        ]
+        return given.filter { $0.1 == nil }.map(\.0)
     }
 
     // MARK: Lists

@@ -54,6 +54,8 @@ struct StatusCommand: ParsableCommand {
             """)
 
     @Flag(help: "Show it anew every second, until interrupted.") var watch = false
+    @Flag(help: "Exit with 1 if a space cannot be served: by any node, or by the node that --connect names.")
+    var check = false
     @OptionGroup var target: Target
 
     private struct Output: Encodable {
@@ -65,14 +67,19 @@ struct StatusCommand: ParsableCommand {
         }
         var nodes: [Node]
         var without_leader: [String]
+        var unserved: [String]
+        var waiting: [String]
     }
 
     func run() throws {
         var view = try self.target.view()
+        let named = self.target.connect.flatMap { HostPort($0) }
         repeat {
             let statuses = view.statuses()
             let isSilent = statuses.allSatisfy { $0.state == "down" || view.distrust != nil && $0.state == "refused" }
-            guard self.watch || !isSilent else { throw view.silence }
+            guard self.watch || !isSilent else {
+                throw self.check ? CommandFailure(code: 1, message: view.silence.message) : view.silence
+            }
             if self.target.json {
                 print(
                     encoded(
@@ -80,13 +87,41 @@ struct StatusCommand: ParsableCommand {
                             nodes: statuses.map {
                                 .init(id: $0.id, state: $0.state, groups: $0.groups, chunks: $0.chunks)
                             },
-                            without_leader: Self.withoutLeader(statuses))))
+                            without_leader: Self.withoutLeader(statuses), unserved: Self.unserved(by: statuses),
+                            waiting: Self.rollbacks(statuses))))
             } else {
                 if self.watch, isatty(1) != 0 { print("\u{1b}[H\u{1b}[2J", terminator: "") }
                 print(Self.table(statuses))
             }
-            if self.watch { sleep(1) }
+            if self.watch { sleep(1) } else if self.check { try Self.check(statuses, at: named, view.access) }
         } while self.watch
+    }
+
+    private static func check(_ statuses: [NodeStatus], at address: HostPort?, _ access: Access) throws {
+        let own = address.flatMap { ClusterView.ask($0, ["KINTSUGI", "STATUS"], as: access)?.text }
+            .flatMap { try? JSONDecoder().decode(NodeStatus.self, from: Data($0.utf8)) }
+        let (everywhere, here) = (Self.unserved(by: statuses), own?.unserved ?? [])
+        guard !everywhere.isEmpty || !here.isEmpty else { return }
+        throw CommandFailure(
+            code: 1,
+            message: everywhere.isEmpty
+                ? "Node \(own!.id) cannot serve \(here.joined(separator: ", "))."
+                : "No node can serve \(everywhere.joined(separator: ", ")).")
+    }
+
+    /// The spaces that none of the nodes can serve.
+    private static func unserved(by statuses: [NodeStatus]) -> [String] {
+        let answering = statuses.filter { $0.spaces != nil }
+        let leaderless = Self.withoutLeader(statuses)
+        return Set(answering.flatMap { $0.spaces! }).sorted().filter { space in
+            answering.allSatisfy { !$0.spaces!.contains(space) || ($0.unserved ?? leaderless).contains(space) }
+        }
+    }
+
+    private static func rollbacks(_ statuses: [NodeStatus]) -> [String] {
+        statuses.compactMap { status in
+            status.rolled_back.map { "The disk of node \(status.id) is an older copy, and keeps its files: \($0)." }
+        }
     }
 
     static func table(_ statuses: [NodeStatus]) -> String {
@@ -126,7 +161,9 @@ struct StatusCommand: ParsableCommand {
             lines.append(
                 "Refused, as it has another password or certificate: node \(refusing.joined(separator: ", ")).")
         }
-        return (lines + (refusing.isEmpty ? Self.outages(statuses) : [])).joined(separator: "\n")
+        let rollbacks = Self.rollbacks(statuses)
+        return (lines + (refusing.isEmpty && rollbacks.isEmpty ? Self.outages(statuses) : rollbacks)).joined(
+            separator: "\n")
     }
 
     private static func missingChunks(_ status: NodeStatus) -> [String] {

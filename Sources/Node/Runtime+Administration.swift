@@ -19,11 +19,13 @@ extension Runtime {
             reply.bulk(self.core.incidentsJSON(withOwn: true))
         case "SCRUB" where words.count == 1 || (words.count == 2 && words[1].uppercased() == "NOW"):
             reply.bulk(self.scrubJSON(begins: words.count == 2))
+        case "RESUME" where words.count == 1:
+            self.resume(into: &reply)
         case "TRANSFER" where words.count == 2 || words.count == 3:
             self.transfer(words, into: &reply)
         default:
             reply.error(
-                "ERR usage: KINTSUGI STATUS | INCIDENTS | FILES … | NODE … | QUARANTINE … | SCRUB [NOW] | SPACE … | TRANSFER group [node]"
+                "ERR usage: KINTSUGI STATUS | INCIDENTS | FILES … | NODE … | QUARANTINE … | RESUME | SCRUB [NOW] | SPACE … | TRANSFER group [node]"
             )
         }
     }
@@ -41,6 +43,7 @@ extension Runtime {
             return "{\"id\":\(peer.node),\"redis\":\"\(address)\",\"up\":\(peer.isUp),\"encrypted\":\(isEncrypted)}"
         }
         let disk = (self.core.contentsProgress.isDiskFull ? .full : self.core.disk.fault)?.text ?? "well"
+        let unserved = self.hasServed ? self.core.unservedSpaces : self.core.spaces
         let listeners = self.serverPorts.map { "\"\($0.name)\":\"\($0.host):\($0.port)\"" }
         let certificate = self.configuration.tls?.expiry.map { expiry in
             "{\"expires\":\"\(expiry.text)\",\"is_due\":\(expiry.isDue(at: Int(Clock.wall.nanoseconds / 1_000_000_000)))}"
@@ -53,6 +56,8 @@ extension Runtime {
             "certificate":\(certificate ?? "null"),"full":\(self.core.usedMemory(with: .system) >= self.configuration.maxMemory),\
             "clock_ahead_ms":\(self.core.clockAhead.map { "\($0 / 1_000_000)" } ?? "null"),\
             "chunks":\(self.contentsJSON),\
+            "unserved":[\(unserved.map { "\"\($0.name)\"" }.joined(separator: ","))],\
+            "rolled_back":\(self.rollbackAdvice.map { "\"\($0)\"" } ?? "null"),\
             "listeners":{\(listeners.joined(separator: ","))}}
             """.utf8)
     }
@@ -61,7 +66,7 @@ extension Runtime {
     var state: String {
         self.core.disk.fault != nil || self.core.contentsProgress.isDiskFull
             ? "sick"
-            : self.hasServed && !self.core.reachesMajority
+            : self.hasServed && (!self.core.reachesMajority || self.core.outage.isCutOff)
                 ? "cut-off"
                 : self.core.groupStatus.contains { $0.isRecovering }
                     ? "recovering"

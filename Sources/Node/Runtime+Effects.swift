@@ -115,6 +115,23 @@ extension Runtime {
         case .stateReplaced(let group, let hasSkipped):
             self.measure(group)
             self.redis.stateReplaced(in: group, hasSkipped: hasSkipped)
+        case .outageChanged: self.followOutage()
+        case .rollbackWaits:
+            self.logger.error(
+                "this disk is an older copy, and no majority of sound disks is present: its files are kept",
+                metadata: ["next": "\(self.rollbackAdvice ?? "")"])
+        case .diskRestored(let restoration, let run):
+            self.logger.warning(
+                "a majority of the disks are older copies: the cluster continues from the most advanced logs, and later writes may be lost",
+                metadata: ["nodes": "\(restoration.restored.map { "\($0.node)" }.joined(separator: ","))"])
+            self.end(.restored(restoration, after: run))
+        case .restorationEnded:
+            self.logger.notice("all groups have caught up with the most advanced logs")
+            self.snapshots.perform { [directory = self.directory] in directory.endRestoration() }
+        case .tailDamaged(let file, let reason):
+            self.logger.error(
+                "a file of the quarantine is missing or corrupt: it is fetched from another node",
+                metadata: ["file": "quarantine/\(file)", "reason": "\(reason)"])
         case .diskLost(let node, let run):
             self.logger.error(
                 "this disk is empty, or not of this history: it does not go on under its name, and joins as a new one",

@@ -36,12 +36,13 @@ extension Runtime {
             }
         case "SHOW":
             self.readTail(item, for: connection) { entries in
-                self.deliver(.success(Self.json(words[1], item, entries, isDatabase: isDatabase)), to: connection)
+                let writes = self.core.lostWrites(of: item, in: entries)
+                self.deliver(.success(Self.json(words[1], writes, isDatabase: isDatabase)), to: connection)
             }
         case "REPLAY":
             if item.isReplayed, !isDry { return refuse("the writes of \(words[1]) were replayed already") }
             self.readTail(item, for: connection) { entries in
-                let commands = Self.commands(item, entries).map(\.command.bytes)
+                let commands = self.core.lostWrites(of: item, in: entries).map(\.command.bytes)
                 guard isDatabase else {
                     let replay = Replay(commands, after: item.after, maxBytes: self.core.configuration.maxCommandBytes)
                     return self.replay(replay, item, isDry: isDry, connection)
@@ -61,48 +62,54 @@ extension Runtime {
         }
     }
 
-    /// The longest of the files that this node has.
+    /// The entries of all of the item's files. They are stretches of one primary's log, and the longest has the most.
     private func readTail(
         _ item: TailLedger.Item, for connection: ConnectionID, _ body: @escaping ([Quarantine.Record]) -> Void
     ) {
-        let own = item.files.filter { $0.node.rawValue == self.configuration.node }
-        guard let file = own.max(by: { $0.writes < $1.writes }) else {
-            let nodes = item.files.map { "\($0.node)" }.joined(separator: ", ")
-            var reply = ReplyBuffer()
-            reply.error(
-                nodes.isEmpty
-                    ? "ELSEWHERE no node has come back with these writes"
-                    : "ELSEWHERE node \(nodes) keeps these writes, and does not answer")
-            reply.bytes.withUnsafeBytes { self.redis.deliver($0, to: connection) }
-            return self.scheduleTurn()
+        let kept = self.core.keptTails
+        let names = Set(item.files.map(\.name)).filter(kept.contains).sorted()
+        let lacking = self.core.lackingTails.filter(item.files.contains)
+        // A node that answers has a file that this one is still fetching.
+        guard !names.isEmpty, !lacking.contains(where: { self.core.isUp($0.node) }) else {
+            return self.referElsewhere(item, connection)
         }
         let bound = NIOLoopBound((runtime: self, body: body), eventLoop: self.loop)
         let (loop, store) = (self.loop, self.snapshots)
         store.perform {
-            let bytes = store.tails().first { $0.name == file.name }?.bytes ?? []
+            let files = names.map { name in (name, Result { try Quarantine.decode(store.readTail(name)).entries }) }
             loop.execute {
-                do { bound.value.body(try Quarantine.decode(bytes).entries) } catch {
-                    bound.value.runtime.deliver(
-                        .failure(SpaceRefusal(.refused, "the file \(file.name) cannot be read: \(error)")),
-                        to: connection)
+                let runtime = bound.value.runtime
+                var entries: [Quarantine.Record] = []
+                for (name, file) in files {
+                    do { entries += try file.get() } catch {
+                        runtime.begin()
+                        runtime.core.rotten(.tail(name: name, reason: "\(error)"), window: 0)
+                        return runtime.referElsewhere(item, connection)
+                    }
                 }
+                bound.value.body(entries.sorted { ($0.term, $0.index) < ($1.term, $1.index) })
             }
         }
     }
 
-    private static func commands(
-        _ item: TailLedger.Item, _ entries: [Quarantine.Record]
-    ) -> [(entry: Quarantine.Record, command: CommandList.Command)] {
-        entries.flatMap { entry in
-            CommandList.commands(of: entry.payload, entry.kind).filter { item.concerns($0.origin) }.map { (entry, $0) }
-        }
+    private func referElsewhere(_ item: TailLedger.Item, _ connection: ConnectionID) {
+        let nodes = item.holders.filter { $0.rawValue != self.configuration.node }.map { "\($0)" }
+        var reply = ReplyBuffer()
+        reply.error(
+            !nodes.isEmpty
+                ? "ELSEWHERE node \(nodes.joined(separator: ", ")) keeps these writes, and does not answer"
+                : item.files.isEmpty
+                    ? "ELSEWHERE no node has come back with these writes"
+                    : "ELSEWHERE every copy of these writes is missing or corrupt")
+        reply.bytes.withUnsafeBytes { self.redis.deliver($0, to: connection) }
+        self.scheduleTurn()
     }
 
     /// A write is a command with its words, or a transaction with its statements.
-    private static func json(_ id: String, _ item: TailLedger.Item, _ entries: [Quarantine.Record], isDatabase: Bool)
-        -> [UInt8]
-    {
-        let rows = Self.commands(item, entries).flatMap { entry, command in
+    private static func json(
+        _ id: String, _ lost: [(entry: Quarantine.Record, command: CommandList.Command)], isDatabase: Bool
+    ) -> [UInt8] {
+        let rows = lost.flatMap { entry, command in
             let writes =
                 isDatabase
                 ? PostgresSpaces.transactions(in: command.bytes)

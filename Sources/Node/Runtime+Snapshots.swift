@@ -32,6 +32,8 @@ extension Runtime {
         case .drop(let group, let index): self.snapshots.drop(group, index: index)
         case .keepTail(let group, let index, let name, let bytes):
             self.snapshots.keepTail(group, after: index, name: name, bytes)
+        case .copyTail(let name, let bytes): self.snapshots.copyTail(name, bytes)
+        case .lendTail(let name, let offset, let node): self.snapshots.lendTail(name, offset: offset, to: node)
         case .dropTail(let name): self.snapshots.dropTail(name)
         case .lend(let group, let index, let offset, let member):
             self.snapshots.lend(group, index: index, offset: offset, for: member)
@@ -90,6 +92,15 @@ extension Runtime {
                     "writes that were cut off cannot be kept", metadata: ["group": "\(group)", "reason": "\(failure)"])
             }
             self.core.tailKept(group, after: index, isDurable: failure == nil)
+        case .tailCopied(let name, let failure):
+            if let failure {
+                self.logger.error(
+                    "a copy of quarantined writes cannot be written",
+                    metadata: ["file": "\(name)", "reason": "\(failure)"])
+            }
+            self.core.tailCopied(name, isDurable: failure == nil)
+        case .tailLent(let name, let offset, let size, let bytes, let node):
+            self.core.tailLent(name, offset: offset, size: size, bytes: bytes, to: node)
         case .repairNeeds(let group, let index, let frame, let offset):
             self.core.snapshotRepairNeeds(group, index: index, frame: frame, offset: offset)
         case .repaired(let group, let index, let bytes):
@@ -105,6 +116,10 @@ extension Runtime {
 
     /// A snapshot comes to count by what the peers say, too.
     func expectSnapshots() {
+        if self.core.keptTailsVersion != self.expectedTailsVersion {
+            self.expectedTailsVersion = self.core.keptTailsVersion
+            self.scrubber.expect(tails: self.core.keptTails)
+        }
         let version = self.core.namedSnapshotsVersion
         guard version != self.expectedVersion else { return }
         self.expectedVersion = version

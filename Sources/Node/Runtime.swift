@@ -36,6 +36,7 @@ final class Runtime {
     let inbox: Inbox
     let incidents: OpenIncidentsFile
     private let isJournalDamaged: Bool
+    private let unreadableTails: [Rot]
     /// Redis addresses that the peers told of themselves.
     var redisAddresses: [NodeID: (host: String, port: Int)] = [:]
     /// When each peer's last heartbeat came, of whatever process.
@@ -62,6 +63,7 @@ final class Runtime {
     private var secondBegan = Clock.now
     /// `NodeCore.namedSnapshotsVersion` that the scrubber was told of.
     var expectedVersion: UInt64?
+    var expectedTailsVersion: UInt64?
     /// Of the snapshot that was last sent: its bytes, and how far its group had come with the piece before.
     var sending: [GroupID: (size: UInt64, applied: LogIndex)] = [:]
     /// Peers that do not answer.
@@ -99,6 +101,7 @@ final class Runtime {
         self.inbox = parts.inbox
         self.incidents = parts.incidents
         self.isJournalDamaged = parts.isJournalDamaged
+        self.unreadableTails = parts.unreadableTails
         var core = NodeConfiguration(
             cluster: parts.identity.cluster, me: parts.identity.member, history: parts.identity.history,
             founders: parts.nodes.peers.map(\.member), seed: UInt64.random(in: 0...UInt64.max),
@@ -110,6 +113,7 @@ final class Runtime {
         core.peerRuns = parts.peerRuns
         core.openIncidents = parts.openIncidents
         core.keptTails = parts.keptTails
+        core.restoration = parts.restoration
         core.boot = Clock.boot
         core.wall = Clock.wall
         core.requestTimeout = .milliseconds(UInt64(parts.configuration.requestTimeoutMilliseconds))
@@ -170,6 +174,7 @@ final class Runtime {
         self.expectSnapshots()
         // What the start found and could do without is booked, and written elsewhere, by a first pass at once.
         if self.isJournalDamaged { _ = self.scrubber.begin() }
+        for rot in self.unreadableTails { self.core.rotten(rot, window: 0) }
         for (group, mark, number) in self.core.snapshotsToLoad { self.snapshots.load(group, mark, number: number) }
         self.transport.start()
         for (node, address) in self.configuration.peersElsewhere { self.transport.mayBe(NodeID(node), at: address) }

@@ -112,6 +112,7 @@ package final class Server: Sendable {
             case .failed(let error): throw error
             case .anew(let run): directory = try directory.begunAnew(after: run)
             case .continued(let run): directory = try directory.continued(after: run)
+            case .restored(let restoration, let run): directory = try directory.restored(by: restoration, after: run)
             }
         }
     }
@@ -225,9 +226,11 @@ package final class Server: Sendable {
             isJournalDamaged: !recovered.damage.isEmpty, chunks: chunks)
         for (name, bytes) in snapshots.tails() {
             do { start.keptTails.append(KeptTail(name: name, try Quarantine.decode(bytes))) } catch {
-                logger.error(
-                    "writes that were cut off cannot be read", metadata: ["file": "\(name)", "reason": "\(error)"])
+                start.unreadableTails.append(.tail(name: name, reason: "\(error)"))
             }
+        }
+        do { start.restoration = try directory.restoration() } catch {
+            return try Self.lost(directory, "the file \(Restoration.fileName) is corrupt", logger)
         }
         let certificates = configuration.tls.map { tls in
             // Its files are read beside the core.
@@ -359,6 +362,8 @@ enum ServerEnd: Sendable {
     case anew(after: Run)
     /// The same disk begins another run, numbered after one that its predecessor had.
     case continued(after: Run)
+    /// The disk went back with a majority of the others, and begins a run that they accept.
+    case restored(Restoration, after: Run)
 }
 
 /// What a runtime is made of.
@@ -389,6 +394,8 @@ struct StartParts: Sendable {
     var isJournalDamaged: Bool
     var chunks: ChunkStore
     var keptTails: [KeptTail] = []
+    var unreadableTails: [Rot] = []
+    var restoration: Restoration?
 }
 
 struct ListenFailed: Error {

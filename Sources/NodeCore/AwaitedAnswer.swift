@@ -9,6 +9,8 @@ struct AwaitedAnswer {
     /// When the oldest thing left that has no answer yet; or when the connection ended.
     private(set) var since: Instant?
     private var question: (number: UInt64, at: Instant)?
+    /// The question whose answer gives the next sample of the round trip. Any other answer ends `question`, but not this.
+    private var timed: (number: UInt64, at: Instant)?
     private var lastNumber: UInt64 = 0
     private var askedAt = Instant(nanoseconds: 0)
     /// A connection ended while something waited. What small messages bring on the next one counts for nothing until all
@@ -21,7 +23,12 @@ struct AwaitedAnswer {
     private var connectedAt = Instant(nanoseconds: 0)
     /// The slowest answer of late.
     private var slowest: (time: Nanoseconds, at: Instant) = (0, Instant(nanoseconds: 0))
+    private(set) var roundTrip = RoundTrip()
+    /// Another node has already waited in vain for this peer.
+    private var isUrgent = false
 
+    /// An idle link is probed this often, which measures it and finds faults that heartbeats do not show.
+    static let probeInterval = Nanoseconds.milliseconds(500)
     static let askAfter = Nanoseconds.milliseconds(100)
     static let betweenQuestions = Nanoseconds.milliseconds(50)
     /// After a new connection: what is sent again is to be on its way before the question, which takes two or three ways
@@ -34,7 +41,18 @@ struct AwaitedAnswer {
 
     func patience(now: Instant) -> Nanoseconds {
         let slowest = now - self.slowest.at < .seconds(30) ? self.slowest.time : 0
-        return max(Self.patience.lowerBound, min(Self.patience.upperBound, slowest * 3))
+        let patience = max(Self.patience.lowerBound, min(Self.patience.upperBound, slowest * 3))
+        return max(patience, 4 * min(self.roundTrip.estimate, .seconds(1)))
+    }
+
+    func isOverdue(now: Instant) -> Bool {
+        self.since != nil && self.waited(now: now) >= self.patience(now: now) / (self.isUrgent ? 2 : 1)
+    }
+
+    /// Another node cannot reach the peer: find out quickly whether this one can.
+    mutating func probe(now: Instant) {
+        guard self.since == nil else { return }
+        (self.since, self.isUrgent) = (now, true)
     }
 
     /// Something left, or should have, that wants an answer.
@@ -45,6 +63,10 @@ struct AwaitedAnswer {
 
     /// It has answered a question.
     mutating func answered(_ number: UInt64, now: Instant) {
+        if let timed = self.timed, timed.number == number {
+            self.roundTrip.add(now - timed.at)
+            self.timed = nil
+        }
         if self.question?.number == number { self.end(now: now) }
     }
 
@@ -57,12 +79,13 @@ struct AwaitedAnswer {
         self.since = nil
         self.question = nil
         self.isSentAgain = false
+        self.isUrgent = false
     }
 
     /// - Parameter isSame: the process that was there before. What that one left without an answer is not another's doing.
     mutating func connected(isSame: Bool, now: Instant) {
         self.connectedAt = now
-        self.question = nil
+        (self.question, self.timed) = (nil, nil)
         if !isSame, self.since != nil { self.since = now }
     }
 
@@ -83,8 +106,13 @@ struct AwaitedAnswer {
     mutating func nextQuestion(now: Instant, isSilent: Bool) -> UInt64? {
         guard self.question == nil else { return nil }
         let isDue = self.waited(now: now) >= Self.askAfter && now - self.connectedAt >= self.settledAfter
-        guard isDue || (isSilent && now - self.askedAt >= Self.betweenQuestions) else { return nil }
+        let pause = self.roundTrip.isRising ? 0 : Self.probeInterval
+        let isProbe =
+            !self.isSentAgain && (self.isUrgent || self.timed == nil && now - self.askedAt >= pause)
+        guard isDue || isProbe || (isSilent && now - self.askedAt >= Self.betweenQuestions) else { return nil }
         self.lastNumber += 1
+        if isProbe { self.sent(now: now) }
+        if self.timed == nil { self.timed = (self.lastNumber, now) }
         self.askedAt = now
         self.question = (self.lastNumber, now)
         return self.lastNumber

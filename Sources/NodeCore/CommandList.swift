@@ -1,4 +1,4 @@
-import Formats
+package import Formats
 package import Replication
 
 /// The clients' commands in an entry, for whoever looks at one that was cut off.
@@ -8,6 +8,18 @@ package enum CommandList {
         package var run: Run
         package var sequence: UInt64
         package var bytes: [UInt8]
+
+        /// Of the node; `run` names one of its streams.
+        package var nodeRun: Run { OriginStream.nodeRun(self.run) }
+    }
+
+    /// Those of a file of the quarantine, in order. A command that reached the log twice is there once.
+    package static func commands(of entries: [Quarantine.Record]) -> [(entry: Quarantine.Record, command: Command)] {
+        var seen: Set<[UInt64]> = []
+        return entries.flatMap { entry in
+            Self.commands(of: entry.payload, entry.kind)
+                .filter { seen.insert([UInt64($0.origin.rawValue), $0.run, $0.sequence]).inserted }.map { (entry, $0) }
+        }
     }
 
     package static func commands(of payload: [UInt8], _ kind: EntryKind) -> [Command] {

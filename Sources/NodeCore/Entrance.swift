@@ -35,6 +35,10 @@ class Entrance {
     final var servedBy: (leader: NodeID, term: Term)?
     /// Since when no leader has been known that could be reached.
     final var unservedSince: Instant?
+    /// This node turns the space's clients away (`NodeCore+Outage`).
+    final var isOutOfReach = false
+    /// Commands are not sent again until the catalog knows that they had no answer (`NodeCore+Tails`).
+    final var awaitsStreamEnd = false
     final var bound = LogBound()
     /// Since when fewer copies are there than writes need.
     final var shortSince: Instant?
@@ -55,6 +59,7 @@ class Entrance {
         other.isReadPaused = false
         swap(&self.origin, &other.origin)
         swap(&self.largeWrites, &other.largeWrites)
+        swap(&self.awaitsStreamEnd, &other.awaitsStreamEnd)
         self.reads.takeOwn(of: &other.reads)
         self.isDue = true
     }

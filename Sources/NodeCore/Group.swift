@@ -240,4 +240,6 @@ struct OutgoingSnapshot {
     var wasDamaged = false
     /// Asked for to cover holes of the peer's log: sent by whoever has it, in the name of no leader.
     var isLent = false
+    /// The peer's log ends before the leader's begins.
+    var isBehind = false
 }

@@ -21,6 +21,8 @@ package struct NodeConfiguration: Sendable {
     package var openIncidents = OpenIncidents()
     /// What changes of primary cut off, and this node keeps.
     package var keptTails: [KeptTail] = []
+    /// What the file of that name held, if there is one.
+    package var restoration: Restoration?
     /// Names the time since the machine started, as long as its clock goes on; 0: not known.
     package var boot: UInt64 = 0
     /// The wall clock at the start.
@@ -69,6 +71,9 @@ package struct NodeConfiguration: Sendable {
     package var snapshotBlockBytes = 64 << 10
     /// So often states are compared also where nothing is written: memory rots all the same.
     package var comparisonInterval: Nanoseconds = .seconds(3600)
+
+    /// Timeouts follow measured round trips up to this.
+    package var maxRoundTrip: Nanoseconds = .seconds(2)
 
     /// After so long a spare takes a lost node's place; nil: nobody does.
     package var replaceAfter: Nanoseconds?

@@ -28,6 +28,9 @@ extension NodeCore {
             self.considerDoubt(at)
             self.considerDatagrams(at)
         }
+        let longest = self.peers.lazy.filter { $0.isConnected && !$0.isSuspected }.map(\.awaited.roundTrip.estimate)
+            .max()
+        self.roundTrip = min(longest ?? 0, self.configuration.maxRoundTrip)
     }
 
     /// Much has moved on the connection to a peer, one way or the other, for so long. Its answer comes behind that:
@@ -42,9 +45,9 @@ extension NodeCore {
     private func considerDoubt(_ at: Int) {
         let awaited = self.peers[at].awaited
         let patience = awaited.patience(now: self.now)
-        let isMute = self.peers[at].run != 0 && awaited.waited(now: self.now) >= patience
-        // It waits for us; as it said last.
-        let isDeaf = self.peers[at].waitedForUs >= patience
+        let isMute = self.peers[at].run != 0 && awaited.isOverdue(now: self.now)
+        // It waits for us, as it said last. Time in which this process was frozen says nothing about the link.
+        let isDeaf = min(self.peers[at].waitedForUs, self.now - self.awakeSince) >= patience
         guard isMute != self.peers[at].isMute || isDeaf != self.peers[at].isDeaf else { return }
         self.peers[at].isMute = isMute
         self.peers[at].isDeaf = isDeaf
@@ -52,6 +55,8 @@ extension NodeCore {
         for group in self.everyGroup() {
             group.replica.doubt(node, isMute: isMute, isDeaf: isDeaf, now: self.now, into: &group.effects)
         }
+        self.tellSuspicion(of: node, run: self.peers[at].run, isLost: self.peers[at].isUnreachable)
+        self.areRecordsDue = true
         self.effects.wantsTurn = true
     }
 
@@ -86,7 +91,7 @@ extension NodeCore {
             }
         case .forwarded, .snapshotReply, .advanceTime, .copies, .copiesReply, .transfer, .runs, .snapshotBlocksWanted,
             .snapshotBlocks, .snapshotWanted, .checkpointWanted, .writesRefused, .stateDigest, .question, .answer,
-            .suspicion, .nodes, .contradiction, .guest:
+            .suspicion, .nodes, .contradiction, .guest, .quarantine, .logReport:
             return false
         }
     }
@@ -108,7 +113,7 @@ extension NodeCore {
             self.heard(self.peers[at].member.node, beat, at: self.now, isDatagram: false)
         case .forward, .snapshot, .advanceTime, .copies, .copiesReply, .transfer, .runs, .snapshotBlocksWanted,
             .snapshotBlocks, .snapshotWanted, .checkpointWanted, .writesRefused, .stateDigest, .question, .suspicion,
-            .nodes, .contradiction, .guest:
+            .nodes, .contradiction, .guest, .quarantine, .logReport:
             break
         }
     }

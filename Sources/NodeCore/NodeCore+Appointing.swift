@@ -4,8 +4,9 @@ package import Replication
 
 /// Groups whose terms the catalog gives out: what the leader of the system group does about them.
 ///
-/// 1. Suspicion is shared: a primary is passed over when a majority of the system group's voters holds it for lost, or when
-///    its node answers in a later run. *Else:* one bad link deposes a healthy primary, again and again.
+/// 1. Suspicion is shared: a primary is replaced when a majority of the system group's voters cannot reach it, or when its
+///    node answers in a later run. A single bad link is left to `NodeCore+Detours`, which loses nothing; only if that does not
+///    help does this leader replace a primary that it alone cannot reach.
 /// 2. An entry of the system group's log names the next primary, of those whose copies count. It is the leader's own
 ///    (`EntryKind.decision`): never forwarded nor sent again, so that what was decided about a node's death is not carried
 ///    out when that node is well again.
@@ -57,6 +58,10 @@ extension NodeCore {
         var changes: [GroupRecords.Change] = []
         for (id, record) in self.catalog.records.all where record.strategy.isAppointed {
             if let recovery = self.inheritance(of: record, id) { return self.decide(.recover(recovery), in: system) }
+            if let end = self.awaitedLog(of: id, record) {
+                guard let recovery = self.recovery(of: record, from: end) else { continue }
+                return self.decide(.recover(recovery), in: system)
+            }
             guard let change = self.decision(about: record, of: id) else { continue }
             changes.append(GroupRecords.Change(id, madeOf: record.version, change))
         }
@@ -85,13 +90,15 @@ extension NodeCore {
             else { continue }
             return .replace(copy, by: peer.member)
         }
-        if let primary = record.primary, !self.isGone(primary) { return self.copiesChange(by: record, of: id) }
+        if let primary = record.primary, !self.isGone(primary), !self.isCutOff(primary, of: record, id) {
+            return self.copiesChange(by: record, of: id)
+        }
         if record.strategy.fateOfTail == .quarantined {
             // First nobody leads. So whoever had led acknowledges nothing more, and all can say how far their logs go.
             return record.primary == nil ? self.succession(by: record, of: id) : .vacate
         }
         guard let next = self.successor(by: record, of: id) else { return nil }
-        return .appoint(next, lost: record.counting.filter { self.isAway($0) })
+        return .appoint(next, lost: record.counting.filter(self.isLost))
     }
 
     private func isGone(_ primary: GroupRecord.Primary) -> Bool {
@@ -100,7 +107,26 @@ extension NodeCore {
         // Not heard of since this node began: nobody here can have come to suspect it.
         if peer.run == 0 { return peer.isMissed }
         return peer.member != primary.member || peer.run > primary.run
-            || (peer.isSuspected && self.isHeldForLost(peer.member.node, run: peer.run))
+            || (peer.isSuspected && self.isHeldForLost(peer))
+    }
+
+    /// How long a primary may be out of this leader's reach alone.
+    private var patienceForPrimary: Nanoseconds { .milliseconds(1500) + 8 * self.roundTrip }
+
+    /// The primary may be alive, but it cannot serve, and another copy could.
+    private func isCutOff(_ primary: GroupRecord.Primary, of record: GroupRecord, _ id: GroupID) -> Bool {
+        guard let at = self.place(ofPeer: primary.member.node) else { return false }
+        let isOverdue = self.isUnreachable(self.peers[at], for: self.patienceForPrimary)
+        return (isOverdue || self.isHeldForLost(self.peers[at])) && self.successor(by: record, of: id) != nil
+    }
+
+    /// A majority can work with it, this node among them.
+    private func mayLead(_ peer: Peer) -> Bool {
+        peer.isConnected && !peer.isUnreachable && !peer.isStale && !self.isHeldForLost(peer)
+    }
+
+    private func isLost(_ member: MemberID) -> Bool {
+        self.isAway(member) || self.peers.contains { $0.member == member && $0.run != 0 && self.isHeldForLost($0) }
     }
 
     /// Whoever is there, of those whose copies count: this node first, as a primary asks it whether it still leads.
@@ -110,14 +136,12 @@ extension NodeCore {
         {
             return self.present
         }
-        let peer = self.peers.first {
-            record.counting.contains($0.member) && $0.isConnected && !$0.isSuspected && !$0.isStale && $0.run != 0
-        }
+        let peer = self.peers.first { record.counting.contains($0.member) && self.mayLead($0) }
         return peer.map { GroupRecord.Primary(member: $0.member, run: $0.run) }
     }
 
     /// So long those who may only stand still for a moment are waited for: what they alone have would be cut off.
-    private static let patienceForStanding = Nanoseconds.milliseconds(100)
+    private var patienceForStanding: Nanoseconds { .milliseconds(100) + 3 * self.roundTrip }
 
     /// Of those whose copies count, whoever has the most of the log, by their own word in the present term.
     private func succession(by record: GroupRecord, of id: GroupID) -> GroupRecord.Change? {
@@ -126,7 +150,7 @@ extension NodeCore {
         self.vacancies[id]!.since = since
         let heard = (self.group(id)?.replica.standings(in: record.term) ?? []) + vacancy.standings
         let standings = heard.filter { record.counting.contains($0.member) && $0.term == record.term }
-        let isOver = self.now - since >= Self.patienceForStanding
+        let isOver = self.now - since >= self.patienceForStanding
         let isComplete = record.counting.allSatisfy { member in
             standings.contains { $0.member == member } || self.isDead(member)
         }
@@ -142,8 +166,8 @@ extension NodeCore {
         return .succeed(
             GroupRecord.Primary(member: best.member, run: run),
             GroupRecord.LogEnd(index: best.log.lastIndex, term: best.log.lastTerm),
-            lost: record.counting.filter { self.isAway($0) },
-            isBlind: !standings.contains { $0.member == record.former })
+            lost: record.counting.filter(self.isLost),
+            isBlind: !standings.contains { $0.member == record.former && rank($0) <= rank(best) })
     }
 
     /// A term that nobody leads.
@@ -179,12 +203,12 @@ extension NodeCore {
     }
 
     /// Nil: it is not there.
-    private func presentRun(of member: MemberID) -> Run? {
+    func presentRun(of member: MemberID) -> Run? {
         if member == self.configuration.me {
             return self.isStopping || !self.disk.isWell ? nil : self.configuration.run
         }
         let peer = self.peers.first { $0.member == member }
-        return peer.flatMap { $0.isConnected && !$0.isSuspected && !$0.isStale && $0.run != 0 ? $0.run : nil }
+        return peer.flatMap { self.mayLead($0) ? $0.run : nil }
     }
 
     /// Its process is gone, or its disk: there is nothing to wait for.
@@ -203,17 +227,15 @@ extension NodeCore {
 
     // MARK: Shared suspicion
 
-    /// Everyone is told, as anyone may lead the system group next; and nobody, where no group needs it.
+    /// Everyone is told, as anyone may lead the system group next, or be the way around a broken link.
     func tellSuspicion(of node: NodeID, run: Run, isLost: Bool) {
-        guard !self.catalog.records.all.isEmpty else { return }
         for peer in self.peers where peer.isConnected && peer.member.node != node {
             self.effects.messages.append((peer.member.node, .suspicion(of: node, run: run, isLost: isLost)))
         }
     }
 
     func tellSuspicions(to node: NodeID) {
-        guard !self.catalog.records.all.isEmpty else { return }
-        for peer in self.peers where (peer.isSuspected || peer.isMissed) && peer.member.node != node {
+        for peer in self.peers where (peer.run == 0 ? peer.isMissed : peer.isUnreachable) && peer.member.node != node {
             let run = peer.isMissed ? .max : peer.run
             self.effects.messages.append((node, .suspicion(of: peer.member.node, run: run, isLost: true)))
         }
@@ -235,17 +257,28 @@ extension NodeCore {
 
     func receiveSuspicion(of node: NodeID, run: Run, isLost: Bool, from at: Int) {
         self.peers[at].holdsForLost.removeAll { $0.node == node }
-        if isLost { self.peers[at].holdsForLost.append((node, run)) }
+        if isLost {
+            self.peers[at].holdsForLost.append((node, run))
+            if let accused = self.place(ofPeer: node), self.peers[accused].run == run {
+                self.peers[accused].awaited.probe(now: self.now)
+            }
+        }
         self.areRecordsDue = true
     }
 
-    private func isHeldForLost(_ node: NodeID, run: Run) -> Bool {
-        let voters = self.group(.system)!.replica.membership
-        return Quorum.decides(voters) { voter in
+    /// Whether a majority of the voters cannot reach the peer. The word of a node that this one cannot reach may be out of date.
+    private func isHeldForLost(_ accused: Peer) -> Bool {
+        Quorum.decides(self.system.replica.membership) { voter in
             voter == self.configuration.me
-                || self.peers.contains { peer in
-                    peer.member == voter && peer.holdsForLost.contains { $0.node == node && $0.run >= run }
-                }
+                ? accused.isUnreachable
+                : self.peers.contains { $0.member == voter && !$0.isUnreachable && $0.cannotReach(accused) }
         }
+    }
+}
+
+extension Peer {
+    /// As it last told this node.
+    func cannotReach(_ other: Peer) -> Bool {
+        self.holdsForLost.contains { $0.node == other.member.node && $0.run >= other.run }
     }
 }

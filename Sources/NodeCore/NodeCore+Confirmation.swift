@@ -34,7 +34,8 @@ struct Confirmations {
 }
 
 extension NodeCore {
-    private static let patienceForConfirmation = Nanoseconds.milliseconds(100)
+    /// One round trip to the system group's leader, and up to two for its round.
+    private var patienceForConfirmation: Nanoseconds { .milliseconds(100) + 4 * self.roundTrip }
 
     /// All within the turn: each wait for another one would be a part of every write's latency.
     func considerConfirmations() {
@@ -73,7 +74,7 @@ extension NodeCore {
             if let index = round.index, system.hasState, index <= system.appliedIndex {
                 self.confirmations.rounds.removeFirst()
                 for question in round.questions { self.confirm(question) }
-            } else if round.index == nil, self.now - round.asked >= Self.patienceForConfirmation {
+            } else if round.index == nil, self.now - round.asked >= self.patienceForConfirmation {
                 self.confirmations.giveUp(0)
             } else {
                 break

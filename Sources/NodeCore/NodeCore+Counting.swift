@@ -20,7 +20,7 @@ struct SetPenalty {
 /// applied them. What an earlier run had under way its successor's session makes void.
 extension NodeCore {
     /// Commits wait so long for a member that stands still, before it is asked out.
-    private static let syncWait = Nanoseconds.milliseconds(150)
+    private var syncWait: Nanoseconds { .milliseconds(150) + 2 * self.roundTrip }
     private static let longestPenalty = Nanoseconds.seconds(8)
     /// A copy that is so much behind is not asked in yet.
     static let admissionLag: LogIndex = 1000
@@ -33,6 +33,10 @@ extension NodeCore {
             group.setRequest = nil
             group.replica.isHandingOver = false
             if let member = request.admitting { self.endAdmission(of: member, in: group) }
+            if group.effects.successor != nil {
+                (group.isDue, self.effects.wantsTurn) = (true, true)
+                return
+            }
         }
         guard let record = self.catalog.records[group.id], record.version == appointment.version,
             system.origin.state == .open
@@ -42,7 +46,7 @@ extension NodeCore {
         if record.counting.count > record.minCopies {
             let away = record.counting.filter { self.isAway($0) }
             let slow = record.counting.filter {
-                !away.contains($0) && group.replica.standsStill($0, for: Self.syncWait, now: self.now)
+                !away.contains($0) && group.replica.standsStill($0, for: self.syncWait, now: self.now)
             }
             for member in slow { self.penalise(member, in: group) }
             if !away.isEmpty || !slow.isEmpty { return self.request(.dismiss(away + slow), of: group, record) }
@@ -58,7 +62,7 @@ extension NodeCore {
             }
             if isAskedIn {
                 if group.replica.isAbreast(member) { return self.request(.admit(member), of: group, record) }
-                guard group.replica.standsStill(member, for: Self.syncWait, now: self.now) else { continue }
+                guard group.replica.standsStill(member, for: self.syncWait, now: self.now) else { continue }
                 self.endAdmission(of: member, in: group)
                 self.penalise(member, in: group)
             } else if group.replica.matchIndex(of: member) + Self.admissionLag >= group.replica.lastIndex,
@@ -101,9 +105,13 @@ extension NodeCore {
         self.effects.wantsTurn = true
     }
 
-    /// A planned change: the successor has all that this primary has, which takes no more writes.
+    /// A planned change: the successor has all that this primary has, which takes no more writes. It waits for the outcome of an
+    /// earlier request, for as long as the transfer lasts.
     func handOver(_ group: Group, to member: MemberID) {
-        guard group.setRequest == nil, let record = self.catalog.records[group.id], record.primary == self.present,
+        if group.setRequest != nil, group.replica.isTransferring { return }
+        group.effects.successor = nil
+        guard group.replica.isTransferring, group.replica.matchIndex(of: member) == group.replica.lastIndex,
+            let record = self.catalog.records[group.id], record.primary == self.present,
             let peer = self.peers.first(where: { $0.member == member })
         else { return }
         let next = GroupRecord.Primary(member: member, run: peer.run)

@@ -1,3 +1,4 @@
+import Formats
 import Replication
 
 /// A group whose replica has let go of the journal (`Replica+Detached`): it is read from, and takes no snapshot before the disk
@@ -13,7 +14,14 @@ extension NodeCore {
         let first = group.checkpoint.pending.first?.mark.index ?? .max
         let needed = min(group.appliedIndex, group.checkpoint.running?.index ?? .max, first)
         group.replica.forget(through: max(needed, 1) - 1)
-        if self.disk.isWell, !group.isMidEntry { self.snapshotApplied(of: group) }
+        guard self.disk.isWell, !group.isMidEntry else { return }
+        guard let mark = group.checkpoint.durable, mark.index == group.replica.log.baseIndex,
+            mark.index == group.appliedIndex
+        else { return self.snapshotApplied(of: group) }
+        // This snapshot came to count while the disk was sick. Waiting for a later one could be waiting for ever: nothing more is
+        // applied without a leader, and there may be no leader without this replica's vote.
+        self.effects.records.append(.snapshot(group.id, mark, group.checkpoint.standing))
+        self.considerAttaching(group, after: mark)
     }
 
     /// A snapshot that counts is durable.

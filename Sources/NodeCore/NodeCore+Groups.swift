@@ -85,6 +85,7 @@ extension NodeCore {
             group: id, me: me, hashKey: HashKey(self.configuration.cluster), seed: self.random.next())
         replica.strategy = strategy
         if let placement { replica.floor = placement.floor }
+        if let end = self.restoration?[id] { replica.floor = max(replica.floor, end.position) }
         replica.maxLogBytes = id == .system ? self.configuration.maxSystemLogBytes : self.configuration.maxLogBytes
         replica.maxUncommittedBytes = min(replica.maxUncommittedBytes, replica.maxLogBytes / 4)
         replica.maxMemoryBytes = min(self.configuration.maxUnwrittenBytes, replica.maxLogBytes / 4)
@@ -102,6 +103,7 @@ extension NodeCore {
         self.agenda.add(group)
         self.recordsSeen = nil
         group.replica.abstain(!self.isProven)
+        group.replica.roundTrip = self.roundTrip
         group.namedMembers.formUnion(founders)
         group.namedMembers.formUnion(group.replica.membership(at: group.replica.log.baseIndex).all)
         group.persistedIndex = group.replica.lastIndex
@@ -130,12 +132,15 @@ extension NodeCore {
                 maxLag: self.configuration.maxLag, founders: self.configuration.founders)
     }
 
-    /// `index`: of the last entry that went into the new state elsewhere.
-    func replaceState(of group: Group, with machine: any StateMachine, madeOf index: LogIndex = 0) {
+    /// `index`: of the last entry that went into the new state elsewhere. `hasGoneBack`: clients have heard of entries that
+    /// were cut off.
+    func replaceState(
+        of group: Group, with machine: any StateMachine, madeOf index: LogIndex = 0, hasGoneBack: Bool = false
+    ) {
         group.machine = machine
         group.host?.backlog = Backlog(after: index)
         guard group.hasClients else { return }
-        self.effects.events.append(.stateReplaced(group.id, hasSkipped: index > group.noticedIndex))
+        self.effects.events.append(.stateReplaced(group.id, hasSkipped: hasGoneBack || index > group.noticedIndex))
     }
 
     /// A group that is opened while the node runs catches up with what the others did meanwhile.

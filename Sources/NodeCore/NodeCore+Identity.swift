@@ -93,10 +93,14 @@ extension NodeCore {
             || self.wokeAt.map { self.now - $0 < Self.memory } ?? false
     }
 
+    /// Whether peers may have let another process take this one's place. They do so only after a silence.
+    var mayHaveBeenReplaced: Bool { self.hasLostTouch || self.wasAway }
+
     /// At each tick, so long after the one before.
     func noteTouch(after pause: Nanoseconds) {
         if pause >= Self.absence { self.wokeAt = self.now }
         if self.peers.contains(where: \.isConnected) { self.inTouchAt = self.now }
+        if self.isProven, self.wasAway || self.peers.allSatisfy(\.isUnreachable) { self.hasLostTouch = true }
     }
 
     /// This process counts for nothing any more, as a later one has taken over, or the node was removed. It ends, and moves no

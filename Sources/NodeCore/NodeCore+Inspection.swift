@@ -48,6 +48,9 @@ extension NodeCore {
             hasState: group.hasState)
     }
 
+    /// How far the group's log is durable here.
+    package func durableIndex(of id: GroupID) -> LogIndex? { self.groups[id]?.replica.persistedIndex }
+
     /// The hash of the entry at an index, and so of all before it; nil where it is not in memory. O(1).
     package func entryHash(_ id: GroupID, at index: LogIndex) -> Hash128? {
         self.groups[id]?.replica.log.hash(at: index)

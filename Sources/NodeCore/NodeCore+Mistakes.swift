@@ -8,7 +8,7 @@ extension NodeCore {
 
     /// It hears all peers, and knows who leads the system group.
     package var trustsEverybody: Bool {
-        self.peers.allSatisfy { $0.isConnected && !$0.isSuspected } && self.group(.system)?.replica.leader != nil
+        self.peers.allSatisfy { $0.isConnected && !$0.isUnreachable } && self.group(.system)?.replica.leader != nil
     }
 
     /// It leads, and all members have its seal: the other strategy is asked for now.
@@ -33,6 +33,9 @@ extension NodeCore {
             group.replica.confirmed(question.number, now: self.now, into: &group.effects)
         }
     }
+
+    /// The catalog is not told where this node's streams ended.
+    package func forgetStreamEnds() { self.tails.ends.removeAll() }
 
     /// A replica takes a sealed log for any other.
     package func forgetSeal(_ id: GroupID) { self.group(id)?.replica.forgetSeal() }

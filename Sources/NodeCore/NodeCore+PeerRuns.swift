@@ -87,7 +87,7 @@ extension NodeCore {
         let me = self.configuration.me
         for known in runs.members where known.member != me { self.learn(known) }
         if !runs.knows(me, as: self.configuration.history) {
-            return self.loseDisk(seenBy: self.peers[at].member.node, runs)
+            return self.foundRollback(seenBy: self.peers[at].member.node, runs)
         }
         let others = runs.members.filter { $0.member.node == me.node && $0.member != me }
         // Somebody was here before, under this number.
@@ -186,7 +186,10 @@ extension NodeCore {
         for at in self.peers.indices where self.peers[at].isConnected {
             guard let owed = self.peers[at].owesVersion, owed <= self.memory.durableVersion else { continue }
             self.peers[at].owesVersion = nil
-            self.effects.messages.append((self.peers[at].member.node, .runs(self.memory.durable)))
+            var runs = self.memory.durable
+            // A disk that went back has forgotten other nodes' runs too.
+            if self.rollback != nil { runs.isComplete = false }
+            self.effects.messages.append((self.peers[at].member.node, .runs(runs)))
         }
         if let write = self.memory.takeWrite(now: self.now) { self.effects.peerRuns = write }
     }
@@ -201,7 +204,7 @@ extension NodeCore {
     ///   Or from all others, whatever they remember: more than all of it there is not.
     /// - Else a majority, itself included, of those whose memory is complete.
     private func considerProof() {
-        guard !self.isProven, !self.waitsForStrangers else { return }
+        guard !self.isProven, self.rollback == nil, !self.waitsForStrangers else { return }
         let me = self.configuration.me.node
         let heard = self.peers.filter { $0.hasNoted && $0.heardVersion <= self.memory.durableVersion }
         let full = heard.filter(\.remembersAll).map(\.member.node)
@@ -235,7 +238,8 @@ extension NodeCore {
 
     /// Says once, after a while, for whom it waits.
     func considerPatience() {
-        guard !self.isProven, !self.hasSaidUnproven, self.now - self.startedAt > .seconds(5) else { return }
+        guard !self.isProven, self.rollback == nil, !self.hasSaidUnproven, self.now - self.startedAt > .seconds(5)
+        else { return }
         self.hasSaidUnproven = true
         let missing = self.peers.filter { !$0.hasNoted }.map(\.member.node)
         self.effects.events.append(.unproven(missing: missing, isNewborn: self.isNewborn))

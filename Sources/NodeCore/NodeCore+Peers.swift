@@ -56,8 +56,14 @@ struct Peer {
     var clock = PeerClock()
     /// Its states have reached its `max-memory`.
     var isFull = false
+    /// Since when it has been `isUnreachable`, as of the last tick.
+    var unreachableSince: Instant?
+    /// What it last said about its disk on this connection (`NodeCore+Rollback`).
+    var logReport: LogReport?
 
     var isSuspected: Bool { self.isRefused || self.isSilent }
+    /// It is dead, or the link to it fails in at least one direction.
+    var isUnreachable: Bool { self.run == 0 || self.isSuspected || self.isMute || self.isDeaf }
     /// Nothing is to be expected of it, be it alive.
     var isInDoubt: Bool { !self.isConnected || self.isSuspected || self.isMute }
     /// Whether the process that is known has the number still. It is gone where its re-dial was refused and no beat of it came
@@ -141,6 +147,10 @@ extension NodeCore {
                 self.effects.events.append(.diverged(id, group.replica.commitIndex, member.node))
                 self.loseDisk(seenBy: member.node, self.memory.runs)
             }
+        case .quarantine(let transfer):
+            self.receive(transfer, from: member.node)
+        case .logReport(let report):
+            self.receive(report, fromPeer: at)
         case .stateDigest(let said):
             self.receiveStateDigest(said, from: member)
         case .question(let number):
@@ -235,6 +245,8 @@ extension NodeCore {
         }
         self.peers[at].holdsForLost.removeAll()
         self.tellSuspicions(to: member.node)
+        self.peers[at].logReport = nil
+        if self.restoration != nil { self.sendLogReport(to: at) }
         self.areRecordsDue = true
         self.reconsiderSuspicions()
     }
@@ -348,7 +360,7 @@ extension NodeCore {
             }
             if wasTakenBack {
                 self.effects.events.append(.trusted(peer.member.node))
-                self.tellSuspicion(of: peer.member.node, run: peer.run, isLost: false)
+                self.tellSuspicion(of: peer.member.node, run: peer.run, isLost: peer.isUnreachable)
             }
         }
     }

@@ -9,7 +9,9 @@ extension NodeCore {
         group.origin.seal(now: self.now)
         // A run that is not noted could be begun a second time, and its session with it.
         // And what no connection takes has not left this node: it may still end as "nothing was written".
-        guard let served = group.servedBy, self.isProven, self.isWithinReach(served.leader) else { return }
+        guard let served = group.servedBy, self.isProven, self.isWithinReach(served.leader), !group.isOutOfReach,
+            !group.awaitsStreamEnd
+        else { return }
         let me = self.configuration.me.node
         switch group.origin.state {
         case .closed:
@@ -27,7 +29,7 @@ extension NodeCore {
                 self.effects.messages.append((served.leader, .forward(Forward(group: group.id, block: block))))
             }
         case .opening:
-            if self.now - group.origin.openAsked > .milliseconds(500) { group.origin.state = .closed }
+            if self.now - group.origin.openAsked > self.patienceForAnswer { group.origin.state = .closed }
         case .open:
             group.origin.takeUnsent { block in
                 if served.leader == me, let group = group.copy {

@@ -18,8 +18,15 @@ extension NodeCore {
             return self.guests[id].map { _ in CopyStatus(leads: false, term: 0, index: 0, isWhole: false) }
         }
         return CopyStatus(
-            leads: group.isLeader, term: group.replica.lastTerm, index: group.replica.lastIndex,
+            leads: group.isLeader && group.replica.hasCommittedInTerm && !self.lacksVoters(group),
+            term: group.replica.lastTerm, index: group.replica.lastIndex,
             isWhole: group.isSound)
+    }
+
+    /// A primary that waits for copies which are away, and which it may not dismiss, takes no writes.
+    private func lacksVoters(_ group: Group) -> Bool {
+        self.lacksCopies(group)
+            && self.catalog.records.ofAppointed(group.id)?.counting.contains(where: self.isAway) ?? false
     }
 
     /// This node's copy is to be the first of a new era.

@@ -154,7 +154,7 @@ extension NodeCore {
                 }
         }
         // A catalog that knows of its leave has all copies that it was ever given.
-        let isFree = self.catalog.register.isLeaving(me.node) && !self.holdsCopies(me.node)
+        let isFree = self.catalog.register.isLeaving(me.node) && !self.holdsCopies(me.node) && !self.holdsOnlyCopyOfTail
         // Forgotten by the catalog it is named by no group, whatever its own logs say.
         guard !isNeeded && isFree || self.register[me.node] == nil else { return }
         self.hasLeft = true

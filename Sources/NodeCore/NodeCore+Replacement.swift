@@ -88,7 +88,7 @@ extension NodeCore {
     }
 
     func mayJoin(_ peer: Peer) -> Bool {
-        peer.isConnected && !peer.isSuspected && !peer.isStale && self.now - peer.connectedAt >= Self.settledAfter
+        peer.isConnected && !peer.isUnreachable && !peer.isStale && self.now - peer.connectedAt >= Self.settledAfter
             && !self.memory.runs.isRetired(peer.member)
     }
 

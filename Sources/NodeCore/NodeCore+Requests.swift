@@ -224,6 +224,9 @@ extension NodeCore {
 
     private static let patienceForLeader = Nanoseconds.seconds(3)
 
+    /// After this long a question to a leader is asked again. A primary's answer needs a confirmation first.
+    var patienceForAnswer: Nanoseconds { .milliseconds(500) + 8 * self.roundTrip }
+
     /// Between two ticks; longer than that this node stood still.
     static let longestTurn = Nanoseconds.milliseconds(500)
 
@@ -256,7 +259,7 @@ extension NodeCore {
     func expireRequests(of group: Entrance) {
         var given: [(ClientID, Bool, reads: Int)] = []
         // Where no leader was within reach for long, there is nothing to wait for.
-        let isLost = group.unservedSince.map { self.now - $0 >= Self.patienceForLeader } ?? false
+        let isLost = group.isOutOfReach || group.unservedSince.map { self.now - $0 >= Self.patienceForLeader } ?? false
         let limit = self.configuration.requestTimeout
         group.origin.expire(
             now: self.now, limit: limit, isLeaderLost: isLost, voids: group.id != .system
@@ -290,7 +293,7 @@ extension NodeCore {
         // A guest's visit loses nothing without ending.
         for at in group.reads.batches.indices where group.copy != nil {
             let batch = group.reads.batches[at]
-            if batch.ticket != 0, batch.index == nil, self.now - batch.asked > .milliseconds(500) {
+            if batch.ticket != 0, batch.index == nil, self.now - batch.asked > self.patienceForAnswer {
                 group.reads.batches[at].ticket = 0
             }
         }

@@ -90,6 +90,7 @@ extension NodeCore {
             }
         case .file(let file, let reason): self.fileRotten(file, reason, window)
         case .journal(let segment): self.segmentRotten(segment, window)
+        case .tail(let name, let reason): self.tailRotten(name, reason, window: window)
         }
         self.effects.wantsTurn = true
     }
@@ -283,13 +284,13 @@ extension NodeCore {
 
     // MARK: The account
 
-    private func noteRot(_ window: Nanoseconds) {
+    func noteRot(_ window: Nanoseconds) {
         self.rot.found += 1
         self.incidents.damaged(
             .rot, run: self.configuration.run, window: window, now: self.now, wall: self.wall)
     }
 
-    private func repairedRot(_ count: Int = 1, bytes: Int, _ action: String) {
+    func repairedRot(_ count: Int = 1, bytes: Int, _ action: String) {
         self.rot.repaired += count
         self.incidents.repaired(.rot, bytes: bytes, action: action)
         self.settleRot()

@@ -38,6 +38,8 @@ struct SnapshotHealing {
     var handOver = (at: Instant(nanoseconds: 0), pause: Nanoseconds.seconds(5))
     /// The scrubber found it, and counts it.
     var isScrubbed = false
+    /// Every peer within reach was asked, and none has what is bad here.
+    var hasNoSource = false
     /// It was said that nobody can help.
     var isHopeless = false
 }
@@ -164,6 +166,7 @@ extension NodeCore {
             group.healing!.asked = nil
             let hasAsked = self.peers.contains { healing.refused.contains($0.member) }
             guard hasAsked || self.peers.isEmpty else { return }
+            group.healing!.hasNoSource = true
             // Nobody has it. Of the old file some frames may have checked that are of another snapshot.
             return hasAsked ? self.startAgain(group) : self.beginStage(.replacing, of: group)
         }

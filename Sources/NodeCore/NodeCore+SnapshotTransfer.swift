@@ -8,7 +8,8 @@ package import Replication
 extension NodeCore {
     // MARK: Sending
 
-    func beginSending(_ group: Group, to member: MemberID) {
+    /// - Parameter isBehind: the member cannot follow without a snapshot, so one that lacks a lost page is better than none.
+    func beginSending(_ group: Group, to member: MemberID, isBehind: Bool = false) {
         guard let mark = group.checkpoint.durable, self.mayLend(mark.index, of: group) else {
             // Our own file is bad, or in doubt. A new one comes sooner by a checkpoint than by waiting.
             if group.healing != nil, group.hasState { group.checkpoint.isWanted = true }
@@ -17,7 +18,8 @@ extension NodeCore {
         group.outgoing.removeAll { $0.to == member }
         group.outgoing.append(
             OutgoingSnapshot(
-                to: member, mark: mark, standing: group.checkpoint.standing, lastProgress: self.now, sentAt: self.now))
+                to: member, mark: mark, standing: group.checkpoint.standing, lastProgress: self.now, sentAt: self.now,
+                isBehind: isBehind))
         self.effects.snapshots.append(.read(group.id, index: mark.index, offset: 0, to: member))
     }
 
@@ -38,7 +40,9 @@ extension NodeCore {
             let at = group.outgoing.firstIndex(where: { $0.to == member && $0.mark.index == index }),
             group.isLeader || group.outgoing[at].isLent
         else { return }
-        guard let bytes else {
+        let isLost =
+            group.outgoing[at].isBehind && offset < size && group.hasBadPages && group.healing?.hasNoSource ?? false
+        guard let bytes = bytes ?? (isLost ? PageGathering.lostPage : nil) else {
             self.snapshotRotten(id, index: index, reason: "its file cannot be read")
             group.outgoing.remove(at: at)
             return self.withhold(group, from: member)

@@ -9,7 +9,7 @@ package import Replication
 ///
 /// So a planned change loses nothing, whatever the strategy. Where somebody is away or slow writes go on, and it is tried again.
 extension NodeCore {
-    private static let longestHold = Nanoseconds.milliseconds(500)
+    private var longestHold: Nanoseconds { .milliseconds(500) + 4 * self.roundTrip }
     private static let pauseBetweenTrials = Nanoseconds.seconds(1)
 
     func considerStrategy(of group: Group, _ record: GroupRecord) {
@@ -42,7 +42,7 @@ extension NodeCore {
             let end = GroupRecord.LogEnd(index: group.replica.lastIndex, term: group.replica.lastTerm)
             self.request(
                 .convert(space.strategy, self.present, end, group.replica.membership), of: group, record)
-        } else if self.now - group.conversion.heldSince >= Self.longestHold {
+        } else if self.now - group.conversion.heldSince >= self.longestHold {
             group.conversion.pausedUntil = self.now + Self.pauseBetweenTrials
             if votes { self.request(.unseal, of: group, record) } else { self.goOn(group) }
         }

@@ -2,71 +2,49 @@ package import Catalog
 package import Formats
 package import Replication
 
-/// A file of `quarantine/`, and whose commands are in it.
-package struct KeptTail: Sendable {
-    package var name: String
-    package var group: GroupID
-    var first: (index: LogIndex, term: Term)
-    /// By the node and its run that clients had sent them to.
-    private var commands: [(node: NodeID, run: Run, count: UInt64, bytes: UInt64)] = []
-
-    package init(name: String, _ item: Quarantine.Item) {
-        self.name = name
-        self.group = item.group
-        self.first = (item.entries.first?.index ?? 0, item.entries.first?.term ?? 0)
-        for entry in item.entries {
-            for command in CommandList.commands(of: entry.payload, entry.kind) {
-                let run = OriginStream.nodeRun(command.run)
-                let at = self.commands.firstIndex { $0.node == command.origin && $0.run == run }
-                if at == nil { self.commands.append((command.origin, run, 0, 0)) }
-                self.commands[at ?? self.commands.count - 1].count += 1
-                self.commands[at ?? self.commands.count - 1].bytes += UInt64(command.bytes.count)
-            }
-        }
-    }
-
-    /// Of runs that have ended. Those of others went out anew, where they had no answer, and else their nodes tell.
-    /// No client wrote any of it.
-    var isEmpty: Bool { self.commands.isEmpty }
-
-    func file(of node: NodeID, _ hasEnded: (NodeID, Run) -> Bool) -> TailLedger.File {
-        let ended = self.commands.filter { hasEnded($0.node, $0.run) }
-        return TailLedger.File(
-            node: node, name: self.name, writes: ended.reduce(0) { $0 + $1.count },
-            bytes: ended.reduce(0) { $0 + $1.bytes }, origins: ended.map(\.node))
-    }
-}
-
 /// What this node has to tell the catalog of writes that a change of primary cut off. Told until its own copy of the catalog has
 /// it.
 struct TailReports {
-    var kept: [KeptTail]
+    var kept: [KeptTail] {
+        didSet { self.keptVersion += 1 }
+    }
+    var keptVersion: UInt64 = 0
     /// Answered here, and lost: before which term.
     var lost: [(group: GroupID, term: Term, writes: UInt64)] = []
+    var ends: [TailLedger.StreamEnd] = []
+    /// A database's commands wait for one of `ends`: it is told at once, not at the next tick.
+    var isUrgent = false
+    /// When the files were last compared with what the catalog says of them.
+    var comparedAt = Instant(nanoseconds: 0)
+    /// Files that were found missing or corrupt, and have not been fetched again or given up.
+    var damaged: [String] = []
+    var fetch: TailFetch?
 }
 
 extension NodeCore {
     /// With nothing under way this node's copy of the catalog has all that its present and former runs have told.
     func reportTails() {
-        let system = self.group(.system)!
+        let system = self.system
+        self.forgetToldEnds()
         guard !self.tails.kept.isEmpty || !self.tails.lost.isEmpty || !self.catalog.records.all.isEmpty,
             system.hasState, system.origin.state == .open, system.origin.isEmpty
         else { return }
         let ledger = self.catalog.tails
         let me = self.configuration.me
-        var words: [TailLedger.Word] = []
+        let isRecent = self.agreedVersion >= WireCodec.recoveryVersion
+        var words: [TailLedger.Word] = isRecent ? self.tails.ends.map { .streamEnded($0) } + self.changesOfFiles() : []
         for tail in self.tails.kept {
             guard !tail.isEmpty else {
                 self.forgetTail(tail.name)
                 continue
             }
-            if let item = ledger.item(with: tail.name, of: me.node) {
+            if let item = ledger.item(with: tail.name, of: isRecent ? nil : me.node) {
                 if item.isDropped { self.forgetTail(tail.name) }
             } else if let record = self.catalog.records[tail.group] {
                 guard record.history.successor(lacking: tail.first.index, of: tail.first.term) != nil else { continue }
                 words.append(
                     .kept(
-                        tail.file(of: me.node, self.hasEnded), tail.group, first: tail.first.index,
+                        tail.file(of: me.node, by: ledger, self.hasEnded), tail.group, first: tail.first.index,
                         term: tail.first.term))
             } else if self.catalog.spaces.hasDropped(tail.group) {
                 self.forgetTail(tail.name)
@@ -94,11 +72,48 @@ extension NodeCore {
         }
         for word in words {
             CatalogCommand.tail(word).encoded().withUnsafeBytes { system.origin.append($0, for: 0, now: self.now) }
-            self.effects.wantsTurn = true
+            (system.isDue, self.effects.wantsTurn) = (true, true)
         }
     }
 
-    private func forgetTail(_ name: String) {
+    private func forgetToldEnds() {
+        guard !self.tails.ends.isEmpty, self.system.hasState else { return }
+        let ledger = self.catalog.tails
+        self.tails.ends.removeAll { ledger.end(of: $0.stream, from: $0.node, into: $0.group) != nil }
+        guard self.tails.isUrgent, self.tails.ends.isEmpty else { return }
+        self.tails.isUrgent = false
+        for entrance in self.groups as [Entrance] + self.guests where entrance.awaitsStreamEnd {
+            (entrance.awaitsStreamEnd, entrance.isDue, self.effects.wantsTurn) = (false, true, true)
+        }
+    }
+
+    /// Where this node's files differ from what the catalog says of them. O(items × files), a few times a second.
+    private func changesOfFiles() -> [TailLedger.Word] {
+        guard self.now - self.tails.comparedAt >= .milliseconds(100) else { return [] }
+        self.tails.comparedAt = self.now
+        return self.differencesFromLedger
+    }
+
+    private var differencesFromLedger: [TailLedger.Word] {
+        let (ledger, me) = (self.catalog.tails, self.configuration.me.node)
+        var words: [TailLedger.Word] = []
+        for item in ledger.items where !item.isDropped {
+            for name in Set(item.files.map(\.name)).sorted() {
+                let listed = item.files.first { $0.name == name && $0.node == me }
+                guard let tail = self.tails.kept.first(where: { $0.name == name }) else {
+                    if listed != nil { words.append(.lacks(name: name, me)) }
+                    continue
+                }
+                let file = tail.file(of: me, by: ledger, self.hasEnded)
+                if listed.map({ file.writes > $0.writes || file.bytes > $0.bytes }) ?? true {
+                    words.append(.holds(file, item: item.number))
+                }
+            }
+        }
+        return words
+    }
+
+    func forgetTail(_ name: String) {
         self.tails.kept.removeAll { $0.name == name }
         self.effects.snapshots.append(.dropTail(name: name))
     }
@@ -117,7 +132,10 @@ extension NodeCore {
         let silent = self.catalog.records.all.filter {
             $0.record.silent.contains { $0.member == self.configuration.me }
         }
-        return kept.count + self.tails.lost.count + silent.count
+        let recent =
+            self.agreedVersion >= WireCodec.recoveryVersion
+            ? self.tails.ends.count + self.differencesFromLedger.count : 0
+        return kept.count + self.tails.lost.count + silent.count + recent
     }
 
     /// See `SpaceDirectory.mayLoseWrites`.
@@ -130,5 +148,18 @@ extension NodeCore {
     /// Items of the quarantine, as the command line has them.
     package func tailsJSON() -> [UInt8] { Array(self.catalog.tailsJSON().utf8) }
 
+    package var listedTails: [TailLedger.Item] { self.catalog.tails.listed }
+
     package func tail(_ number: UInt64) -> TailLedger.Item? { self.catalog.tails[number: number] }
+
+    /// The writes among a file's entries that were acknowledged, or may have been, and are lost.
+    package func lostWrites(
+        of item: TailLedger.Item, in entries: [Quarantine.Record]
+    ) -> [(entry: Quarantine.Record, command: CommandList.Command)] {
+        let ledger = self.catalog.tails
+        return CommandList.commands(of: entries).filter { _, command in
+            ledger.end(of: command.run, from: command.origin, into: item.group).map { command.sequence <= $0.answered }
+                ?? item.concerns(command.origin)
+        }
+    }
 }

@@ -1,3 +1,4 @@
+import Catalog
 import Formats
 package import Replication
 
@@ -27,7 +28,7 @@ struct TailKeeping {
 ///
 /// So the first entry of a leader's term ends all streams, and each goes on as the next one of its node, empty. A node that
 /// applies that entry knows what of its commands took effect: the others go out anew, each once, and those that it had answered
-/// are lost.
+/// are lost. It tells the catalog where the answers ended (`TailLedger.StreamEnd`), so that no replay repeats what went out anew.
 extension NodeCore {
     private static let pauseBeforeKeeping = Nanoseconds.milliseconds(200)
 
@@ -95,7 +96,7 @@ extension NodeCore {
         group.settledIndex = min(group.settledIndex, index)
         guard isAnew else { return }
         self.abandonCheckpoint(of: group)
-        self.replaceState(of: group, with: self.emptyMachine(group.kind, group.id))
+        self.replaceState(of: group, with: self.emptyMachine(group.kind, group.id), hasGoneBack: true)
         group.isMidEntry = false
         if let durable = group.checkpoint.durable { group.appliedIndex = durable.index }
         self.replay(group)
@@ -123,9 +124,28 @@ extension NodeCore {
             self.effects.events.append(.writesLost(group.id, count: Int(lost)))
             self.tails.lost.append((group.id, term, lost))
         }
+        if lost > 0 || group.origin.hasSent { self.noteEnd(of: group, isCounted: true) }
         group.origin.beginAnew(as: group.origin.run + 1, now: self.now)
         if applied == nil { group.origin.state = .closed }
         self.effects.wantsTurn = true
+    }
+
+    /// A cache's replay leaves alone keys that were written since. A database's cannot tell a transaction that ran again from a new
+    /// one, so nothing runs again there before the catalog knows:
+    ///
+    /// 1. An insert is in the old primary's log, unanswered. It runs again at the new primary, with another id, and is acknowledged.
+    /// 2. Its node dies before it has told the catalog.
+    /// 3. The old primary returns. The insert looks lost, and a replay makes the row a second time.
+    private func noteEnd(of group: Entrance, isCounted: Bool) {
+        self.tails.ends.append(
+            TailLedger.StreamEnd(
+                group: group.id, node: self.configuration.me.node, stream: group.origin.run,
+                answered: group.origin.firstUnapplied - 1, isCounted: isCounted))
+        if self.tails.ends.count > TailLedger.maxStreamEnds { self.tails.ends.removeFirst() }
+        guard self.agreedVersion >= WireCodec.recoveryVersion, self.catalog.spaces[group.id]?.kind == .database else {
+            return
+        }
+        (group.awaitsStreamEnd, self.tails.isUrgent) = (true, true)
     }
 
     /// A snapshot took the place of entries that this node never applied, the end of its stream among them: what became of
@@ -138,6 +158,8 @@ extension NodeCore {
             run = group.origin.run + 1
         }
         guard OriginStream.nodeRun(run) == OriginStream.nodeRun(group.origin.run) else { return }
+        // Which of the answered ones were lost only the files of the quarantine can tell.
+        if group.origin.firstUnapplied > 1 || group.origin.hasSent { self.noteEnd(of: group, isCounted: false) }
         var given: [(ClientID, Int)] = []
         group.origin.giveUpSent { given.append(($0, $1)) }
         group.origin.beginAnew(as: run, now: self.now)

@@ -89,6 +89,10 @@ package final class NodeCore {
     var incidentFile: IncidentFile
     var detector: FailureDetector
     var answersJudgedAt: Instant
+    /// The longest round trip to a connected peer, at the last tick. Timeouts follow it.
+    var roundTrip: Nanoseconds = 0
+    var detour = Detour()
+    var isolation = Isolation()
     /// The last tick.
     var tickedAt: Instant
     /// Since when this node has run without standing still.
@@ -109,6 +113,14 @@ package final class NodeCore {
     var isProven = false
     /// Nothing that this node says counts any more: it has to begin anew.
     var isDiskLost = false
+    /// This disk is an older copy of itself, and what to do about that is not decided yet.
+    var rollback: Rollback?
+    /// This disk went back with a majority of the others, and the groups have not all caught up yet.
+    var restoration: Restoration?
+    /// The journal held nothing at the start.
+    let beganEmpty: Bool
+    /// In this run it has been frozen, or cut off from all others, for long enough that another process may have taken its place.
+    var hasLostTouch = false
     /// Of the cluster's first nodes, and on an empty disk: at the cluster's birth, or where all was wiped.
     let isNewborn: Bool
     let startedAt: Instant
@@ -157,6 +169,8 @@ package final class NodeCore {
         let isEmpty = recovered.values.allSatisfy {
             $0.hardState == .initial && $0.snapshot == nil && $0.entries.isEmpty && $0.isWhole && !$0.isDropped
         }
+        self.beganEmpty = isEmpty
+        self.restoration = configuration.restoration
         self.isNewborn =
             isEmpty && !configuration.peerRuns.isComplete && configuration.founders.contains(configuration.me)
         self.register = configuration.register ?? NodeRegister(founders: configuration.founders)
@@ -173,6 +187,7 @@ package final class NodeCore {
                 id, .cache, id == .default ? configuration.strategy : .consensus, founders: configuration.founders)
         }
         self.meet(self.group(.system)!.replica.membership)
+        self.resumeRollback()
     }
 
     /// To be looked at. Who gives it something to do takes it by `group(.system)`.
@@ -197,9 +212,11 @@ package final class NodeCore {
         self.takeOffPause()
         self.superviseAnswers()
         self.superviseContents()
+        self.superviseOutage()
         self.ticks &+= 1
         for group in self.groups where self.isDueForTick(group) {
             group.isDue = true
+            group.replica.roundTrip = self.roundTrip
             if let deadline = group.replica.deadline, deadline <= self.now {
                 group.replica.wake(now: self.now, into: &group.effects)
             }
@@ -225,6 +242,9 @@ package final class NodeCore {
         self.superviseGuests()
         self.countMemory()
         self.superviseRecords(isTick: true)
+        self.considerDetour()
+        self.superviseRollback()
+        self.superviseRestoration()
         self.considerPlacements()
         self.superviseDisk()
         self.superviseClock()
@@ -236,6 +256,7 @@ package final class NodeCore {
         self.considerVersion()
         self.tickIncidents()
         self.reportTails()
+        self.copyTails()
     }
 
     /// Where nothing is under way, nothing is looked after more than a few times a second, unless a time has come.
@@ -265,6 +286,7 @@ package final class NodeCore {
         self.superviseRecords(isTick: false)
         self.considerConfirmations()
         for guest in self.guests where guest.isDue { self.advance(guest) }
+        if self.tails.isUrgent { self.reportTails() }
         self.considerWaits()
         self.settleRuns()
         self.gatherJournal()
@@ -317,10 +339,7 @@ package final class NodeCore {
         }
         group.effects.divergences.empty()
         if group.holes != nil { self.followHoleRepair(of: group) }
-        if let successor = group.effects.successor {
-            group.effects.successor = nil
-            self.handOver(group, to: successor)
-        }
+        if let successor = group.effects.successor { self.handOver(group, to: successor) }
         if group.effects.hasStanding {
             group.effects.hasStanding = false
             self.tellStanding(of: group)
@@ -330,7 +349,7 @@ package final class NodeCore {
             group.effects.tail = nil
             self.keepTail(of: group, after: index)
         }
-        for member in group.effects.snapshotsNeeded { self.beginSending(group, to: member) }
+        for member in group.effects.snapshotsNeeded { self.beginSending(group, to: member, isBehind: true) }
         group.effects.snapshotsNeeded.empty()
     }
 

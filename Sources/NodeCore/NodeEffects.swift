@@ -119,6 +119,10 @@ package enum SnapshotAction: Sendable {
     case drop(GroupID, index: LogIndex)
     /// Keep entries that are to be cut off, in a file of this name: answered by `tailKept`.
     case keepTail(GroupID, after: LogIndex, name: String, [UInt8])
+    /// Write such a file, which came from a peer: answered by `tailCopied`.
+    case copyTail(name: String, [UInt8])
+    /// Read a piece of such a file for a peer: answered by `tailLent`.
+    case lendTail(name: String, offset: UInt64, to: NodeID)
     /// Remove such a file. No answer.
     case dropTail(name: String)
     /// Read bytes of a finished file for a peer that rebuilds its own: answered by `snapshotLent`.
@@ -142,6 +146,15 @@ package enum NodeEvent: Sendable {
     /// This disk is empty, or an older copy: a peer remembers a later run of it, or another disk in its place. The node
     /// ends, and begins anew with another incarnation and a run after the latest that is known of it.
     case diskLost(seenBy: NodeID, after: Run)
+    /// This disk is an older copy, and so many others are, or are absent, that it is kept: see `NodeCore.rollbackStatus`.
+    case rollbackWaits
+    /// A majority of the disks went back, and the cluster continues with them. The node writes the restoration to its file, makes
+    /// its identity supersede all runs up to this one, and starts again.
+    case diskRestored(Restoration, after: Run)
+    /// All groups have caught up: that file is to be removed.
+    case restorationEnded
+    /// `NodeCore.outage` is another one.
+    case outageChanged
     /// A node that has promised nothing yet has a number of its run that was its former disk's: it begins anew after it.
     case runBehind(Run)
     /// Another process has taken over this node's number while this one was frozen or cut off: it ends, and moves no file.
@@ -204,6 +217,8 @@ package enum NodeEvent: Sendable {
     case entriesDiscarded(GroupID, first: LogIndex, last: LogIndex)
     /// So many entries that the leader lacks were put aside, in this file, and are gone from the log.
     case tailCutOff(GroupID, after: LogIndex, entries: Int, file: String)
+    /// A file of the quarantine is missing or corrupt here. It is fetched again if another node has it.
+    case tailDamaged(file: String, reason: String)
     /// So many acknowledged writes of this run's clients were cut off.
     case writesLost(GroupID, count: Int)
     /// The log is whole, and durable.

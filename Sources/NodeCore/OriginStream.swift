@@ -67,6 +67,8 @@ struct OriginStream {
 
     var outstandingCommands: Int { self.waiting.count }
     var hasUnsent: Bool { self.buildingCount > 0 || self.unsent < self.blocks.count }
+    /// Some commands have left this node and have no outcome.
+    var hasSent: Bool { self.blocks.contains(where: \.isSent) }
     var isEmpty: Bool { self.waiting.isEmpty }
     var hasAttachedReads: Bool { !self.reads.isEmpty }
     var nextSequence: UInt64 { self.firstUnapplied + UInt64(self.waiting.count) }

@@ -53,10 +53,15 @@ package struct AdvisoryLocks: Equatable, Sendable {
     private var signs: [Lane.Writer: UInt64] = [:]
 
     /// Who keeps the owner from having it; nil: nobody. O(holds).
-    package func obstacle(to hold: Hold, for owner: Owner) -> Owner? {
-        self.entries.first {
-            $0.hold.key == hold.key && $0.owner != owner && !($0.hold.isShared && hold.isShared)
-        }?.owner
+    package func obstacle(to hold: Hold, for owner: Owner) -> Owner? { self.entry(against: hold, owner)?.owner }
+
+    /// The obstacle's process, and its number for the lock.
+    package func holder(of hold: Hold, against owner: Owner) -> (writer: Lane.Writer, number: UInt64)? {
+        self.entry(against: hold, owner).map { ($0.owner.writer, $0.number) }
+    }
+
+    private func entry(against hold: Hold, _ owner: Owner) -> Entry? {
+        self.entries.first { $0.hold.key == hold.key && $0.owner != owner && !($0.hold.isShared && hold.isShared) }
     }
 
     package func has(_ number: UInt64, of writer: Lane.Writer) -> Bool {

@@ -223,6 +223,13 @@ final class ClientStream: @unchecked Sendable {
         }
     }
 
+    /// Wakes a session that waits for its client, which can still be told why it ends.
+    func endInput() {
+        self.isOpen.withLock { isOpen in
+            if isOpen { _ = shutdown(self.socket, Int32(SHUT_RD)) }
+        }
+    }
+
     /// Once, by the client's thread: waits until the client has had what was said last.
     func close() {
         self.encryption.withLock { encryption in

@@ -95,7 +95,9 @@ struct PostgresError: Error {
         case .unreadable:
             self.init(
                 "58030", "a page of the database is bad on this node's disk, and no other node has sent it in time",
-                hint: "Connect to another node. `kintsugi incidents` tells of the repair.")
+                hint:
+                    "Connect to another node. `kintsugi incidents` tells of the repair. If no node has the page, DROP TABLE outside a transaction block still works."
+            )
         case .damaged:
             self.init(
                 "58030", "this node's copy of the database is damaged; it is being repaired",

@@ -34,6 +34,7 @@ package final class PostgresServer: Sendable {
     let logger: Logger
     private let loop: any EventLoop
     private let state = Mutex(State())
+    private let outage = Mutex(DatabaseOutage())
     /// A whole database is coming in: it is in memory until it is complete, so there is one at a time.
     let isTakingPages = Mutex(false)
 
@@ -50,6 +51,7 @@ package final class PostgresServer: Sendable {
         var cancellation: Cancellation
         var stream: ClientStream
         let activity = Activity()
+        let idleness = Idleness()
     }
 
     /// - Parameter loop: where threads are begun. Sockets mean something there and in those threads only, as the core's thread has
@@ -113,6 +115,18 @@ package final class PostgresServer: Sendable {
         client.cancellation.cancel(reason)
         if reason == .gone { client.stream.shutDown() }
         return true
+    }
+
+    func cannotServe(_ database: String) -> Bool { self.outage.withLock { $0.affects(database) } }
+
+    /// Idle sessions end now, and the others when their statements have been answered.
+    func follow(_ outage: DatabaseOutage) {
+        self.outage.withLock { $0 = outage }
+        self.loop.execute {
+            for client in self.state.withLock({ Array($0.clients.values) }) {
+                client.idleness.ifIdle(in: outage.affects) { client.stream.endInput() }
+            }
+        }
     }
 
     /// All clients, as JSON.

@@ -7,12 +7,13 @@ import Synchronization
 /// What others say to a session that listens. While its client says nothing a thread of its own tells it: the session's waits for
 /// the client, and the one that hears of a commit has other descriptors than they have.
 final class Mailbox: Sendable {
-    private static let maxWaiting = 1000
+    private static let maxWaiting = 10_000
 
     private let waiting = Mutex<(channels: Set<ExactText>, notices: [Notices.Notice])>(([], []))
     /// Whether the client is silent. Held while it is told something.
     private let isSilent = Mutex(false)
     private let isOver = Atomic(false)
+    private let hasGap = Atomic(false)
     private let came = Signal()
     private let thread = JoinableThread()
 
@@ -27,6 +28,7 @@ final class Mailbox: Sendable {
                     for notice in self.take() { notice.write(to: &out) }
                     // A client that is gone its session notices.
                     if out.count > 0 { try? stream.write(out.bytes) }
+                    if self.hasMissedSome { stream.endInput() }
                 }
             }
         }
@@ -43,11 +45,18 @@ final class Mailbox: Sendable {
         set { self.waiting.withLock { $0.channels = newValue } }
     }
 
-    func put(_ notices: [Notices.Notice]) {
+    /// Its session ends, which is the only way to tell its client.
+    var hasMissedSome: Bool { self.hasGap.load(ordering: .relaxed) }
+
+    /// - Parameter notices: nil: this node has missed some.
+    func put(_ notices: [Notices.Notice]?) {
         let isWanted = self.waiting.withLock { waiting in
-            let wanted = notices.filter { waiting.channels.contains(ExactText($0.channel)) }
-            // A client that does not hear loses the oldest.
-            waiting.notices = (waiting.notices + wanted).suffix(Self.maxWaiting)
+            let wanted = notices?.filter { waiting.channels.contains(ExactText($0.channel)) }
+            guard let wanted, !self.hasMissedSome, waiting.notices.count + wanted.count <= Self.maxWaiting else {
+                self.hasGap.store(true, ordering: .relaxed)
+                return true
+            }
+            waiting.notices += wanted
             return !wanted.isEmpty
         }
         if isWanted { self.came.raise() }
@@ -88,8 +97,11 @@ extension PostgresSession {
         let mailbox = self.mailbox ?? Mailbox(self.stream)
         mailbox.channels.insert(ExactText(channel))
         guard self.mailbox == nil else { return }
+        do { try self.sql.database.listen(self.id) { mailbox.put($0) } } catch {
+            mailbox.end()
+            throw error
+        }
         self.mailbox = mailbox
-        try self.sql.database.listen(self.id) { mailbox.put($0) }
     }
 
     /// - Parameter channel: nil: all.

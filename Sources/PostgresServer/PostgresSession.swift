@@ -10,6 +10,7 @@ final class PostgresSession {
     let stream: ClientStream
     let cancellation: Cancellation
     let activity: Activity
+    let idleness: Idleness
     let id: Int32
     let key: Int32
     /// There from the end of `startUp` on.
@@ -109,6 +110,7 @@ final class PostgresSession {
         self.stream = client.stream
         self.cancellation = client.cancellation
         self.activity = client.activity
+        self.idleness = client.idleness
         self.id = id
         self.key = client.key
     }
@@ -147,7 +149,8 @@ final class PostgresSession {
         } catch let error as PostgresError {
             self.sayGoodbye(error)
         } catch {
-            // The client is gone.
+            // The client is gone, or is no longer listened to.
+            if self.sql != nil, let reason = self.dismissal { self.sayGoodbye(reason) }
         }
         self.sql?.abandon()
         self.unlockAll(isEnd: true)
@@ -175,6 +178,8 @@ final class PostgresSession {
     // MARK: Messages
 
     func read() throws -> ClientMessage {
+        if self.isBetweenQueries { try self.beginIdleness() }
+        defer { self.idleness.end() }
         try self.endIdleness()
         if self.block == .idle {
             if let mailbox { mailbox.whileSilent(self.awaitClient) } else { self.awaitClient() }
@@ -349,6 +354,7 @@ final class PostgresSession {
             throw PostgresError("28000", "no PostgreSQL user name specified in startup packet")
         }
         self.facts.user = user
+        try self.refuseIfCutOff(parameters)
         let unknown = parameters.keys.filter { $0.startsExactly(with: "_pq_.") }.sorted()
         if version != Self.protocolVersion || !unknown.isEmpty {
             self.out.message("v") { buffer in

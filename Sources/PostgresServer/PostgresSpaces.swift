@@ -58,6 +58,11 @@ package final class PostgresSpaces: SpaceServer {
     package func misses(_ node: NodeID) { self.running?.databases.misses(node) }
     package func spacesChanged() { self.running?.databases.followCatalog() }
 
+    package func outageChanged(_ outage: Outage) {
+        guard let running = self.running else { return }
+        running.server.follow(running.databases.names(in: outage))
+    }
+
     // MARK: Quarantine
 
     /// The transactions of a command of a database's log, each as statements.

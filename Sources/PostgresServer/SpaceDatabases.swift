@@ -47,6 +47,13 @@ final class SpaceDatabases: DatabaseDirectory {
         }
     }
 
+    /// On the core loop.
+    func names(in outage: Outage) -> DatabaseOutage {
+        let spaces = self.spaces.value
+        let databases = spaces.names(of: .database).map { ($0, outage.affects(spaces.group(of: $0, .database))) }
+        return DatabaseOutage(isCutOff: outage.isCutOff, databases: Dictionary(uniqueKeysWithValues: databases))
+    }
+
     func database(named name: String) throws(DatabaseError) -> Database? {
         guard let group = try self.group(of: name) else { return name == "postgres" ? self.lobby : nil }
         defer { _ = self.onLoop { self.followCatalog() } }

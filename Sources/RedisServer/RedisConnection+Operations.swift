@@ -29,6 +29,7 @@ extension RedisConnection {
     /// - Parameter since: it has waited from then on.
     func offer(_ kind: OperationKind, _ command: [UInt8], to space: GroupID, since: NIODeadline? = nil) {
         guard let backend = self.server.backend else { return self.refuse("ERR the node is stopping", command) }
+        self.usedSpace = space
         let submission = command.withUnsafeBytes { backend.submit(kind, command: $0, from: self.id, to: space) }
         switch submission {
         case .accepted:

@@ -99,6 +99,9 @@ final class RedisConnection: ChannelInboundHandler {
     var noEvict = false
     /// That SELECT named: its group.
     var space = GroupID.default
+    /// Of its last request to the node; and when it is closed at the latest, as the node cannot serve that space.
+    var usedSpace: GroupID?
+    var turnedAwayBy: NIODeadline?
     /// What REPLCONF has said of a copy.
     var copying = (takesMark: false, isFileOnly: false)
     /// What it listens to; with what it has asked for and not yet got.

@@ -4,7 +4,7 @@ import Listening
 package import Logging
 package import NIOCore
 import NIOPosix
-import Replication
+package import Replication
 package import TLS
 
 /// What a Redis listener was told.
@@ -95,6 +95,8 @@ package final class RedisServer {
     var hints: [String: String] = [:]
     /// `busy-reply-threshold`.
     var busyMilliseconds: Int64 = 5000
+    /// See `turnClientsAway`.
+    package var outage = Outage()
 
     package init(loop: any EventLoop, options: RedisServerOptions, logger: Logger) {
         self.loop = loop
@@ -210,6 +212,7 @@ package final class RedisServer {
         _ = self.hasStoodStill
         self.traffic.count(now: .now())
         self.askPostponed()
+        if !self.outage.spaces.isEmpty { self.turnClientsAway() }
         for clients in self.spaces.values {
             self.noteListeners(clients)
             self.expireWaiting(clients)

@@ -42,11 +42,14 @@ struct WaitingClients {
         case streamGone
         case groupGone
         case spaceDropped
+        /// The node cannot serve the space.
+        case cutOff
 
         var reply: StaticString {
             switch self {
             // The null array, whatever the command gives where it does not wait.
             case .timeout: "*-1\r\n"
+            case .cutOff: "-NOQUORUM nothing was written: this node is cut off from the other nodes\r\n"
             case .unblocked: "-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"
             case .streamGone: "-UNBLOCKED the stream key no longer exists\r\n"
             case .groupGone: "-NOGROUP the consumer group this client was blocked on no longer exists\r\n"

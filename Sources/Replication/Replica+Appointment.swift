@@ -168,7 +168,7 @@ extension Replica {
 
     /// One question at a time, for all reads and writes that came before it.
     mutating func considerQuestion(now: Instant, into effects: inout Effects) {
-        if let question, now < question.asked + self.configuration.resendAfter { return }
+        if let question, now < question.asked + self.resendAfter { return }
         if self.readsOfRound.isEmpty, !self.readsWaiting.isEmpty, self.hasCommittedInTerm {
             swap(&self.readsWaiting, &self.readsOfRound)
             for at in self.readsOfRound.indices { self.readsOfRound[at].index = self.commitIndex }

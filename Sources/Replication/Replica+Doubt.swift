@@ -37,7 +37,7 @@ extension Replica {
     mutating func considerAnswers(now: Instant, into effects: inout Effects) {
         // Where the catalog appoints, another one leads when it says so, and this one not again in its term.
         guard self.strategy.authority == .vote, !self.mute.isEmpty, !self.isAnswered, self.isDispensable else { return }
-        self.standsNotBefore = now + (2 * self.configuration.electionTimeout) << UInt64(min(self.timesGivenUp, 5))
+        self.standsNotBefore = now + (2 * self.electionTimeout) << UInt64(min(self.timesGivenUp, 5))
         self.timesGivenUp += 1
         self.becomeFollower(of: nil, term: self.term, now: now, into: &effects)
     }

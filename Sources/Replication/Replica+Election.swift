@@ -81,7 +81,7 @@ extension Replica {
             self.electionDeadline = nil
             return
         }
-        let base = self.configuration.electionTimeout
+        let base = self.electionTimeout
         self.electionDeadline = now + base + self.random.below(base)
     }
 
@@ -104,7 +104,7 @@ extension Replica {
     mutating func beginCandidacy(now: Instant, into effects: inout Effects) {
         guard self.mayStand, !self.abstains else { return self.armElection(now: now) }
         guard now >= self.standsNotBefore else {
-            self.electionDeadline = self.standsNotBefore + self.random.below(self.configuration.electionTimeout)
+            self.electionDeadline = self.standsNotBefore + self.random.below(self.electionTimeout)
             return
         }
         if self.readiness != .ready, !self.hasHeldBack {
@@ -315,7 +315,7 @@ extension Replica {
 
     private mutating func hold(_ message: Message, now: Instant) {
         self.held.removeAll { $0.message.from == message.from }
-        self.held.append(HeldRequest(message: message, until: now + self.configuration.heldVote))
+        self.held.append(HeldRequest(message: message, until: now + self.heldVote))
     }
 
     /// Somebody wants to lead, and we deny it for our leader's sake. The leader is asked whether it still is: one that leads

@@ -105,7 +105,7 @@ extension Replica {
     }
 
     mutating func superviseLeadership(now: Instant, into effects: inout Effects) {
-        if let lost = self.quorumLostAt, now >= lost + self.configuration.electionTimeout {
+        if let lost = self.quorumLostAt, now >= lost + self.electionTimeout {
             self.becomeFollower(of: nil, term: self.term, now: now, into: &effects)
             return
         }
@@ -114,7 +114,7 @@ extension Replica {
             self.lastFailedSuccessor = transfer.to
             self.transfer = nil
         }
-        let resendAfter = self.configuration.resendAfter
+        let resendAfter = self.resendAfter
         for at in self.peers.indices where self.peers[at].isConnected {
             let waits = self.peers[at].isProbing || !self.peers[at].inflight.isEmpty
             guard waits, now >= self.peers[at].lastProgress + resendAfter else { continue }
@@ -204,7 +204,7 @@ extension Replica {
         guard self.role == .leader, let successor = self.successor(node, leavesAnyway: leavesAnyway) else {
             return false
         }
-        self.transfer = (successor, now + 2 * self.configuration.electionTimeout, false)
+        self.transfer = (successor, now + 2 * self.electionTimeout, false)
         if self.isRecovering, self.strategy.authority == .vote {
             // There is nothing to catch it up with, and nobody to wait for: it wins if its log is no worse than ours.
             self.transfer?.isSent = true

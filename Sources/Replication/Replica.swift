@@ -88,6 +88,9 @@ public struct Replica: ~Copyable {
     public internal(set) var isRecovering = false
     public internal(set) var strategy: Strategy
 
+    /// The longest round trip to a reachable node, as the node measures it.
+    package var roundTrip: Nanoseconds = 0
+
     var random: Random
     var hardStateVersion: UInt64 = 0
     var persistedHardStateVersion: UInt64 = 0
@@ -270,14 +273,14 @@ public struct Replica: ~Copyable {
         for request in self.held { consider(request.until) }
         if self.isVacant, let toldStanding { consider(toldStanding.at + Self.standingInterval) }
         if self.role == .leader {
-            if let quorumLostAt { consider(quorumLostAt + self.configuration.electionTimeout) }
+            if let quorumLostAt { consider(quorumLostAt + self.electionTimeout) }
             if let transfer { consider(transfer.deadline) }
-            if let question { consider(question.asked + self.configuration.resendAfter) }
+            if let question { consider(question.asked + self.resendAfter) }
             if !self.readsOfRound.isEmpty, self.strategy.authority == .vote {
-                consider(self.roundStarted + self.configuration.resendAfter)
+                consider(self.roundStarted + self.resendAfter)
             }
             for peer in self.peers where peer.isConnected && (peer.isProbing || !peer.inflight.isEmpty) {
-                consider(peer.lastProgress + self.configuration.resendAfter)
+                consider(peer.lastProgress + self.resendAfter)
             }
             if self.strategy.fateOfTail == .quarantined {
                 for at in self.peers.indices where self.peers[at].isConnected && self.peers[at].state == .replicate {

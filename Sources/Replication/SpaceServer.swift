@@ -13,11 +13,14 @@ package protocol SpaceServer: AnyObject {
     func misses(_ node: NodeID)
     /// `SpaceDirectory` may answer otherwise from now on.
     func spacesChanged()
+    /// These clients are to be turned away from now on, and no others.
+    func outageChanged(_ outage: Outage)
 }
 
 extension SpaceServer {
     package func misses(_ node: NodeID) {}
     package func spacesChanged() {}
+    package func outageChanged(_ outage: Outage) {}
 }
 
 /// The cluster's spaces by name, as far as this node has heard of them. On the core loop.

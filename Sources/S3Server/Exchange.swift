@@ -164,6 +164,15 @@ final class Exchange {
         try await self.outbound.write(.head(HTTPResponseHead(version: self.version, status: .continue)))
     }
 
+    /// Answers without looking at the request, and ends the connection.
+    func turnAway() async throws {
+        self.isKeptAlive = false
+        try await self.refuse(
+            S3Error(
+                .serviceUnavailable, "ServiceUnavailable", "This node is cut off from the other nodes: use another one."
+            ))
+    }
+
     private func refuse(_ error: S3Error) async throws {
         if error.status.code >= 500 {
             self.server.logger.warning(

@@ -101,6 +101,10 @@ package final class S3Server: SpaceServer {
         self.serverLoop.execute { listener.close() }
     }
 
+    package func outageChanged(_ outage: Outage) {
+        self.listener?.isCutOff.store(outage.isCutOff, ordering: .relaxed)
+    }
+
     /// Runs `body` as a task, and answers on the core loop.
     func run<Value: Sendable>(
         _ body: @escaping @Sendable () async throws -> Value, _ done: @escaping (Result<Value, any Error>) -> Void
@@ -120,6 +124,9 @@ final class S3Listener: Sendable {
     private let options: S3ServerOptions
     /// The port's, and those of the connections.
     private let channels = Mutex<[ObjectIdentifier: any Channel]>([:])
+
+    /// The node has lost its majority: each request is answered with 503, and ends its connection.
+    let isCutOff = Atomic(false)
 
     init(_ service: S3Service, _ options: S3ServerOptions) {
         self.service = service
@@ -184,7 +191,9 @@ final class S3Listener: Sendable {
                 let parts = RequestParts(inbound, watch)
                 while let head = try await parts.head() {
                     let answer = AnswerParts(outbound, connection.channel, watch)
-                    guard try await Exchange(self.service, head, parts, answer).run() else { break }
+                    let exchange = Exchange(self.service, head, parts, answer)
+                    if self.isCutOff.load(ordering: .relaxed) { return try await exchange.turnAway() }
+                    guard try await exchange.run() else { break }
                 }
             }
         } catch {

@@ -63,6 +63,13 @@ package enum FaultKind: String, Sendable, CaseIterable {
     case deletedChunks = "deleted-chunks"
     case disksInTurn = "disks-in-turn"
     case drain
+    case brokenLink = "broken-link"
+    case distantNodes = "distant-nodes"
+    /// Within the bounds of `World+Rollback`.
+    case rollback
+    /// Within the bounds of `World+DeletedFiles`.
+    case deletedSegment = "deleted-segment"
+    case quarantineRot = "quarantine-rot"
 }
 
 /// How a kind of fault comes into a run.
@@ -215,6 +222,26 @@ extension FaultKind {
             FaultDefinition(
                 weight: 3, explanation: "a node is drained, or its drain is undone", inject: World.injectDrain,
                 isOptional: true)
+        case .brokenLink:
+            FaultDefinition(
+                weight: 4, explanation: "one pair of nodes cannot talk for seconds; both reach all others",
+                inject: World.injectBrokenLink, isOptional: true)
+        case .distantNodes:
+            FaultDefinition(
+                weight: 2, explanation: "all links take up to 150 ms each way, for seconds",
+                inject: World.injectDistantNodes, isOptional: true)
+        case .rollback:
+            FaultDefinition(
+                weight: 6, explanation: "a majority's disks are put back to copies of different moments",
+                inject: World.injectRollback, isOptional: true)
+        case .deletedSegment:
+            FaultDefinition(
+                weight: 2, explanation: "the newest file of a journal is deleted while its node is down",
+                inject: World.injectDeletedSegment, isOptional: true)
+        case .quarantineRot:
+            FaultDefinition(
+                weight: 4, explanation: "a file of the quarantine is deleted or corrupted",
+                inject: World.injectQuarantineRot, isOptional: true)
         case .deathAtElection:
             .standing(150, "during a candidacy some node is killed and comes back at once")
         case .deathAtStart:

@@ -74,6 +74,21 @@ package struct FaultModel: Sendable, Equatable {
         return model
     }
 
+    /// As `rot`, and a node whose entries have rotted dies before it has repaired them.
+    static var lateDeaths: FaultModel {
+        var model = FaultModel.rot
+        model[.deathAfterRot] = FaultKind.deathAfterRot.definition.weight
+        return model
+    }
+
+    /// All disks become full at once, and nothing else goes wrong.
+    static var fullDisks: FaultModel {
+        var model = FaultModel.none
+        model.meanInterval = .seconds(2)
+        model[.fullDisks] = FaultKind.fullDisks.definition.weight
+        return model
+    }
+
     /// Any file rots, on one node after the other and on all at once, in the midst of all other faults but wrong states,
     /// which are no file's.
     package static var anyFile: FaultModel {
@@ -110,6 +125,36 @@ package struct FaultModel: Sendable, Equatable {
         model[.connectionDrop] = 3
         model[.processCrash] = 1
         model[.pause] = 1
+        return model
+    }
+
+    /// Links stay broken or slow for seconds.
+    package static var links: FaultModel {
+        var model = FaultModel.none
+        model.meanInterval = .seconds(4)
+        model[.brokenLink] = 4
+        model[.distantNodes] = 2
+        model[.streamCut] = 2
+        model[.processCrash] = 1
+        return model
+    }
+
+    /// A majority's disks go back, and nodes fail while the cluster continues from what is left.
+    package static var rollbacks: FaultModel {
+        var model = FaultModel.none
+        model.meanInterval = .milliseconds(400)
+        model[.rollback] = 10
+        for kind in [FaultKind.processCrash, .powerCut, .pause, .partition, .connectionDrop] { model[kind] = 1 }
+        return model
+    }
+
+    /// Files are deleted, and nodes go down meanwhile.
+    package static var deletions: FaultModel {
+        var model = FaultModel.tails
+        model[.heldLog] = 0
+        model.meanInterval = .milliseconds(200)
+        model[.deletedSegment] = 4
+        model[.quarantineRot] = 4
         return model
     }
 
@@ -244,7 +289,8 @@ package struct FaultModel: Sendable, Equatable {
 // MARK: Words
 
 /// As words, separated by commas: first a preset (`default`, `elections`, `disks`, `states`, `rot`,
-/// `full-logs`, `any-file`, `networks`, `nodes`, `strategies`, `tails`, `twins`, `clocks`, `ambushes`, `outages`, `none`; without one, `none`), then changes:
+/// `full-logs`, `any-file`, `networks`, `nodes`, `strategies`, `tails`, `twins`, `clocks`, `ambushes`, `outages`, `links`,
+/// `rollbacks`, `deletions`, `none`; without one, `none`), then changes:
 /// `KIND` with its usual weight, `KIND=WEIGHT`, `no-KIND`, `every=MS` for the mean interval, `swarm` or `steady`.
 extension FaultModel: CustomStringConvertible {
     private static var presets: [(name: String, model: FaultModel)] {
@@ -253,6 +299,7 @@ extension FaultModel: CustomStringConvertible {
             ("states", .states), ("rot", .rot), ("full-logs", .fullLogs), ("any-file", .anyFile),
             ("networks", .networks), ("nodes", .nodes), ("strategies", .strategies),
             ("tails", .tails), ("twins", .twins), ("clocks", .clocks), ("ambushes", .ambushes), ("outages", .outages),
+            ("links", .links), ("rollbacks", .rollbacks), ("deletions", .deletions),
         ]
     }
 

@@ -172,6 +172,7 @@ extension World {
             finals.append(value)
         }
         try HistoryCheck(self.clients.operations, lost: try self.checkTails()).check(finals: finals)
+        try self.checkQuarantine(finals)
         if self.watchesService { try self.checkGivenUp(finals) }
     }
 }

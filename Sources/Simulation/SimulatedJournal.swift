@@ -34,7 +34,9 @@ struct SimulatedJournal {
             guard let number = UInt32(name.dropFirst("journal/".count)), let file = disk.file(name) else { continue }
             scans.append((number, disk.readAround(file).withUnsafeBytes { SegmentScan($0, identity: identity) }))
         }
-        return RecoveredJournal(scans)
+        var recovered = RecoveredJournal(scans)
+        recovered.checkHead(among: disk.list("journal/").map { String($0.dropFirst("journal/".count)) })
+        return recovered
     }
 
     /// What a start found, checked against what must be there.
@@ -86,6 +88,7 @@ struct SimulatedJournal {
             disk.write(file, plan.bytes, at: plan.offset)
             guard death != .inTail else { return (nil, recovered) }
             do { try disk.sync(file) } catch { return (nil, recovered) }
+            Self.moveHead(after: plan, disk, bug)
             cut = []
         }
         recovered.unproved = []
@@ -157,6 +160,7 @@ struct SimulatedJournal {
             case .write(let plan):
                 if plan.offset == 0 { self.removeRetired(self.retired.count) }
                 try self.write(plan)
+                Self.moveHead(after: plan, self.disk, self.bug)
                 self.durable.apply(records)
                 self.attempts.removeAll()
                 self.cut.removeAll()
@@ -206,6 +210,13 @@ struct SimulatedJournal {
             if self.bug == .retriesFailedSync, (try? self.disk.sync(file)) != nil { return }
             throw SimulatedDisk.Refused(fault: .inputOutput)
         }
+    }
+
+    private static func moveHead(after plan: JournalWriter.Plan, _ disk: SimulatedDisk, _ bug: PlantedBug?) {
+        guard plan.offset == 0, bug != .missesNoSegment else { return }
+        let name = "journal/" + JournalHead.name(of: plan.generation)
+        if let old = disk.list("journal/head.").first { disk.rename(old, name) } else { _ = disk.create(name) }
+        disk.syncDirectory()
     }
 
     /// The file of a plan; made first where there is none.

@@ -76,6 +76,8 @@ struct SimulatedNetwork {
     private var datagramCuts: [Int]
     private var extra: [Nanoseconds]
     private var base: [Nanoseconds]
+    /// Added to every way.
+    var latency: Nanoseconds = 0
     /// All that are not closed at both ends.
     var connections: [SimulatedConnection] = []
 
@@ -122,6 +124,7 @@ struct SimulatedNetwork {
     mutating func slow(_ from: Int, _ to: Int, by extra: Nanoseconds) { self.extra[from * self.count + to] = extra }
 
     mutating func healAll() {
+        self.latency = 0
         for at in self.cuts.indices {
             self.cuts[at] = 0
             self.streamCuts[at] = 0
@@ -133,6 +136,6 @@ struct SimulatedNetwork {
     func delay(_ from: Int, _ to: Int, _ random: inout Random) -> Nanoseconds {
         let at = from * self.count + to
         let slow = self.extra[at] > 0 ? random.below(self.extra[at]) : 0
-        return self.base[at] + random.below(self.base[at]) + slow
+        return self.base[at] + random.below(self.base[at]) + slow + self.latency
     }
 }

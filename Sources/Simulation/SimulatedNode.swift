@@ -89,6 +89,8 @@ final class SimulatedNode {
     var firstStream: Run?
     /// The core has found that it has to begin anew, after this run; on another disk, where it is lost.
     var beginsAnew: (after: Run, isLost: Bool)?
+    /// The core has found that its disk went back with a majority's, and goes on with it.
+    var restores: (Restoration, after: Run)?
     /// Up to this index of each group commits were checked in this life.
     var checkedCommit: [LogIndex] = [0, 0]
     var checkedMajority: [LogIndex] = [0, 0]
@@ -98,6 +100,8 @@ final class SimulatedNode {
     // Faults under way.
     /// An earlier image of the disk, and what its journal may hold.
     var image: DiskImage?
+    /// Files of its quarantine that were deleted or corrupted.
+    var rottenTails: Set<String> = []
     /// The disk was wiped or put back: under whose name it must not go on. Nil once another disk is a voter in its place.
     var lostMember: MemberID?
     var isDamaged: Bool { self.lostMember != nil }

@@ -18,6 +18,8 @@ struct SimulatedSnapshots {
         case openIncidentsReplaced(UInt64, isDurable: Bool)
         case rewritten(NodeFile, bytes: Int?)
         case tailKept(GroupID, after: LogIndex, isDurable: Bool)
+        case tailCopied(name: String, isDurable: Bool)
+        case tailLent(name: String, offset: UInt64, size: UInt64, bytes: [UInt8], to: NodeID)
         case repairNeeds(GroupID, LogIndex, frame: UInt64, offset: UInt64)
         case repaired(GroupID, LogIndex, bytes: Int)
         case repairFailed(GroupID, LogIndex)
@@ -180,6 +182,13 @@ struct SimulatedSnapshots {
             return nil
         case .keepTail(let group, let index, let name, let bytes):
             return .tailKept(group, after: index, isDurable: self.replace("quarantine/" + name, bytes))
+        case .copyTail(let name, let bytes):
+            return .tailCopied(name: name, isDurable: self.replace("quarantine/" + name, bytes))
+        case .lendTail(let name, let offset, let node):
+            let file = self.disk.file("quarantine/" + name)?.bytes ?? []
+            // In small pieces, so that most files take several.
+            let piece = Array(file.dropFirst(Int(offset)).prefix(2048))
+            return .tailLent(name: name, offset: offset, size: UInt64(file.count), bytes: piece, to: node)
         case .dropTail(let name):
             self.disk.remove("quarantine/" + name)
             self.disk.syncDirectory()

@@ -67,6 +67,10 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case liveness
     /// Where the network alone goes wrong, a majority whose members can talk to each other serves within a bound.
     case majorityServes
+    /// A node that reaches no other turns its clients away.
+    case cutOffNodesRefuse
+    /// Every acknowledged write that primary-backup lost is listed, and every node can show it; no write that took effect is.
+    case lostWritesListed
     /// What rotted while its node ran is found and put right.
     case nothingRotten
     /// Every request has an answer within its time.
@@ -172,6 +176,8 @@ package struct SimulationReport: Sendable {
     package var strategyChanges: Int
     /// From the healing to full service with equal states.
     package var recovery: Nanoseconds
+    /// That went back with a majority of the others, and were accepted again.
+    package var disksRestored = 0
     /// Of spaces on some of the nodes.
     package var copiesDeleted = 0
     /// Of a database, that wrote and were seen.

@@ -1,6 +1,7 @@
 import Cache
 import Catalog
 import Files
+import Formats
 import NodeCore
 import Pages
 import Replication
@@ -26,6 +27,9 @@ struct ApplicationLoad {
     var made = 0
     var pushed: Set<Int> = []
     var handedOut: Set<Int> = []
+    var handedOutAgain = 0
+    /// Where entries may be cut off the log has no one order: what each node has heard since its clients were last disconnected.
+    var heardSinceGap: [Int: (life: Int, messages: Set<Int>)] = [:]
     /// Jobs that workers may have been given who never heard of it.
     var lostAtMost = 0
     /// By node: workers that wait there, and the process that they are connected to.
@@ -156,6 +160,9 @@ extension World {
         case .pop, .wait:
             let jobs = Self.jobs(in: reply)
             for job in jobs where !self.applications!.handedOut.insert(job).inserted {
+                self.applications!.handedOutAgain += 1
+                // The first time may have been cut off: the end tells.
+                if self.mayLoseTails { continue }
                 throw Violation(.exactlyOnce, "job \(job) is handed out again, by node \(node.number)")
             }
             if jobs.isEmpty, case .wait = question { self.changeWaiting(at: node, by: 1) }
@@ -190,7 +197,9 @@ extension World {
             self.ask(.wait, .blpop, ApplicationLoad.wait, node)
         case .message(_, _, let text):
             let number = Int(Clients.number(text[...]) ?? 0)
-            guard self.applications!.hears(number, node) else {
+            guard
+                self.mayLoseTails ? self.applications!.hearsOnce(number, node) : self.applications!.hears(number, node)
+            else {
                 throw Violation(
                     .messagesInOrder, "node \(node.number) hears message \(number) again, or out of its order")
             }
@@ -199,13 +208,17 @@ extension World {
     }
 
     /// A snapshot took the place of entries that the node never applied: real clients are disconnected.
-    func missedMessages(_ node: SimulatedNode) { self.applications?.heard[node.index] = (nil, node.life) }
+    func missedMessages(_ node: SimulatedNode) {
+        self.applications?.heard[node.index] = (nil, node.life)
+        self.applications?.heardSinceGap[node.index] = nil
+    }
 
     // MARK: The end
 
     func checkApplications() throws {
-        // A wrong state may have answered, and tails may be cut off.
-        guard let load = self.applications, self.counts.flips == 0, !self.mayLoseTails else { return }
+        // A wrong state may have answered.
+        guard let load = self.applications, self.counts.flips == 0 else { return }
+        guard !self.mayLoseTails else { return try self.checkJobsBesideTails(load) }
         let command = CommandCoding.encode(.lrange, [ApplicationLoad.jobs, Array("0".utf8), Array("-1".utf8)])
         let left = Self.jobs(in: command.withUnsafeBytes { self.present[0].core!.localRead($0) }[...])
         var seen = load.handedOut
@@ -227,9 +240,26 @@ extension World {
             )
         }
     }
+
+    /// A job is handed out again only if a pop was cut off, which takes three jobs at most.
+    private func checkJobsBesideTails(_ load: ApplicationLoad) throws {
+        let pops = [
+            CommandCoding.encode(.blpop, ApplicationLoad.wait),
+            CommandCoding.encode(.lpop, [ApplicationLoad.jobs, [0x33]]),
+        ]
+        let lost = CommandList.commands(of: self.cutOff(.default)).count { pops.contains($0.command.bytes) }
+        guard load.handedOutAgain > 3 * lost, self.counts.disksLost + self.counts.holesFound == 0 else { return }
+        throw Violation(
+            .exactlyOnce, "\(load.handedOutAgain) jobs were handed out again, and \(lost) pops were cut off")
+    }
 }
 
 extension ApplicationLoad {
+    fileprivate mutating func hearsOnce(_ number: Int, _ node: SimulatedNode) -> Bool {
+        if self.heardSinceGap[node.index]?.life != node.life { self.heardSinceGap[node.index] = (node.life, []) }
+        return self.heardSinceGap[node.index]!.messages.insert(number).inserted
+    }
+
     /// - Returns: false where it is not the next one.
     fileprivate mutating func hears(_ number: Int, _ node: SimulatedNode) -> Bool {
         let before = self.heard[node.index]

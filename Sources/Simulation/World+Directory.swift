@@ -27,7 +27,8 @@ extension World {
         return DirectoryContents(
             identityA: copies[0], identityB: copies[1], next: node.disk.file(Self.next)?.bytes,
             hasSegments: node.disk.list("journal/").contains { UInt32($0.dropFirst("journal/".count)) != nil },
-            hasSnapshots: node.disk.list("snapshots/").contains { $0.hasSuffix(".snapshot") })
+            hasSnapshots: node.disk.list("snapshots/").contains { $0.hasSuffix(".snapshot") },
+            hasPeerRuns: self.options.bug != .missesNoSegment && !self.bytes(Self.peerRunsFiles, of: node).isEmpty)
     }
 
     func peerRuns(of node: SimulatedNode) -> PeerRuns? {

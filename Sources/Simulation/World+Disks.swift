@@ -54,37 +54,49 @@ extension World {
                 return
             }
             self.takeDown(node, &draw)
-            self.note(.oldCopy, node, image.run)
-            node.disk = image.disk
-            node.notedIncidents.removeAll()
-            self.forgetRot(of: node)
-            node.member = image.member
-            node.lastRun = image.run
-            node.begunRun = image.begunRun
-            node.expected = image.expected
-            node.lostMember = node.member
-            node.image = nil
+            self.putBack(image, at: node)
         } else {
-            guard !node.isDamaged, !self.hasRot(node), !self.hasRottenFile(node), !self.isWrong(node), node.lastRun > 0
-            else { return }
+            guard self.mayBeCopied(node) else { return }
             self.takeDown(node, &draw)
-            node.image = DiskImage(
-                disk: node.disk.copy(), member: node.member, run: node.lastRun, begunRun: node.begunRun,
-                expected: node.expected)
+            node.image = self.image(of: node)
         }
         self.startLater(node, &draw)
     }
 
-    private func takeDown(_ node: SimulatedNode, _ draw: inout Random) {
+    func mayBeCopied(_ node: SimulatedNode) -> Bool {
+        !node.isDamaged && !self.hasRot(node) && !self.hasRottenFile(node) && !self.isWrong(node) && node.lastRun > 0
+    }
+
+    /// Of a node that is down.
+    func image(of node: SimulatedNode) -> DiskImage {
+        DiskImage(
+            disk: node.disk.copy(), member: node.member, run: node.lastRun, begunRun: node.begunRun,
+            expected: node.expected)
+    }
+
+    func putBack(_ image: DiskImage, at node: SimulatedNode) {
+        self.note(.oldCopy, node, image.run)
+        node.disk = image.disk
+        node.notedIncidents.removeAll()
+        self.forgetRot(of: node)
+        node.member = image.member
+        node.lastRun = image.run
+        node.begunRun = image.begunRun
+        node.expected = image.expected
+        node.lostMember = node.member
+        node.image = nil
+    }
+
+    func takeDown(_ node: SimulatedNode, _ draw: inout Random) {
         if draw.chance(1, in: 2) { self.kill(node, &draw) } else { self.losePower(node, &draw) }
     }
 
-    private func startLater(_ node: SimulatedNode, _ draw: inout Random) {
+    func startLater(_ node: SimulatedNode, _ draw: inout Random) {
         let pause = draw.chance(1, in: 3) ? draw.below(15_000_000) : draw.below(1_000_000_000)
         self.after(pause, .start(node.index, life: node.life))
     }
 
-    private func isKnownToBeOld(_ image: DiskImage, to others: [SimulatedNode]) -> Bool {
+    func isKnownToBeOld(_ image: DiskImage, to others: [SimulatedNode]) -> Bool {
         others.allSatisfy { other in
             // Either copy may rot.
             Self.peerRunsFiles.allSatisfy { name in
@@ -118,6 +130,11 @@ extension World {
     func asBugged(_ message: PeerMessage, from member: MemberID, for node: SimulatedNode) -> PeerMessage? {
         if case .stateDigest(let said) = message {
             return self.takingTheLeadersWord(said, from: member, at: node).map { .stateDigest($0) }
+        }
+        if self.options.bug == .sharesNoDoubt, case .suspicion(let lost, _, true) = message,
+            self.nodes[Int(lost.rawValue) - 1].isRunning
+        {
+            return nil
         }
         if self.options.bug == .missesNoStranger, case .suspicion(_, .max, _) = message { return nil }
         if let overstated = self.overstated(message, at: node) { return overstated }

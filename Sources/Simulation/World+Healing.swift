@@ -79,6 +79,7 @@ extension World {
             ("a database that serves", self.isDatabaseServed),
             ("files that serve, with all chunks", self.areFilesSettled),
             ("a complete ledger", self.isLedgerComplete),
+            ("the quarantine on all nodes", self.isQuarantineCopied),
             ("right states", self.present.allSatisfy { !self.isWrong($0) && $0.core?.isReady ?? false }),
             ("nothing rotten", self.isClean),
         ]

@@ -72,6 +72,7 @@ extension World {
         node.wasLeader = ClusterInvariants.groups.map { _ in false }
         node.peers = self.nodes.map { _ in SimulatedNode.Peer() }
         node.beginsAnew = nil
+        node.restores = nil
 
         var configuration = NodeConfiguration(
             cluster: self.cluster, me: node.member, history: identity.history, founders: self.founders,
@@ -88,12 +89,14 @@ extension World {
         }
         if self.options.bug != .forgetsIncidents { configuration.openIncidents = incidents }
         configuration.keptTails = self.keptTails(of: node)
+        configuration.restoration = self.restoration(of: node)
         configuration.strategy = self.options.strategy
         if self.mayLoseTails { configuration.maxLag = Self.maxLag }
         configuration.boot = node.bootOffset
         configuration.wall = node.wall(at: self.now)
         // A planted bug: with `readHeartbeats` it makes one clock count, at once, and wait for it where it is behind.
         if self.options.bug == .followsOneClock { configuration.clockRules = .followingAtOnce }
+        if self.options.bug == .fixesTimeouts { configuration.maxRoundTrip = 0 }
         configuration.requestTimeout = self.requestTimeout
         configuration.checkpointBytes = self.checkpointBytes
         // In half of the runs so little that a sick disk is soon given up.
@@ -249,12 +252,14 @@ extension World {
         self.forestall(node)
         node.core!.endTurn()
         node.hasBegun = false
+        if self.options.bug == .tellsNoStreamEnds { node.core!.forgetStreamEnds() }
         self.repeatDecision(of: node)
         self.springAmbush(at: node)
         try self.carryOut(node)
         node.lastTurn = self.now
         try self.checkInvariants(node)
         self.armDeadline(node)
+        if let (restoration, run) = node.restores { return self.restore(node, by: restoration, after: run) }
         if let anew = node.beginsAnew { return try self.beginAnew(node, after: anew.after, isLost: anew.isLost) }
         if node.core!.isStopped { try self.end(node, .stopped) }
     }
@@ -400,6 +405,13 @@ extension World {
             self.counts.disksLost += 1
         case .runBehind(let run):
             node.beginsAnew = (run, false)
+        case .diskRestored(let restoration, let run):
+            guard node.isDamaged else {
+                throw Violation(.runsGrow, "node \(node.number) restores a disk that is sound")
+            }
+            node.restores = (restoration, run)
+        case .restorationEnded: self.endRestoration(of: node)
+        case .rollbackWaits, .outageChanged, .tailDamaged: break
         case .superseded:
             throw Violation(.runsGrow, "node \(node.number) gives way to another process, and there is none")
         case .detached: self.counts.detached += 1
@@ -469,6 +481,7 @@ extension World {
         case .tailCutOff(let group, let index, let entries, _):
             self.counts.tailsCutOff += 1
             self.noteGoingBack(node, group)
+            if group == .default { self.missedMessages(node) }
             self.note(.tailCutOff, node, raw(group) | UInt64(entries), index)
         case .writesLost(let group, let count):
             self.counts.writesLost += count
@@ -558,6 +571,9 @@ extension World {
         case .tailKept(let group, let index, let isDurable):
             if isDurable { try self.noteKept(group, node) }
             core.tailKept(group, after: index, isDurable: isDurable)
+        case .tailCopied(let name, let isDurable): core.tailCopied(name, isDurable: isDurable)
+        case .tailLent(let name, let offset, let size, let bytes, let peer):
+            core.tailLent(name, offset: offset, size: size, bytes: bytes, to: peer)
         case .repairNeeds(let group, let index, let frame, let offset):
             core.snapshotRepairNeeds(group, index: index, frame: frame, offset: offset)
         case .repaired(let group, let index, let bytes):

@@ -53,6 +53,10 @@ extension World {
                 found.append(.file(file, reason: reason))
             }
         }
+        for name in node.core!.keptTails {
+            let bytes = node.disk.file("quarantine/" + name)?.bytes ?? []
+            if (try? Quarantine.decode(bytes)) == nil { found.append(.tail(name: name, reason: "it is gone or bad")) }
+        }
         for extent in node.journal!.extents where extent.durableBlocks > 0 {
             let bytes = node.disk.file(SimulatedJournal.name(of: extent.file)).map { node.disk.readAround($0) } ?? []
             let places = bytes.withUnsafeBytes {
@@ -80,6 +84,9 @@ extension World {
                 .journalReadable,
                 "node \(node.number) scrubs segment \(segment.file), generation \(segment.generation): "
                     + segment.places.map(\.text).joined(separator: "; "))
+        case .tail(let name, _):
+            guard !node.rottenTails.contains(name) else { return }
+            throw Violation(.journalReadable, "node \(node.number) scrubs quarantine/\(name), and it is gone or bad")
         case .file(.incidentsA, _), .file(.incidentsB, _):
             // Written over in place: a power cut tears it, and a start on a sick disk leaves it so.
             return

@@ -6,6 +6,9 @@ struct ServiceWatch {
     /// Since when each node runs, and each pair can talk, both ways.
     var runsSince: [Nanoseconds?]
     var talksSince: [Nanoseconds?]
+    var cutSince: [Nanoseconds?]
+    /// The last life of each node in which it was ready.
+    var servedIn: [Int]
     /// The highest commit index of the default group that was seen, and when it last grew.
     var commit: LogIndex = 0
     var grewAt: Nanoseconds = 0
@@ -13,6 +16,8 @@ struct ServiceWatch {
     init(nodes: Int) {
         self.runsSince = Array(repeating: nil, count: nodes)
         self.talksSince = Array(repeating: nil, count: nodes * nodes)
+        self.cutSince = self.talksSince
+        self.servedIn = Array(repeating: 0, count: nodes)
     }
 }
 
@@ -27,8 +32,11 @@ extension World {
         let kinds: [FaultKind] = [
             .streamCut, .datagramCut, .deadConnection, .oneWayCut, .partition, .partialPartition, .flappingLink,
             .connectionDrop, .processCrash, .pause, .heartbeatLoss, .packetLoss, .clientDisconnect, .outage,
+            .brokenLink, .distantNodes,
         ]
-        return [.streamCut, .deadConnection, .outage].contains { self.schedule.model[$0] > 0 }
+        return [.streamCut, .deadConnection, .outage, .brokenLink, .distantNodes].contains {
+            self.schedule.model[$0] > 0
+        }
             && FaultKind.allCases.allSatisfy { kinds.contains($0) || self.schedule.model[$0] == 0 }
     }
 
@@ -58,18 +66,27 @@ extension World {
                 let talks =
                     !self.network.isCut(node.index, other.index) && !self.network.isCut(other.index, node.index)
                 note(talks, &self.service.talksSince[node.index * count + other.index])
+                note(!talks, &self.service.cutSince[node.index * count + other.index])
+            }
+            if node.core?.isReady ?? false, node.core!.outage == Outage(), node.core!.reachesMajority,
+                self.nodes.allSatisfy({ self.service.talksSince[node.index * count + $0.index] != nil })
+            {
+                self.service.servedIn[node.index] = node.life
             }
             guard let commit = node.core?.inspect(.default)?.commit, commit > self.service.commit else { continue }
             self.service.commit = commit
             self.service.grewAt = self.now
         }
-        guard self.now - self.service.grewAt > Self.maxStandstill else { return }
+        try self.checkOutages()
+        // An exchange takes several round trips, and a fail-over several exchanges.
+        let maxStandstill = Self.maxStandstill + (self.schedule.model[.distantNodes] > 0 ? .seconds(3) : 0)
+        guard self.now - self.service.grewAt > maxStandstill else { return }
         for members in 1..<(1 << count) where members.nonzeroBitCount * 2 > count {
             let nodes = self.nodes.indices.filter { members >> $0 & 1 == 1 }
             let since = nodes.flatMap { node in
                 nodes.map { self.service.talksSince[node * count + $0] } + [self.service.runsSince[node]]
             }
-            guard since.allSatisfy({ $0.map { self.now - $0 > Self.maxStandstill } ?? false }) else { continue }
+            guard since.allSatisfy({ $0.map { self.now - $0 > maxStandstill } ?? false }) else { continue }
             throw Violation(
                 .majorityServes,
                 "nodes \(nodes.map { $0 + 1 }) could serve, and nothing was committed for "

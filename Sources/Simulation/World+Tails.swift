@@ -123,7 +123,7 @@ extension World {
         return lost
     }
 
-    private static func note(_ command: [UInt8], _ lost: inout LostWrites) {
+    static func note(_ command: [UInt8], _ lost: inout LostWrites) {
         command.withUnsafeBytes { bytes in
             guard var reader = CommandReader(bytes), let name = reader.next(),
                 let key = Clients.keys.firstIndex(where: { $0.name.elementsEqual(name) })

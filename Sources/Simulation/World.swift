@@ -81,6 +81,7 @@ package final class World {
     let files: FilesLoad?
     var tails = Tails()
     var ambush: Ambush?
+    var rollback: PlannedRollback?
     var succession = Succession()
     /// Members that were to lose their vote in a group and are to have it again.
     var demoted: [(group: GroupID, node: Int)] = []
@@ -100,6 +101,7 @@ package final class World {
         var detached = 0
         var attached = 0
         var disksLost = 0
+        var disksRestored = 0
         var promotions = 0
         var votingChanges = 0
         var nodeChanges = 0
@@ -248,6 +250,7 @@ package final class World {
             recovery: self.recoveredAt - self.healedAt)
         report.transactions = self.database?.history.count ?? 0
         report.objects = self.files?.objects.count { $0.state != .sent } ?? 0
+        report.disksRestored = self.counts.disksRestored
         report.copiesDeleted = self.counts.copiesDeleted
         report.answeredWithoutCopy = self.counts.answeredWithoutCopy
         for operation in self.clients.operations {

@@ -1,4 +1,5 @@
 import Database
+import Glibc
 import Pages
 import Replication
 import Testing
@@ -61,6 +62,27 @@ extension ServerTests {
         cluster.cutOff(0)
         #expect(try lock(1, 10_000) != nil)
         #expect(!databases[0].holds(number))
+    }
+
+    @Test func attemptsThatDoNotWaitFreeADeadNodesLock() throws {
+        let cluster = LocalCluster(seed: 1)
+        let databases = (0..<2).map { _ in cluster.addNode() }
+        defer { for database in databases { database.stop() } }
+        let hold = AdvisoryLocks.Hold(.init(isPair: false, number: 1), isShared: false)
+        /// Whether one of so many attempts, five a second, succeeds.
+        func takes(_ node: Int, attempts: Int) throws -> Bool {
+            try (0..<attempts).contains { attempt in
+                if attempt > 0 { usleep(200_000) }
+                return try databases[node].lock(
+                    hold, session: 5, until: .after(milliseconds: 0), isCancelled: { false }, isInTheWay: { false })
+                    != nil
+            }
+        }
+        _ = try databases.map { try $0.current() }
+        #expect(try takes(0, attempts: 1))
+        #expect(try !takes(1, attempts: 15), "a holder that lives keeps it")
+        cluster.cutOff(0)
+        #expect(try takes(1, attempts: 100))
     }
 
     /// What a process says of the locks that are left may be older than one that it has taken since.

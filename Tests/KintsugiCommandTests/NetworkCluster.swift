@@ -18,9 +18,12 @@ final class NetworkCluster {
 
     private let directory: TemporaryDirectory
     private let prefix: String
+    private let options: [String]
     private var processes: [Int: Process] = [:]
 
-    init(before: String? = nil) throws {
+    /// - Parameter options: more arguments of `kintsugi serve`.
+    init(before: String? = nil, options: [String] = []) throws {
+        self.options = options
         self.directory = try TemporaryDirectory()
         self.prefix = "kt\(getpid())\(UInt8.random(in: 0...99))"
         let peers = Self.nodes.map { "\($0)=\(Self.address($0)):7100" }.joined(separator: ",")
@@ -64,14 +67,53 @@ final class NetworkCluster {
 
     static func address(_ node: Int) -> String { "10.77.0.\(node)" }
 
-    private func start(_ node: Int) throws {
+    func data(_ node: Int) -> String { "\(self.directory.path)/\(node)" }
+
+    /// Runs a program on a node's machine.
+    func run(at node: Int, _ command: [String]) throws -> Outcome {
+        try Program.run(
+            "ip", ["netns", "exec", "\(self.prefix)\(node)"] + command, environment: ["PGPASSWORD": "word"])
+    }
+
+    func kintsugi(at node: Int, _ words: String...) throws -> Outcome {
+        let target = ["--connect", "\(Self.address(node)):7000", "--password-file", "\(self.directory.path)/word"]
+        return try self.run(at: node, [Program.kintsugi] + words + target)
+    }
+
+    func lead(_ group: String, at node: Int) throws {
+        try until("node \(node) to lead \(group)") {
+            try self.kintsugi(at: node, "transfer", "--group", group, "--to", "\(node)").code == 0
+        }
+    }
+
+    /// Runs statements in one session, from the machine of the first of the hosts.
+    func psql(_ hosts: [Int], _ database: String, _ statements: String...) throws -> Outcome {
+        let target = "host=\(hosts.map(Self.address).joined(separator: ",")) port=7200 user=me dbname=\(database)"
+        return try self.run(at: hosts[0], ["psql", target, "-Atq"] + statements.flatMap { ["-c", $0] })
+    }
+
+    /// Nothing passes between the node and its peers. Its clients' ports stay open.
+    func cutOff(_ node: Int) throws {
+        for (chain, hook) in [("i", "input"), ("o", "output")] {
+            try self.rule(
+                node, "\(chain) { type filter hook \(hook) priority 0; th sport 7100 drop; th dport 7100 drop; }")
+        }
+    }
+
+    func stop(_ node: Int) {
+        self.signal(node, SIGKILL)
+        self.processes[node]!.waitUntilExit()
+    }
+
+    func start(_ node: Int) throws {
         let process = Process()
         process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
-        process.arguments = [
-            "ip", "netns", "exec", "\(self.prefix)\(node)", Program.kintsugi, "serve",
-            "--dir", "\(self.directory.path)/\(node)", "--node", "\(node)", "--seed", "\(self.directory.path)/seed",
-            "--redis-listen", "\(Self.address(node)):7000", "--password-file", "\(self.directory.path)/word",
-        ]
+        process.arguments =
+            [
+                "ip", "netns", "exec", "\(self.prefix)\(node)", Program.kintsugi, "serve",
+                "--dir", "\(self.directory.path)/\(node)", "--node", "\(node)", "--seed", "\(self.directory.path)/seed",
+                "--redis-listen", "\(Self.address(node)):7000", "--password-file", "\(self.directory.path)/word",
+            ] + self.options
         let log = "\(self.directory.path)/\(node).log"
         _ = FileManager.default.createFile(atPath: log, contents: nil)
         let handle = FileHandle(forWritingAtPath: log)

@@ -123,6 +123,20 @@ struct PlacementCommandTests {
             """)
     }
 
+    @Test("a space whose primary and another of its three copies are gone is recovered from the third")
+    func primaryAndCopyGone() throws {
+        try self.run(
+            """
+            kintsugi("transfer --group jobs --to 2")
+            assert client(1).pipeline(False).set("kept", 1).wait(2, 10000).execute() == [True, 2]
+            for node in 3, 2: kintsugi(f"cluster kill --node {node}")
+            time.sleep(2)
+            kintsugi("space recover jobs --from 1 --accept-loss --stopped")
+            until(lambda: holders() == [1, 4, 5] and space()["settled"])
+            assert client(4).incr("kept") == 2
+            """, strategy: "in-sync")
+    }
+
     @Test("a cluster that is made anew has the most recent copy of each space")
     func newCluster() throws {
         try self.run(

@@ -206,7 +206,11 @@ import Testing
         case .retiresByInference: [.liveness, .requestsAnswered, .runsGrow]
         // Also after the healing: it goes on carrying nothing.
         case .keepsDeadConnections: [.majorityServes, .liveness, .requestsAnswered]
-        case .hearsNoDoubt, .missesNoStranger: [.majorityServes]
+        case .hearsNoDoubt, .missesNoStranger, .sharesNoDoubt, .fixesTimeouts: [.majorityServes]
+        case .keepsClients: [.cutOffNodesRefuse]
+        case .tellsNoStreamEnds: [.lostWritesListed]
+        case .missesNoSegment, .restoresAnyLog:
+            [.durableStateSurvives, .leaderCompleteness, .committedEntriesStay, .noAcknowledgedWriteLost]
         case .deliversGivenUp: [.givenUpStaysSo]
         case .letsTwinsIn: [.numbersAreKept, .runsGrow]
         case .followsOneClock: [.keysEndInTime]

@@ -95,7 +95,7 @@ extension CoreCluster {
             core.snapshotRepairFailed(group, index: mark.index)
         case .lent, .abandonRepair: break
         case .keepTail(let group, let index, _, _): core.tailKept(group, after: index, isDurable: true)
-        case .dropTail, .abandonStaging: break
+        case .dropTail, .copyTail, .lendTail, .abandonStaging: break
         }
     }
 }

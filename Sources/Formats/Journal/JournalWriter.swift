@@ -97,6 +97,8 @@ package struct JournalWriter: Sendable {
         package var isNew: Bool
         /// Blocks that the file must have. A free one that has fewer is made anew.
         package var fileBlocks: Int
+        /// Of the segment. Where the batch is its first, `JournalHead` is to name it.
+        package var generation: UInt64
         package var offset: Int
         package var bytes: [UInt8]
     }
@@ -249,8 +251,8 @@ package struct JournalWriter: Sendable {
         self.segments[segment].endBlock = block + bytes.count / JournalFormat.blockBytes
         if block == 0 || records.contains(where: Self.mayFreeSegment) { self.recycle() }
         return Plan(
-            file: file, isNew: isNew, fileBlocks: self.currentBlocks, offset: block * JournalFormat.blockBytes,
-            bytes: bytes)
+            file: file, isNew: isNew, fileBlocks: self.currentBlocks, generation: self.nextGeneration - 1,
+            offset: block * JournalFormat.blockBytes, bytes: bytes)
     }
 
     /// Places of the groups whose ends a batch names, so that it settles what unreadable batches before it have done.

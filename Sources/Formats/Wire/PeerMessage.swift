@@ -35,6 +35,10 @@ public enum PeerMessage: Sendable, Equatable {
     case contradiction(group: GroupID, term: Term)
     /// Of a space that is on some of the nodes.
     case guest(GuestMessage)
+    /// A file of the quarantine on its way to another node.
+    case quarantine(TailTransfer)
+    /// Exchanged when a disk turns out to be an older copy of itself.
+    case logReport(LogReport)
     /// What the sender's state at a checkpoint is, for everyone to compare with theirs.
     case stateDigest(StateDigest)
     /// Does your core answer? It does so at once, with what its heartbeat says.

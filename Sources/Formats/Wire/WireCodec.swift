@@ -14,6 +14,8 @@ public enum WireCodec {
     package static let placementVersion: UInt16 = 4
     /// From it on a node can be asked whether it holds the chunks of files.
     package static let contentsVersion: UInt16 = 7
+    /// The lowest that copies the quarantine to other nodes, and continues after a majority's disks went back.
+    package static let recoveryVersion: UInt16 = 7
     /// A frame's length beyond which it is refused: the largest entry, with room.
     public static let maxFrameBytes = 24 << 20
     public static let headerBytes = 8
@@ -51,6 +53,8 @@ public enum WireCodec {
         case forwarded = 52
         case contradiction = 53
         case guest = 54
+        case quarantine = 55
+        case logReport = 56
     }
 
     // MARK: Encoding
@@ -144,6 +148,12 @@ public enum WireCodec {
             out.append(Kind.guest.rawValue)
             out.append(littleEndian: message.group.rawValue)
             message.body.encode(into: &out)
+        case .quarantine(let transfer):
+            out.append(Kind.quarantine.rawValue)
+            transfer.encode(into: &out)
+        case .logReport(let report):
+            out.append(Kind.logReport.rawValue)
+            report.encode(into: &out)
         case .contradiction(let group, let term):
             out.append(Kind.contradiction.rawValue)
             out.append(littleEndian: group.rawValue)
@@ -311,7 +321,8 @@ public enum WireCodec {
         _ kind: Kind, _ reader: inout ByteReader, key: HashKey
     ) throws(MalformedBytes) -> PeerMessage {
         let isOfNoGroup =
-            kind == .copiesReply || kind == .runs || kind == .question || kind == .answer
+            kind == .quarantine || kind == .logReport || kind == .copiesReply || kind == .runs || kind == .question
+            || kind == .answer
             || kind == .suspicion || kind == .nodes
         let group = isOfNoGroup ? .system : GroupID(rawValue: try reader.read(UInt64.self))
         switch kind {
@@ -398,6 +409,8 @@ public enum WireCodec {
             let run = try reader.read(UInt64.self)
             return .suspicion(of: node, run: run, isLost: try reader.read(UInt8.self) != 0)
         case .guest: return .guest(GuestMessage(group, try GuestMessage.Body(&reader)))
+        case .quarantine: return .quarantine(try TailTransfer(&reader))
+        case .logReport: return .logReport(try LogReport(&reader))
         case .contradiction:
             return .contradiction(group: group, term: try reader.read(UInt64.self))
         case .nodes:
@@ -529,7 +542,7 @@ public enum WireCodec {
             return .entries(answers)
         case .forward, .forwarded, .snapshot, .snapshotReply, .advanceTime, .copies, .copiesReply, .transfer, .runs,
             .snapshotBlocksWanted, .snapshotBlocks, .snapshotWanted, .checkpointWanted, .stateDigest, .writesRefused,
-            .question, .answer, .suspicion, .nodes, .contradiction, .guest:
+            .question, .answer, .suspicion, .nodes, .contradiction, .guest, .quarantine, .logReport:
             throw MalformedBytes("not a replica's message")
         }
     }

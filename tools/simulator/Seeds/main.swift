@@ -2,19 +2,20 @@ import Glibc
 import Simulation
 
 // `seeds WORD [RUNS]`: for whoever changes a core and does not want to wait for the whole program, whose `kintsugi simulate` can do
-// more. One run that fails tells its story; of several each has a line.
+// more. One run that fails tells its story; of several each has a line. `--draw` draws each run's options from its seed.
 
-let words = CommandLine.arguments
+let draws = CommandLine.arguments.contains("--draw")
+let words = CommandLine.arguments.filter { $0 != "--draw" }
 guard words.count > 1, var options = try? SimulationOptions(token: words[1]),
     let runs = words.count > 2 ? UInt(words[2]) : 1
 else {
-    print("usage: seeds WORD [RUNS], as in: seeds 0+nodes=5+faults=rot 200")
+    print("usage: seeds [--draw] WORD [RUNS], as in: seeds 0+nodes=5+faults=rot 200")
     exit(64)
 }
 var failed = 0
 for _ in 0..<runs {
     do {
-        _ = try World.run(options)
+        _ = try World.run(draws ? options.drawing() : options)
     } catch {
         failed += 1
         print(runs == 1 ? error.description : "\(error.token): \(error.invariant): \(error.detail)")

@@ -1,0 +1,50 @@
+import Formats
+import Glibc
+package import Replication
+
+/// The files of `quarantine/`: entries that a change of primary cut off.
+extension SnapshotStore {
+    private var quarantine: String { self.directory + "/../quarantine" }
+
+    /// All of them; one that cannot be read is empty. To be called before the store has work, or as `perform`'s.
+    package func tails() -> [(name: String, bytes: [UInt8])] {
+        Files.list(self.quarantine).filter(Quarantine.isName).map { ($0, self.readTail($0)) }
+    }
+
+    /// Empty if it cannot be read. To be called as `perform`'s work.
+    package func readTail(_ name: String) -> [UInt8] { (try? Files.read(self.quarantine + "/" + name)) ?? [] }
+
+    package func dropTail(_ name: String) { self.perform { unlink(self.quarantine + "/" + name) } }
+
+    package func copyTail(_ name: String, _ bytes: [UInt8]) {
+        self.perform { self.completion(.tailCopied(name: name, failure: self.writeTail(name, bytes))) }
+    }
+
+    package func lendTail(_ name: String, offset: UInt64, to node: NodeID) {
+        self.perform {
+            let file = try? DirectReader(self.quarantine + "/" + name) { _ in }
+            let (size, start) = (file?.size ?? 0, Int(clamping: offset))
+            let bytes =
+                start < size ? try? file?.read(at: start, count: min(size - start, TailTransfer.pieceBytes)) : nil
+            self.completion(
+                .tailLent(
+                    name: name, offset: offset, size: bytes == nil ? 0 : UInt64(size), bytes: bytes ?? [], to: node))
+        }
+    }
+
+    /// - Returns: why the file is not durable; nil if it is.
+    func writeTail(_ name: String, _ bytes: [UInt8]) -> String? {
+        let path = self.quarantine + "/" + name
+        do {
+            try Files.makeDirectory(self.quarantine)
+            let fd = try Files.open(path + ".part", O_RDWR | O_CREAT | O_TRUNC)
+            defer { Glibc.close(fd) }
+            try Files.write(fd, bytes, at: 0, path: path)
+            try Files.sync(fd, path: path)
+            try Files.rename(path + ".part", path, directory: self.quarantine)
+            return nil
+        } catch {
+            return "\(error)"
+        }
+    }
+}

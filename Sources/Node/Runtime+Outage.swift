@@ -1,0 +1,51 @@
+import Cache
+import Catalog
+import Logging
+import NodeCore
+import RedisServer
+import Replication
+
+/// What a node tells clients and operators when it cannot serve: it is cut off, or its disk went back.
+extension Runtime {
+    func followOutage() {
+        // A node that is starting answers `LOADING`, and its like.
+        let outage = self.hasServed ? self.core.outage : Outage()
+        guard outage != self.redis.outage else { return }
+        if outage == Outage() {
+            self.logger.notice("this node serves its clients again")
+        } else {
+            self.logger.warning(
+                outage.isCutOff
+                    ? "this node has lost its majority: it turns clients away"
+                    : "this node cannot reach a leader that other nodes reach: it turns those clients away",
+                metadata: ["spaces": "\(outage.spaces.count { $0 != .system })"])
+        }
+        self.redis.outage = outage
+        for server in self.servers { server.outageChanged(outage) }
+    }
+
+    /// What the operator can do for a node that waits because its disk went back; nil if it does not.
+    var rollbackAdvice: String? {
+        guard let status = self.core.rollbackStatus else { return nil }
+        guard !status.absent.isEmpty else {
+            return status.mayContinue
+                ? "it is comparing its logs with the other nodes'"
+                : "too few nodes have their disks: `kintsugi recover` makes a new cluster from what is left"
+        }
+        let start = "start node \(status.absent.map { "\($0)" }.joined(separator: ", "))"
+        return status.mayContinue
+            ? "\(start), or continue without what only it has: `kintsugi resume --accept-loss`"
+            : "\(start); if too many are gone for good, `kintsugi recover` makes a new cluster from what is left"
+    }
+
+    /// `KINTSUGI RESUME`.
+    func resume(into reply: inout ReplyBuffer) {
+        guard let status = self.core.rollbackStatus else { return reply.bulk(Array("{\"resumes\":false}".utf8)) }
+        guard status.mayContinue else {
+            return reply.error("ERR the nodes that are present are no majority: \(self.rollbackAdvice ?? "")")
+        }
+        self.core.acceptLoss()
+        let absent = status.absent.map { "\($0)" }.joined(separator: ",")
+        reply.bulk(Array("{\"resumes\":true,\"aside\":[\(absent)]}".utf8))
+    }
+}

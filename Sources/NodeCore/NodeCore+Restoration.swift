@@ -1,0 +1,59 @@
+import Catalog
+import Formats
+import Replication
+
+/// The cluster continues from each group's most advanced log, after a majority of its disks went back (`NodeCore+Rollback`).
+///
+/// - In a group that votes, a restored node votes as if it had that log (`ReplicaConfiguration.floor`). Every majority includes
+///   a restored node, so only a replica with that log can be elected.
+/// - In a group with an appointed primary, the system group's leader begins a new era with the copy that has that log.
+///
+/// Writes that were acknowledged after the newest copy was made are lost. Nobody can count them, so the ledger records that there
+/// may be some.
+extension NodeCore {
+    /// The log that a group with an appointed primary still has to continue from.
+    func awaitedLog(of id: GroupID, _ record: GroupRecord) -> DiskLog? {
+        var best = self.restoration?[id]
+        for at in self.peers.indices {
+            guard let log = self.peers[at].logReport?.restoration?[id] else { continue }
+            if best.map({ $0.position < log.position }) ?? true { best = log }
+        }
+        return best.flatMap { record.term.era <= $0.era ? $0 : nil }
+    }
+
+    /// Nil while the node with that log is away.
+    func recovery(of record: GroupRecord, from log: DiskLog) -> Recovery? {
+        guard let run = self.presentRun(of: log.holder) else { return nil }
+        return Recovery(
+            group: log.group, madeOf: record.version, primary: GroupRecord.Primary(member: log.holder, run: run),
+            end: GroupRecord.LogEnd(index: log.position.index, term: log.position.term), lost: [])
+    }
+
+    func superviseRestoration() {
+        guard let restoration = self.restoration, self.isProven, self.isCatalogCurrent,
+            self.agreedVersion >= WireCodec.recoveryVersion
+        else { return }
+        self.incidents.damaged(.rolledBack, run: self.configuration.run, window: 0, now: self.now, wall: self.wall)
+        guard restoration.logs.allSatisfy(self.hasCaughtUp), restoration.restored.allSatisfy(self.isBack) else {
+            return
+        }
+        self.incidents.repaired(
+            .rolledBack, bytes: 0,
+            action: "continued from the most advanced logs: writes after the newest copy of a disk may be lost")
+        self.incidents.repairedAll(.rolledBack, now: self.now)
+        self.restoration = nil
+        for at in self.peers.indices { self.sendLogReport(to: at) }
+        self.effects.events.append(.restorationEnded)
+    }
+
+    private func hasCaughtUp(with log: DiskLog) -> Bool {
+        if let record = self.catalog.records.ofAppointed(log.group), record.term.era <= log.era { return false }
+        return self.groups[log.group].map { $0.durableEnd >= log.position } ?? true
+    }
+
+    /// Until then this node must not look sound to it: it would set aside a disk that may have some group's most advanced log.
+    private func isBack(_ member: MemberID) -> Bool {
+        guard member != self.configuration.me, let at = self.place(ofPeer: member.node) else { return true }
+        return self.peers[at].run != 0 && (self.peers[at].member != member || !self.peers[at].isStale)
+    }
+}

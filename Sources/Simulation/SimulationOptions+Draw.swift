@@ -1,0 +1,37 @@
+import Replication
+
+/// The default campaign: each run has a workload, a strategy and a set of faults that follow from its seed.
+extension SimulationOptions {
+    /// An option that a campaign draws for each run.
+    package enum Drawn: CaseIterable, Sendable {
+        case nodes, strategy, workload, faults, ticks
+    }
+
+    /// Sets of faults, with the ticks that each needs to take effect. Together they have every kind but `torn-sector`,
+    /// which is outside the fault model.
+    package static let campaignFaults: [(model: FaultModel, ticks: UInt64)] = [
+        (FaultModel(), 150), (FaultModel(), 150), (.elections, 150), (.disks, 150), (.states, 150), (.rot, 150),
+        (.fullLogs, 150), (.anyFile, 150), (.networks, 1000), (.nodes, 400), (.strategies, 150), (.tails, 150),
+        (.twins, 150), (.clocks, 150), (.ambushes, 150), (.outages, 500), (.links, 750), (.rollbacks, 200),
+        (.deletions, 150), (.lateDeaths, 150), (.fullDisks, 300),
+    ]
+
+    /// These options with the given ones drawn from the seed. Each kind of space has a third of the runs.
+    package func drawing(_ drawn: [Drawn] = Drawn.allCases) -> SimulationOptions {
+        var random = Random(seed: self.seed ^ 0x6361_6d70_6169_676e)
+        func pick<Element>(_ choices: [Element]) -> Element { choices[Int(random.below(UInt64(choices.count)))] }
+        let others = Workload.allCases.filter { $0 != .database }
+        let workload = pick(pick([others, [.database]]))
+        let strategy = pick(Array(Strategy.allCases))
+        let faults = pick(Self.campaignFaults)
+        let nodes = pick(workload == .placed ? [4, 5] : [3, 3, 3, 5])
+
+        var options = self
+        if drawn.contains(.nodes) { options.nodes = nodes }
+        if drawn.contains(.strategy) { options.strategy = strategy }
+        if drawn.contains(.workload) { options.workload = workload }
+        if drawn.contains(.faults) { options.faults = faults.model }
+        if drawn.contains(.faults), drawn.contains(.ticks) { options.ticks = faults.ticks }
+        return options
+    }
+}

@@ -1,0 +1,60 @@
+import Cache
+import Catalog
+import Formats
+import NodeCore
+import Replication
+
+/// What `kintsugi quarantine` would list and show at the end of a run, compared with what the clients were told.
+extension World {
+    private var copiesQuarantine: Bool { self.present[0].core?.agreedVersion ?? 0 >= WireCodec.recoveryVersion }
+
+    var isQuarantineCopied: Bool {
+        !self.copiesQuarantine || self.present.allSatisfy { $0.core?.lackingTails.isEmpty ?? false }
+    }
+
+    /// Appends carry tokens that are used once, so the final values tell which of them took effect.
+    func checkQuarantine(_ finals: [[UInt8]?]) throws {
+        guard self.mayLoseTails, self.copiesQuarantine, self.counts.flips == 0 else { return }
+        let applied = Set(
+            zip(Clients.keys, finals).filter { $0.0.kind == .list }.flatMap {
+                ($0.1 ?? []).split(separator: UInt8(ascii: ";"))
+            }
+            .compactMap(Clients.number).map { Int($0) })
+        let lost = self.clients.operations.indices.filter { at in
+            guard case .number = self.clients.operations[at].outcome else { return false }
+            return self.clients.operations[at].kind == .append && !applied.contains(at)
+        }
+        // A lost disk takes along what only it had.
+        let isEverythingKept = self.counts.disksLost + self.counts.holesFound + self.counts.disksRestored == 0
+        for node in self.present {
+            let shown = try self.shownAppends(at: node)
+            if isEverythingKept, let missing = lost.first(where: { shown[$0] == nil }) {
+                throw Violation(
+                    .lostWritesListed,
+                    "append \(missing) was acknowledged and lost, and node \(node.number) does not show it")
+            }
+            // A node that died before it could tell may have sent a command again that the quarantine shows.
+            for (operation, command) in shown.sorted(by: { $0.key < $1.key })
+            where applied.contains(operation) && self.nodes[Int(command.origin.rawValue) - 1].run.run == command.nodeRun
+            {
+                throw Violation(
+                    .lostWritesListed, "append \(operation) took effect, and node \(node.number) shows it as lost")
+            }
+        }
+    }
+
+    /// By their numbers among the clients' operations, from the node's own files.
+    private func shownAppends(at node: SimulatedNode) throws -> [Int: CommandList.Command] {
+        var shown: [Int: CommandList.Command] = [:]
+        for item in node.core!.listedTails where item.group == .default {
+            let files = item.files.compactMap { node.disk.file("quarantine/" + $0.name) }
+            let entries = files.flatMap { (try? Quarantine.decode($0.bytes))?.entries ?? [] }
+            for (_, command) in node.core!.lostWrites(of: item, in: entries) {
+                var writes = LostWrites()
+                Self.note(command.bytes, &writes)
+                for at in writes.operations where self.clients.operations[at].kind == .append { shown[at] = command }
+            }
+        }
+        return shown
+    }
+}

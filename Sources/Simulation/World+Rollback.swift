@@ -1,0 +1,100 @@
+import Formats
+import NodeCore
+import Replication
+
+/// A majority's disks are copied one after the other while the cluster serves, and later all of the copies are put back.
+///
+/// That happens at an instant when a remaining disk has everything that was committed. So the most advanced logs are complete, and
+/// every invariant goes on to hold if, and only if, the cluster continues from them.
+struct PlannedRollback {
+    var images: [(node: SimulatedNode, image: DiskImage)] = []
+}
+
+extension World {
+    func injectRollback(_ draw: inout Random) {
+        guard self.rollback == nil, self.present.count >= 3, self.changes == nil else { return }
+        self.rollback = PlannedRollback()
+        self.advanceRollback(Random(seed: draw.next()))
+    }
+
+    private func advanceRollback(_ seed: Random) {
+        var draw = seed
+        guard self.phase == .faults, let images = self.rollback?.images else { return }
+        let others = self.present.filter { node in !images.contains { $0.node === node } }
+        var pause = Nanoseconds.milliseconds(3)
+        // The rest know of each copied node's next run: otherwise nobody could tell that its disk went back.
+        if self.isWholeAndServing, images.allSatisfy({ self.isKnownToBeOld($0.image, to: others) }) {
+            if images.count * 2 <= self.present.count {
+                let node = others[Int(draw.below(UInt64(others.count)))]
+                self.takeDown(node, &draw)
+                self.rollback!.images.append((node, self.image(of: node)))
+                self.after(draw.below(.milliseconds(20)), .start(node.index, life: node.life))
+                pause = draw.below(.milliseconds(300))
+            } else if self.holdsEverything(others) {
+                self.rollback = nil
+                guard images.allSatisfy({ $0.image.member == $0.node.member }) else { return }
+                for (node, image) in images {
+                    self.takeDown(node, &draw)
+                    self.putBack(image, at: node)
+                    self.startLater(node, &draw)
+                }
+                for node in others where draw.chance(1, in: 2) {
+                    self.kill(node, &draw)
+                    self.startLater(node, &draw)
+                }
+                return
+            }
+        }
+        self.after(pause) { [draw] in $0.advanceRollback(draw) }
+    }
+
+    private var isWholeAndServing: Bool {
+        self.present.allSatisfy { node in
+            node.isRunning && !node.isPaused && node.core!.isReady && node.version >= WireCodec.recoveryVersion
+                && node.disk.condition == .well && self.damage(of: node).isEmpty && self.mayBeCopied(node)
+        }
+    }
+
+    /// Whether these nodes' logs are durable, and one of them has each group's latest term and all that was committed in it.
+    private func holdsEverything(_ keepers: [SimulatedNode]) -> Bool {
+        Set(self.present.flatMap { $0.core!.groupStatus.map(\.id) }).allSatisfy { group in
+            let views = self.present.compactMap { $0.core!.inspect(group) }
+            let (term, commit) = (views.map(\.term).max() ?? 0, views.map(\.commit).max() ?? 0)
+            let cores = keepers.map { $0.core! }
+            return cores.allSatisfy { $0.durableIndex(of: group) == $0.inspect(group)?.last }
+                && cores.contains { core in
+                    guard let last = core.inspect(group)?.last else { return false }
+                    return last >= commit && core.entryTerm(group, at: last) == term
+                }
+        }
+    }
+
+    // MARK: The shell
+
+    func restoration(of node: SimulatedNode) -> Restoration? {
+        guard let found = node.disk.file(Restoration.fileName).flatMap({ Restoration(file: $0.bytes) }) else {
+            return nil
+        }
+        guard self.options.bug == .restoresAnyLog else { return found }
+        return Restoration(logs: [], restored: found.restored, absent: found.absent)
+    }
+
+    /// The process ends, and starts again with an identity that its peers accept.
+    func restore(_ node: SimulatedNode, by restoration: Restoration, after run: Run) {
+        node.expected = node.journal!.die(&self.random)
+        self.leave(node, isTold: true)
+        if node.disk.condition == .well {
+            self.counts.disksRestored += 1
+            node.disk.replace(Restoration.fileName, with: restoration.file)
+            node.identity.supersede(runsThrough: run) { self.random.next() | 1 }
+            self.write(node.identity, node)
+            (node.lastRun, node.begunRun) = (node.identity.run, node.identity.run)
+        }
+        self.after(1_000_000 + self.random.below(20_000_000), .start(node.index, life: node.life))
+    }
+
+    func endRestoration(of node: SimulatedNode) {
+        node.disk.remove(Restoration.fileName)
+        node.lostMember = nil
+    }
+}

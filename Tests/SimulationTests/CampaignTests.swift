@@ -1,0 +1,58 @@
+import Replication
+import Simulation
+import Testing
+
+/// The default campaign, and the faults that need more time than its usual runs have.
+struct CampaignTests {
+    @Test func everyFaultComesWithEveryKindAndStrategy() {
+        var seen: Set<String> = []
+        for seed in UInt64(0)..<3000 {
+            let options = SimulationOptions(seed: seed).drawing()
+            let kind = options.workload == .database ? options.workload.rawValue : "cache"
+            for fault in FaultKind.allCases where options.faults[fault] > 0 {
+                seen.insert("\(kind) \(options.strategy) \(fault)")
+            }
+        }
+        #expect(seen.count == 2 * Strategy.allCases.count * (FaultKind.allCases.count - 1), "all but torn-sector")
+    }
+
+    @Test func givenOptionsAreNotDrawn() throws {
+        let runs = try (0..<20).map {
+            try SimulationOptions(token: "\($0)+strategy=in-sync").drawing([.workload, .faults])
+        }
+        #expect(runs.allSatisfy { $0.strategy == .inSync && $0.nodes == 3 })
+        #expect(Set(runs.map(\.workload)).count > 2)
+        for run in runs { #expect(try SimulationOptions(token: run.token).faults == run.faults) }
+    }
+
+    @Test func drawnRunsHold() throws {
+        for seed in UInt64(0)..<60 { _ = try World.run(SimulationOptions(seed: seed).drawing()) }
+    }
+
+    @Test(arguments: Strategy.allCases) func slowAndBrokenLinksStopNoMajority(strategy: Strategy) throws {
+        for seed in 0..<4 {
+            _ = try World.run(SimulationOptions(token: "\(seed)+strategy=\(strategy.name)+faults=links+ticks=750"))
+        }
+    }
+
+    @Test(arguments: Strategy.allCases) func restoredDisksContinue(strategy: Strategy) throws {
+        let reports = try (0..<10).map {
+            try World.run(SimulationOptions(token: "\($0)+strategy=\(strategy.name)+faults=rollbacks+ticks=200"))
+        }
+        #expect(reports.reduce(0) { $0 + $1.disksRestored } > 5, "the faults are there")
+    }
+
+    @Test(arguments: [
+        "418609481461+strategy=in-sync+ticks=1500+faults=networks",
+        "505021650359+strategy=primary-backup+workload=database+faults=full-logs",
+    ]) func runsThatOnceFailed(token: String) throws {
+        _ = try World.run(SimulationOptions(token: token))
+    }
+
+    @Test func applicationsBearLostWrites() throws {
+        for seed in 0..<10 {
+            _ = try World.run(
+                SimulationOptions(token: "\(seed)+workload=applications+faults=tails+strategy=primary-backup"))
+        }
+    }
+}
