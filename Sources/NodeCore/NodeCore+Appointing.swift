@@ -58,9 +58,13 @@ extension NodeCore {
         var changes: [GroupRecords.Change] = []
         for (id, record) in self.catalog.records.all where record.strategy.isAppointed {
             if let recovery = self.inheritance(of: record, id) { return self.decide(.recover(recovery), in: system) }
-            if let end = self.awaitedLog(of: id, record) {
-                guard let recovery = self.recovery(of: record, from: end) else { continue }
-                return self.decide(.recover(recovery), in: system)
+            if let log = self.awaitedLog(of: id, record) {
+                if record.primary != nil {
+                    changes.append(GroupRecords.Change(id, madeOf: record.version, .vacate))
+                } else if let recovery = self.recovery(of: record, from: log) {
+                    return self.decide(.recover(recovery), in: system)
+                }
+                continue
             }
             guard let change = self.decision(about: record, of: id) else { continue }
             changes.append(GroupRecords.Change(id, madeOf: record.version, change))
@@ -145,12 +149,9 @@ extension NodeCore {
 
     /// Of those whose copies count, whoever has the most of the log, by their own word in the present term.
     private func succession(by record: GroupRecord, of id: GroupID) -> GroupRecord.Change? {
-        let vacancy = self.vacancy(of: id, in: record.term)
-        let since = vacancy.since ?? self.now
-        self.vacancies[id]!.since = since
-        let heard = (self.group(id)?.replica.standings(in: record.term) ?? []) + vacancy.standings
-        let standings = heard.filter { record.counting.contains($0.member) && $0.term == record.term }
-        let isOver = self.now - since >= self.patienceForStanding
+        let (heard, waited) = self.standings(of: id, in: record.term)
+        let standings = heard.filter { record.counting.contains($0.member) }
+        let isOver = waited >= self.patienceForStanding
         let isComplete = record.counting.allSatisfy { member in
             standings.contains { $0.member == member } || self.isDead(member)
         }
@@ -168,6 +169,15 @@ extension NodeCore {
             GroupRecord.LogEnd(index: best.log.lastIndex, term: best.log.lastTerm),
             lost: record.counting.filter(self.isLost),
             isBlind: !standings.contains { $0.member == record.former && rank($0) <= rank(best) })
+    }
+
+    /// What the copies have said in a term that nobody leads, and for how long this node has been listening.
+    func standings(of id: GroupID, in term: Term) -> (heard: [Standing], waited: Nanoseconds) {
+        let vacancy = self.vacancy(of: id, in: term)
+        let since = vacancy.since ?? self.now
+        self.vacancies[id]!.since = since
+        let heard = (self.group(id)?.replica.standings(in: term) ?? []) + vacancy.standings
+        return (heard.filter { $0.term == term }, self.now - since)
     }
 
     /// A term that nobody leads.

@@ -21,12 +21,24 @@ extension NodeCore {
         return best.flatMap { record.term.era <= $0.era ? $0 : nil }
     }
 
-    /// Nil while the node with that log is away.
+    /// Nil while the node with that log is away. A primary whose disk is sound may have gone on since it reported its log. So the
+    /// term is vacated first, and the copies say again where their logs end. One that cannot, as it is in a later term than this
+    /// catalog knows, has had no primary since its report.
     func recovery(of record: GroupRecord, from log: DiskLog) -> Recovery? {
-        guard let run = self.presentRun(of: log.holder) else { return nil }
+        let (heard, waited) = self.standings(of: log.group, in: record.term)
+        let awaited = [log.holder, record.former].compactMap(\.self).filter { self.presentRun(of: $0) != nil }
+        guard awaited.contains(log.holder),
+            waited >= .seconds(5) || awaited.allSatisfy({ member in heard.contains { $0.member == member } })
+        else { return nil }
+        var best = (member: log.holder, end: log.position)
+        for standing in heard where self.presentRun(of: standing.member) != nil {
+            let end = LogPosition(term: standing.log.lastTerm, index: standing.log.lastIndex)
+            if end > best.end { best = (standing.member, end) }
+        }
         return Recovery(
-            group: log.group, madeOf: record.version, primary: GroupRecord.Primary(member: log.holder, run: run),
-            end: GroupRecord.LogEnd(index: log.position.index, term: log.position.term), lost: [])
+            group: log.group, madeOf: record.version,
+            primary: GroupRecord.Primary(member: best.member, run: self.presentRun(of: best.member)!),
+            end: GroupRecord.LogEnd(index: best.end.index, term: best.end.term), lost: [])
     }
 
     func superviseRestoration() {

@@ -216,13 +216,13 @@ struct OriginStream {
     ///   - isLeaderLost: what was never sent waits no longer.
     ///   - voids: what is given up goes out again without content.
     mutating func expire(
-        now: Instant, limit: Nanoseconds, isLeaderLost: Bool, voids: Bool,
+        now: Instant, limit: Nanoseconds, isLeaderLost: Bool, isOutOfReach: Bool, voids: Bool,
         _ body: (ClientID, _ mayTakeEffect: Bool, _ reads: Int) -> Void
     ) {
         var position = 0
         while position < self.blocks.count {
             let block = self.blocks[position]
-            let isOld = isLeaderLost && !block.isSent || now - block.created >= limit + block.allowance
+            let isOld = isOutOfReach || isLeaderLost && !block.isSent || now - block.created >= limit + block.allowance
             if !block.isSent {
                 guard isOld else { return }
                 let start = Int(block.firstSequence - self.firstUnapplied)
@@ -237,7 +237,9 @@ struct OriginStream {
                 for later in self.reads.indices { self.reads[later].sequence -= UInt64(block.count) }
                 continue
             }
-            if isOld || block.leadersLost > 2, !block.answeredUnknown {
+            if !block.answeredUnknown {
+                // A connection's replies go out in order: the answer to a later command would be taken for this one's.
+                guard isOld || block.leadersLost > 2 else { return }
                 self.blocks[position].answeredUnknown = true
                 if voids { self.makeVoid(position) }
                 for sequence in max(block.firstSequence, self.firstUnapplied)..<block.firstSequence

@@ -15,7 +15,7 @@ extension World {
         self.takeDown(node, &draw)
         node.disk.remove(SimulatedJournal.name(of: newest.file))
         node.disk.syncDirectory()
-        node.lostMember = node.member
+        (node.lostMember, node.hasJournalRot, node.wasHitBySingleRot) = (node.member, true, false)
         self.startLater(node, &draw)
     }
 
