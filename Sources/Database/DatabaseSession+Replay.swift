@@ -1,4 +1,5 @@
 import CSQLite
+import SQLText
 
 /// Transactions that a crash cut off, done again.
 extension DatabaseSession {

@@ -1,5 +1,6 @@
 import Pages
 import Replication
+import SQLText
 
 /// One client's transactions. Used by one thread at a time.
 ///
@@ -18,7 +19,7 @@ package final class DatabaseSession {
     /// Connections opened so far: what was learned on one says nothing of the next.
     package private(set) var connections = 0
     /// Statements of `connection`, by their text.
-    private var statements: [String: SQLiteStatement] = [:]
+    private var statements: [ExactText: SQLiteStatement] = [:]
     /// When `connection` last saw what was not committed.
     private var wroteIn: UInt64?
     /// When it last saw anything.
@@ -77,10 +78,10 @@ package final class DatabaseSession {
     /// Compiles a statement, for its columns and to run it. Cached. Nil where the text is empty.
     package func statement(_ text: String) throws -> SQLiteStatement? {
         if self.connection == nil { try self.show(self.database.latest) }
-        if let statement = self.statements[text] { return statement }
+        if let statement = self.statements[exactly: text] { return statement }
         guard let statement = try self.connection!.prepare(text) else { return nil }
         if self.statements.count >= Self.maxStatements { self.statements = [:] }
-        self.statements[text] = statement
+        self.statements[exactly: text] = statement
         return statement
     }
 
@@ -339,9 +340,4 @@ package final class DatabaseSession {
     }
 
     package var hasSavepoints: Bool { !self.savepoints.isEmpty }
-}
-
-/// An identifier in SQL.
-package func quoted(_ name: String) -> String {
-    "\"" + name.split(separator: "\"", omittingEmptySubsequences: false).joined(separator: "\"\"") + "\""
 }

@@ -1,5 +1,6 @@
 import CSQLite
 import Formats
+import SQLText
 
 /// Writes down which rows the transactions of a connection change: see `KeptTransaction`.
 final class RowWatcher {

@@ -83,6 +83,3 @@ package enum SQLiteFile {
         }
     }
 }
-
-/// A text in SQL.
-func literal(_ text: String) -> String { SQLText.literal(text) }

@@ -262,7 +262,8 @@ extension NodeCore {
         let isLost = group.isOutOfReach || group.unservedSince.map { self.now - $0 >= Self.patienceForLeader } ?? false
         let limit = self.configuration.requestTimeout
         group.origin.expire(
-            now: self.now, limit: limit, isLeaderLost: isLost, isOutOfReach: group.isOutOfReach, voids: group.id != .system
+            now: self.now, limit: limit, isLeaderLost: isLost, isOutOfReach: group.isOutOfReach,
+            voids: group.id != .system
         ) { given.append(($0, $1, $2)) }
         for (client, mayTakeEffect, reads) in given {
             for _ in 0..<reads { self.deliver(.notRead, to: client, of: nil) }

@@ -102,7 +102,8 @@ extension Replica {
     /// The catalog has given out a term without a leader, and this replica is in it.
     var isVacant: Bool {
         // Under in-sync only a restoration takes a primary away without naming the next one.
-        guard let appointment, self.strategy.fateOfTail == .quarantined || self.strategy.isAppointed && self.lastIndex > 0
+        guard let appointment,
+            self.strategy.fateOfTail == .quarantined || self.strategy.isAppointed && self.lastIndex > 0
         else { return false }
         return appointment.primary == nil && appointment.term == self.term && self.leader == nil && !self.isAbstaining
     }

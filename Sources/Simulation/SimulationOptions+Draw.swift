@@ -7,8 +7,8 @@ extension SimulationOptions {
         case nodes, strategy, workload, faults, ticks
     }
 
-    /// Sets of faults, with the ticks that each needs to take effect. Together they have every kind but `torn-sector`,
-    /// which is outside the fault model.
+    /// Sets of faults, with the ticks that each needs to take effect. With those that the workload `files` adds they
+    /// have every kind but `torn-sector`, which is outside the fault model.
     package static let campaignFaults: [(model: FaultModel, ticks: UInt64)] = [
         (FaultModel(), 150), (FaultModel(), 150), (.elections, 150), (.disks, 150), (.states, 150), (.rot, 150),
         (.fullLogs, 150), (.anyFile, 150), (.networks, 1000), (.nodes, 400), (.strategies, 150), (.tails, 150),
@@ -20,8 +20,8 @@ extension SimulationOptions {
     package func drawing(_ drawn: [Drawn] = Drawn.allCases) -> SimulationOptions {
         var random = Random(seed: self.seed ^ 0x6361_6d70_6169_676e)
         func pick<Element>(_ choices: [Element]) -> Element { choices[Int(random.below(UInt64(choices.count)))] }
-        let others = Workload.allCases.filter { $0 != .database }
-        let workload = pick(pick([others, [.database]]))
+        let others = Workload.allCases.filter { $0 != .database && $0 != .files }
+        let workload = pick(pick([others, [.database], [.files]]))
         let strategy = pick(Array(Strategy.allCases))
         let faults = pick(Self.campaignFaults)
         let nodes = pick(workload == .placed ? [4, 5] : [3, 3, 3, 5])

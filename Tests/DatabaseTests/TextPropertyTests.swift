@@ -73,6 +73,15 @@ import Testing
         }
     }
 
+    /// The two statements are equal as Swift strings.
+    @Test func statementsAreRememberedByTheirBytes() async throws {
+        try await ServerTests.withServer { _, ports in
+            let client = try ServerTests.connect(ports[0])
+            #expect(try client.query("select length('\u{e9}')").rows == [["1"]])
+            #expect(try client.query("select length('e\u{301}')").rows == [["2"]])
+        }
+    }
+
     @Test func aParameterThatIsNoTextIsRefused() async throws {
         try await ServerTests.withServer { _, ports in
             let client = try ServerTests.connect(ports[0])

@@ -8,12 +8,13 @@ struct CampaignTests {
         var seen: Set<String> = []
         for seed in UInt64(0)..<3000 {
             let options = SimulationOptions(seed: seed).drawing()
-            let kind = options.workload == .database ? options.workload.rawValue : "cache"
+            let kind = [.database, .files].contains(options.workload) ? options.workload.rawValue : "cache"
             for fault in FaultKind.allCases where options.faults[fault] > 0 {
                 seen.insert("\(kind) \(options.strategy) \(fault)")
             }
         }
-        #expect(seen.count == 2 * Strategy.allCases.count * (FaultKind.allCases.count - 1), "all but torn-sector")
+        let left: Set<FaultKind> = [.tornSector, .deletedChunks, .disksInTurn, .drain]
+        #expect(seen.count == 3 * Strategy.allCases.count * (FaultKind.allCases.count - left.count))
     }
 
     @Test func givenOptionsAreNotDrawn() throws {
