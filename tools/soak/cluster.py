@@ -124,8 +124,9 @@ class Cluster:
             for node, process in self.processes.items():
                 if process.poll() is not None:
                     raise Stuck(f"node {node} ended by itself with {process.returncode}")
-            output = self.command("status", "--json").stdout
-            return output.startswith("{") and [n["state"] for n in json.loads(output)["nodes"]] == ["up"] * len(NODES)
+            result = self.command("status", "--check", "--json")
+            nodes = json.loads(result.stdout)["nodes"] if result.returncode == 0 else []
+            return [node["state"] for node in nodes] == ["up"] * len(NODES)
 
         wait_until("all nodes are up", is_up)
 

@@ -5,7 +5,7 @@ item at the next node.
 """
 
 import hashlib
-import os
+import subprocess
 import threading
 import time
 from abc import ABC, abstractmethod
@@ -190,12 +190,9 @@ class MountWriter(Writer):
         self._reader = reader
 
     def write(self, item: str) -> None:
-        descriptor = os.open(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
-        try:
-            os.write(descriptor, f"{item}\n".encode())
-            os.fsync(descriptor)
-        finally:
-            os.close(descriptor)
+        # By another process: a child that inherited the open file would wait for the mount when it closes it.
+        words = ["dd", f"of={self._path}", "oflag=append", "conv=notrunc,fsync"]
+        subprocess.run(words, input=f"{item}\n".encode(), capture_output=True, check=True)
 
     def read(self, node: int) -> list[str]:
         return self._reader.get(node, self.name).decode().split()
