@@ -57,6 +57,8 @@ package final class SQLiteConnection {
     }
     /// What the server itself runs may attach (VACUUM does) and change the schema's text; no client's statement may.
     private var isTrusted = false
+    /// The queries that `prepare` has come across so far; nil while it is not running.
+    private var compiledQueries: Int?
     /// What is read, while `reads` asks.
     private var reads: [Read]?
     private var changed: (table: String, rows: Set<Int64>) = ("", [])
@@ -119,8 +121,16 @@ package final class SQLiteConnection {
                 ? SQLITE_OK : SQLITE_DENY
         // It takes an address from whoever calls it, and SQLite would jump there.
         case SQLITE_FUNCTION where argument.map { sqlite3_stricmp($0, "fts3_tokenizer") } == 0: SQLITE_DENY
+        // SQLite does not ask `limit` while it compiles, and merging nested queries can take exponential time. The server's own
+        // statements have few queries, and are not held up.
+        case SQLITE_SELECT: self.isCompilingTooLong() ? SQLITE_DENY : SQLITE_OK
         default: SQLITE_OK
         }
+    }
+
+    private func isCompilingTooLong() -> Bool {
+        self.compiledQueries? += 1
+        return self.compiledQueries ?? 0 > 8 && self.limit?() ?? false
     }
 
     package func error(_ code: Int32) -> SQLiteError {
@@ -224,8 +234,13 @@ package final class SQLiteConnection {
     /// - Returns: nil where there is nothing but blanks and comments.
     package func prepare(_ text: String) throws(SQLiteError) -> SQLiteStatement? {
         var statement: OpaquePointer?
+        self.compiledQueries = 0
+        defer { self.compiledQueries = nil }
         let result = sqlite3_prepare_v3(
             self.handle, text, -1, UInt32(SQLITE_PREPARE_PERSISTENT), &statement, nil)
+        if result != SQLITE_OK, self.isCompilingTooLong() {
+            throw SQLiteError(code: SQLITE_INTERRUPT, message: "interrupted")
+        }
         guard result == SQLITE_OK else { throw self.error(result) }
         return statement.map { SQLiteStatement($0, of: self) }
     }

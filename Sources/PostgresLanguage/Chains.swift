@@ -2,16 +2,31 @@
 /// library, takes time that grows with the square of the levels. 100,000 of them would keep a core busy for minutes, and
 /// nothing could end it. O(bytes).
 enum Chains {
-    /// SQLite takes a thousand.
-    static let maxLength = 1000
+    /// Operators between two commas, and all of UNION and its like. SQLite takes a thousand.
+    private static let maxLength = 1000
 
-    /// The most operators between two commas of the same brackets; or all of UNION and its like, where they are more.
-    static func longest(in text: String) -> Int {
+    /// Of all chains on one path through nested brackets. The parser takes a fraction of a second for so many levels.
+    private static let maxDepth = 10_000
+    /// Words that add a level like an operator.
+    private static let links: Set<String> = [
+        "is", "isnull", "notnull", "in", "like", "ilike", "similar", "between", "join", "collate", "zone", "operator",
+    ]
+
+    /// What has come in one pair of brackets since the last comma.
+    private struct Chain {
+        var operators = 0
+        var words = 0
+        /// Of the deepest brackets within it.
+        var inner = 0
+
+        var depth: Int { self.operators + self.words + self.inner }
+    }
+
+    static func isTooDeep(_ text: String) -> Bool {
         let bytes = Array(text.utf8)
-        // One count for each open bracket.
-        var counts = [0]
+        // One for each open bracket, with the greatest depth of those before it in these brackets.
+        var chains = [(current: Chain(), deepest: 0)]
         var combinations = 0
-        var longest = 0
         var place = 0
         func skip(past quote: UInt8, escapes: Bool) {
             place += 1
@@ -54,24 +69,30 @@ enum Chains {
                 while place < bytes.count, bytes[place] != 10, bytes[place] != 13 { place += 1 }
             case UInt8(ascii: "/") where next == UInt8(ascii: "*"): skipComment()
             case UInt8(ascii: "$") where place == 0 || !isInName(bytes[place - 1]): skipDollarQuotes()
-            case UInt8(ascii: "("), UInt8(ascii: "["): counts.append(0)
-            case UInt8(ascii: ")"), UInt8(ascii: "]"): if counts.count > 1 { counts.removeLast() }
-            case UInt8(ascii: ","), UInt8(ascii: ";"): counts[counts.count - 1] = 0
-            case _ where "+-*/<>=~!@#%^&|:".utf8.contains(byte):
-                counts[counts.count - 1] += 1
-                longest = max(longest, counts[counts.count - 1])
+            case UInt8(ascii: "("), UInt8(ascii: "["): chains.append((Chain(), 0))
+            case UInt8(ascii: ")"), UInt8(ascii: "]"):
+                guard chains.count > 1, let (last, deepest) = chains.popLast() else { break }
+                chains[chains.count - 1].current.inner = max(
+                    chains[chains.count - 1].current.inner, last.depth, deepest)
+            case UInt8(ascii: ","), UInt8(ascii: ";"):
+                let (last, deepest) = chains[chains.count - 1]
+                chains[chains.count - 1] = (Chain(), max(deepest, last.depth))
+            case _ where "+-*/<>=~!@#%^&|:?`".utf8.contains(byte): chains[chains.count - 1].current.operators += 1
             case _ where byte | 0x20 >= 97 && byte | 0x20 <= 122:
                 let start = place
                 while place < bytes.count, bytes[place] | 0x20 >= 97, bytes[place] | 0x20 <= 122 { place += 1 }
-                if (5...9).contains(place - start) {
+                if (2...9).contains(place - start) {
                     let word = String(decoding: bytes[start..<place].map { $0 | 0x20 }, as: UTF8.self)
                     if ["union", "except", "intersect"].contains(word) { combinations += 1 }
+                    if self.links.contains(word) { chains[chains.count - 1].current.words += 1 }
                 }
-                continue
+                place -= 1
             default: break
             }
+            let chain = chains[chains.count - 1].current
+            if max(chain.operators, combinations) > self.maxLength || chain.depth > self.maxDepth { return true }
             place += 1
         }
-        return max(longest, combinations)
+        return false
     }
 }

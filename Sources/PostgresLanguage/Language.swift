@@ -95,7 +95,7 @@ package enum PostgresLanguage {
         _ text: String, _ schema: Schema, types: [Int: PostgresType] = [:], in zone: Zone = .utc,
         isCancelled: @escaping () -> Bool = { false }
     ) throws -> Statement? {
-        guard Chains.longest(in: text) <= Chains.maxLength else {
+        guard !Chains.isTooDeep(text) else {
             throw LanguageError("54001", "the statement is nested too deeply")
         }
         self.prepareThread()

@@ -30,9 +30,9 @@ enum TimePattern {
     }
 
     private static func parts(_ pattern: String) -> [Part] {
-        var (parts, rest, isPadded) = ([Part](), pattern[...], true)
+        var (parts, rest, isPadded) = ([Part](), pattern.unicodeScalars.map { Character($0) }[...], true)
         while let first = rest.first {
-            if rest.hasPrefix("FM") || rest.hasPrefix("fm") {
+            if rest.starts(with: "FM") || rest.starts(with: "fm") {
                 (isPadded, rest) = (false, rest.dropFirst(2))
             } else if first == "\"" {
                 rest = rest.dropFirst()
@@ -43,9 +43,9 @@ enum TimePattern {
                 parts.append(.text("\""))
                 rest = rest.dropFirst(2)
             } else if let field = self.field(at: rest) {
-                let written = rest.prefix(field.count)
+                let written = Substring(rest.prefix(field.count))
                 rest = rest.dropFirst(field.count)
-                let suffix = rest.prefix(2)
+                let suffix = Substring(rest.prefix(2))
                 let isOrdinal = suffix.uppercased() == "TH"
                 if isOrdinal { rest = rest.dropFirst(2) }
                 parts.append(.field(field, written: written, isPadded: isPadded, ordinal: isOrdinal ? suffix : ""))
@@ -58,10 +58,10 @@ enum TimePattern {
         return parts
     }
 
-    private static func field(at text: Substring) -> String? {
+    private static func field(at text: ArraySlice<Character>) -> String? {
         guard let letter = text.first, letter.isASCII, letter.isLetter else { return nil }
         return self.fieldsByLetter[Character(letter.uppercased())]?.first {
-            text.prefix($0.count).uppercased() == $0
+            String(text.prefix($0.count)).uppercased() == $0
         }
     }
 

@@ -33,7 +33,7 @@ package struct NumberPattern {
     private static let names = ["EEEE", "FM", "MI", "PL", "PR", "RN", "SG", "TH", "S", "L", "G", "D", "V", "B"]
 
     package init(_ text: String) throws(LanguageError) {
-        var rest = text[...]
+        var rest = text.unicodeScalars.map { Character($0) }[...]
         while let first = rest.first {
             if first == "\"" {
                 rest.removeFirst()
@@ -47,7 +47,7 @@ package struct NumberPattern {
                 rest = rest.dropFirst(2)
                 continue
             }
-            let name = Self.names.first { rest.prefix($0.count).uppercased() == $0 }
+            let name = Self.names.first { String(rest.prefix($0.count)).uppercased() == $0 }
             rest = rest.dropFirst(name?.count ?? 1)
             try self.add(name ?? String(first), isUpper: first.isUppercase, first)
         }

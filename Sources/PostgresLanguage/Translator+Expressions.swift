@@ -205,7 +205,7 @@ extension Translator {
             return Expression("\(value.ival.pointee.ival)", .int4)
         case PG_QUERY__A__CONST__VAL_FVAL:
             let digits = text(value.fval.pointee.fval)
-            if Int64(digits) != nil { return Expression(digits, .int8) }
+            if Int64(digits) != nil { return Expression(digits, Int32(digits) == nil ? .int8 : .int4) }
             if expected?.isReal ?? false, let number = Double(digits) { return Expression("\(number)", .float8) }
             return Self.constant(digits)
         case PG_QUERY__A__CONST__VAL_BOOLVAL:
@@ -330,10 +330,16 @@ extension Translator {
     /// A query that is used as a value. SQLite would take its first row.
     static func atMostOneRow(_ query: Query) -> String {
         guard !query.isSingle else { return query.sql }
-        return """
-            SELECT * FROM (\(query.sql)\(query.takesLimit ? " LIMIT 2" : "")) GROUP BY NULL HAVING count(*) = 1 \
-            OR pg_refuse('21000', 'more than one row returned by a subquery used as an expression')
-            """
+        let rows = "(\(query.sql)\(query.takesLimit ? " LIMIT 2" : ""))"
+        let refusal = "pg_refuse('21000', 'more than one row returned by a subquery used as an expression')"
+        // SQLite renames a column that is called true or false.
+        guard let column = query.columns?.first, query.columns?.count == 1, column.type != nil,
+            !["true", "false"].contains(column.name.lowercased())
+        else {
+            // Slower, but it needs no names, and SQLite still knows the columns' declared types.
+            return "SELECT * FROM \(rows) GROUP BY NULL HAVING count(*) = 1 OR \(refusal)"
+        }
+        return "SELECT iif(count(*) > 1, \(refusal), \(quoted(column.name))) FROM \(rows)"
     }
 
     private func subquery(_ link: PgQuery__SubLink) throws -> Expression {

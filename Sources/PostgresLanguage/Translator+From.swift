@@ -224,6 +224,8 @@ extension Translator {
         var relation = Relation(name: alias ?? name)
         var sql: String
         if !isTarget, schema.isEmpty, let common = self.commonTables[name] {
+            try self.spend(bytes: self.commonBytes[name] ?? 0)
+            self.copiedBytes += self.commonBytes[name] ?? 0
             relation.columns = common
             sql = quoted(name)
         } else {

@@ -292,6 +292,10 @@ extension Translator {
         var parts: [String] = []
         var columns: [OutputColumn]? = []
         for node in nodes {
+            // Each `*` may multiply them. SQLite takes no more.
+            guard parts.count <= 2000 else {
+                throw LanguageError("54011", "target lists can have at most 2000 entries")
+            }
             let target = node.target
             if target.val.kind == PG_QUERY__NODE__NODE_COLUMN_REF {
                 let reference = target.val.columnReference

@@ -113,7 +113,9 @@ extension Translator {
                 self.isRecursive = true
             }
         }
+        let copied = self.copiedBytes
         let query = try self.select(statement)
+        self.commonBytes[name] = query.sql.utf8.count + self.copiedBytes - copied
         self.commonTables[name] = .some(Self.renamed(query.columns, by: table))
         let list = names.isEmpty ? "" : "(\(names.map(quoted).joined(separator: ", ")))"
         let hint =

@@ -187,6 +187,9 @@ final class Translator {
     var writes = Writes()
     /// Names, in lower case, that SQLite may take for a query of a WITH where a table is meant. The translator's own are called q.
     var shadowed: Set<String> = ["q"]
+    /// SQLite copies a query of a WITH for each use. The bytes of each with the copies in it, and of all copies so far.
+    var commonBytes: [String: Int] = [:]
+    var copiedBytes = 0
     /// How often each table is read.
     var reads: [String: Int] = [:]
     /// Those of the innermost query's WINDOW clause.

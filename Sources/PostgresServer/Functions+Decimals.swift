@@ -123,10 +123,12 @@ extension Functions {
 
     func addDigits(_ connection: SQLiteConnection) throws {
         func divisor(_ one: UInt64, _ other: UInt64) -> UInt64 { other == 0 ? one : divisor(other, one % other) }
+        func magnitude(_ value: SQLValue) -> UInt64 {
+            value == .integer(.min) ? 1 << 63 : UInt64(Self.integer(value).magnitude)
+        }
         for name in ["gcd", "lcm"] {
             try self.strict(connection, "pg_\(name)", 2) { arguments in
-                let one = Int64(Self.integer(arguments[0])).magnitude
-                let other = Int64(Self.integer(arguments[1])).magnitude
+                let (one, other) = (magnitude(arguments[0]), magnitude(arguments[1]))
                 let shared = divisor(one, other)
                 guard name == "lcm", shared > 0 else { return try Self.whole(shared) }
                 let (product, isTooLarge) = (one / shared).multipliedReportingOverflow(by: other)
@@ -187,6 +189,10 @@ extension Functions {
     private static func compute(_ operation: String, _ left: Number, _ right: Number) throws -> Number {
         let isDivision = !["+", "-", "*", "^", "log"].contains(operation)
         guard case .finite(let one) = left, case .finite(let other) = right else {
+            // A finite number may be too large for a double.
+            if isDivision, case .finite = left, right.double.isInfinite {
+                return operation == "%" ? left : .finite(.zero)
+            }
             let (one, other) = (left.double, right.double)
             if isDivision, other == 0, !one.isNaN { throw FunctionError("22012", "division by zero") }
             let result =

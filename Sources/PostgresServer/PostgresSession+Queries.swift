@@ -116,8 +116,13 @@ extension PostgresSession {
 
     private func translate(_ text: String, _ types: [Int: PostgresType]) throws -> Prepared? {
         let (version, schema) = try self.currentSchema()
-        let (end, cancellation) = (min(self.statementEnd, self.settings.statementDeadline), self.cancellation)
-        defer { self.isTimedOut = .now >= end && !cancellation.isCancelled }
+        let (outer, cancellation) = (self.statementEnd, self.cancellation)
+        let end = min(outer, self.settings.statementDeadline)
+        self.statementEnd = end
+        defer {
+            self.isTimedOut = .now >= end && !cancellation.isCancelled
+            self.statementEnd = outer
+        }
         let translated = try self.onLargeStack(text) {
             try PostgresLanguage.translate(text, schema, types: types, in: self.settings.zone.zone) {
                 cancellation.isCancelled || .now >= end

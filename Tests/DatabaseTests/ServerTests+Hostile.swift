@@ -47,6 +47,23 @@ extension ServerTests {
         }
     }
 
+    /// Each query of the WITH doubles the one before: its columns, its copies, or its expression once SQLite merges them.
+    @Test(arguments: [
+        ("*, * from before", "54011"), ("1 x from before a, before b", "54001"), ("x + x x from before", "57014"),
+    ])
+    func queriesThatDoubleAreEnded(query: String, code: String) async throws {
+        try await Self.withServer { _, ports in
+            let client = try Self.connect(ports[0])
+            let queries = (1...22).map { ", q\($0) as (select \(query.replacing("before", with: "q\($0 - 1)")))" }
+                .joined()
+            if code == "57014" { _ = try client.query("set statement_timeout = 100") }
+            client.message(
+                "P", Array("\0with q0(x) as (select 1 union select 2)\(queries) select * from q22\0".utf8), [0, 0])
+            client.message("S")
+            #expect(try client.answer().errors == [code])
+        }
+    }
+
     @Test func aStatementDoesNotExecuteItself() async throws {
         try await Self.withServer { _, ports in
             let client = try Self.connect(ports[0])

@@ -150,6 +150,17 @@ import Testing
         }
     }
 
+    @Test(arguments: [
+        "select 1" + String(repeating: " isnull", count: 11_000),
+        "select 1 from a" + String(repeating: " cross join a", count: 11_000),
+        "select " + String(repeating: "(", count: 15) + "1"
+            + String(repeating: String(repeating: "+1", count: 800) + ")", count: 15),
+    ]) func chainsOfWordsAndInBracketsCountToo(_ text: String) throws {
+        #expect { try PostgresLanguage.translate(text, Self.schema) } throws: {
+            ($0 as? LanguageError)?.message == "the statement is nested too deeply"
+        }
+    }
+
     @Test func whatPostgreSQLDoesNotParseIsLeftToSQLite() throws {
         let statement = try #require(try PostgresLanguage.translate("insert or replace into t values (1)", Self.schema))
         guard case .native(let error) = statement.action else {

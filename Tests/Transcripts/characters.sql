@@ -48,3 +48,5 @@ prepare "as"  as select 5;
 -->
 execute "as";
 --> 5
+select length(to_char(date '2024-01-02', U&'"\0301DD"DD')), right(to_char(5, U&'"\03019"9'), 3);
+--> 5,9 5

@@ -126,3 +126,5 @@ select count(*) from n a, other b join (values (2)) c(k) on i = k;
 --> 2
 select percentile_disc(0.5) within group (order by d), percentile_disc(0.5) within group (order by s) from (values (interval '10 days', 'large'::size), (interval '9 days', 'small'::size)) v(d, s);
 --> 9 days,small
+select gcd(7, -9223372036854775807 - 1), to_hex(-2147483648), div(1e400, 'infinity'::numeric), mod(1e400, 'infinity'::numeric) = 1e400;
+--> 1,80000000,0,t

@@ -128,3 +128,5 @@ select a.id, (select t.state from task t where t.id = a.id) from archive a where
 --> 1,NULL; 2,NULL; 3,NULL; 7,run
 select (select (select (select (select (select id from task where id = 4) from task where id = 4) from task where id = 4) from task where id = 4) from task where id = 4);
 --> 4
+select (select true as "true" from task where id = 4), (select 'a' from task where id = 4), (select cost from task where id = 9) > 9.5;
+--> t,a,t
