@@ -95,6 +95,8 @@ struct ForgetfulDiskTests {
     @Test("a segment that is deleted under a running node is noticed without a scrub")
     func segmentIsDeletedWhileItRuns() throws {
         let cluster = try TestCluster()
+        // The next pass is days away.
+        _ = try RotTests.scrub(cluster)
         #expect(try Program.redisCLI(cluster.port(2), "set", "k", "precious") == "OK")
         try until("the write") { try !self.shell("grep -l precious 2/journal/* || true", in: cluster).isEmpty }
         _ = try self.shell("rm $(grep -l precious 2/journal/*.segment)", in: cluster)
