@@ -113,6 +113,14 @@ package enum MountRequest: Hashable, Sendable {
         }
     }
 
+    /// The new tag, if this replaces one particular version of a file.
+    package var conditionalWrite: EntityTag? {
+        switch self {
+        case .send(.write(_, .object(_, .tag), let tag, _)), .store(.object(_, .tag), let tag, _): tag
+        case .ask, .read, .send, .store, .numbered: nil
+        }
+    }
+
     /// Nodes before version 7 refuse it, and the mount does without.
     package var isUnknownToOlderNodes: Bool {
         switch self {

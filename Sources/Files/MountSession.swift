@@ -16,7 +16,7 @@ package struct MountTicket: Hashable, Sendable {
     /// The earlier requests that the mount was still waiting for, ascending. All other earlier requests are over.
     package var awaited: [UInt64]
 
-    /// A mount has fewer threads than this, and each waits for one request.
+    /// More than a mount's threads and its unresolved writes together.
     static let maxAwaited = 256
 }
 

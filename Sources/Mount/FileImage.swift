@@ -208,6 +208,13 @@ struct FileImage {
         for at in self.pieces.indices where self.pieces[at].source == .object { self.pieces[at].source = .part(part) }
     }
 
+    /// The object now has the first `size` bytes of a file that was only appended to.
+    mutating func objectGrew(to size: UInt64) {
+        guard size > 0, size <= self.size else { return }
+        self.put(Piece(source: .object, offset: 0, length: size, start: 0))
+        self.appended = size
+    }
+
     /// Somebody else has changed the object, and this file its own places in it: those are kept, the rest is the object's. What was
     /// added to its end comes after what it ends with now.
     mutating func rebase(from oldSize: UInt64, to newSize: UInt64) {

@@ -16,6 +16,10 @@ package protocol MountStore: Sendable {
     func carryOut(
         _ request: MountRequest, _ contents: [UInt8]
     ) throws(PosixError) -> (reply: FilesReply, isRepeated: Bool)
+    /// Settles a conditional write for which `carryOut` threw: if it has not taken effect, it no longer can.
+    ///
+    /// - Returns: the file that it wrote; nil if it wrote none, or if that is not known.
+    func resolve(_ tag: EntityTag) throws(PosixError) -> FileDescription?
     /// The mount has ended.
     func end()
 }

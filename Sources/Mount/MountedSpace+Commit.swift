@@ -28,16 +28,30 @@ extension MountedSpace {
         }
         // Another file has the name since: this one's contents have no place.
         guard self.tree.isNamed(node) else { throw PosixError(ESTALE) }
+        try self.resolveUncertainCommit(of: node)
         var condition = node.file.map { Condition.tag($0.tag) } ?? .absent
         for attempt in 0..<Self.mostAttempts {
             do throws(PosixError) {
                 return try self.commit(node, if: condition, mayCompact: attempt < Self.mostCompactions)
             } catch {
                 guard [EEXIST, ESTALE, ENOENT].contains(error.code) else { throw error }
+                node.uncertainCommit = nil
                 condition = try self.rebase(node)
             }
         }
         throw PosixError(EBUSY)
+    }
+
+    /// A commit that ended with `EIO` is repeated by the next sync. Other patches can be applied twice, but an append cannot.
+    private func resolveUncertainCommit(of node: Node) throws(PosixError) {
+        guard let tag = node.uncertainCommit else { return }
+        var written = try self.space.store.resolve(tag)
+        // Without a session only the tag can tell.
+        if written == nil { written = try self.space.find(self.tree.key(of: node))?.file }
+        node.uncertainCommit = nil
+        guard let written, written.tag == tag, node.image?.appended != nil else { return }
+        node.image?.objectGrew(to: written.size)
+        self.changed(node, to: written)
     }
 
     /// One attempt. If it fails, the node's image is still the patch.
@@ -94,7 +108,10 @@ extension MountedSpace {
         _ write: (_ key: [UInt8], EntityTag, _ metadata: [UInt8]) throws(PosixError) -> FileDescription
     ) throws(PosixError) {
         let metadata = node.attributes.written(into: node.file?.metadata ?? [], newPieces: pieces)
-        let file = try write(self.tree.key(of: node), Space.tag(node.number), metadata)
+        let tag = Space.tag(node.number)
+        node.uncertainCommit = tag
+        let file = try write(self.tree.key(of: node), tag, metadata)
+        node.uncertainCommit = nil
         // The kernel has what was written through it.
         node.cachedVersion = node.file?.number ?? 0
         self.changed(node, to: file)

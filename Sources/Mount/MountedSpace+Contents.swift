@@ -262,6 +262,7 @@ extension MountedSpace {
         let name = String(decoding: self.tree.key(of: node), as: UTF8.self)
         self.report("what was written to \(name) since its last sync is lost: \(String(cString: strerror(error.code)))")
         node.image?.revert(to: node.file?.size ?? 0)
+        node.uncertainCommit = nil
         node.hasNewAttributes = false
     }
 }

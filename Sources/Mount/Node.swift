@@ -27,6 +27,8 @@ final class Node: @unchecked Sendable {
     var hasNewAttributes = false
     /// Of an open file.
     var image: FileImage?
+    /// The tag of a commit that failed, and may have taken effect.
+    var uncertainCommit: EntityTag?
     var openCount = 0
     /// It has lost its name while somebody had it open, and goes with the last who has.
     var isUnlinked = false

@@ -49,6 +49,8 @@ package final class NodeStore: MountStore {
         var session: MountSession?
         /// When to ask again for a session, in a cluster that is too old to have them.
         var nextSessionAttempt = 0.0
+        /// Conditional writes whose outcome is unknown, oldest first.
+        var unresolved: [(tag: EntityTag, ticket: MountTicket)] = []
         var timeout = AnswerTimeout()
     }
 
@@ -56,6 +58,7 @@ package final class NodeStore: MountStore {
     private let report: @Sendable (String) -> Void
     private let state: Mutex<State>
 
+    private static let maxUnresolved = 128
     private static let sessionAttemptSeconds = 5.0
     private static let connectMilliseconds = 1000
     /// Nodes close a connection that is idle for a minute.
@@ -90,8 +93,12 @@ package final class NodeStore: MountStore {
         guard request.isWrite else { return try self.send(request, contents) }
         for _ in 0..<3 {
             guard let ticket = try self.ticket() else { return try self.send(request, contents) }
-            defer { self.state.withLock { $0.session?.end(ticket) } }
-            let (reply, isRepeated) = try self.send(.numbered(ticket, request), contents)
+            let (reply, isRepeated): (FilesReply, Bool)
+            do throws(PosixError) { (reply, isRepeated) = try self.send(.numbered(ticket, request), contents) } catch {
+                self.abandon(ticket, of: request)
+                throw error
+            }
+            self.state.withLock { $0.session?.end(ticket) }
             guard reply == .noSession else { return (reply, false) }
             self.state.withLock { if $0.session?.id == ticket.session { $0.session = nil } }
             // The session's replies are gone, so an earlier attempt may or may not have taken effect.
@@ -99,6 +106,34 @@ package final class NodeStore: MountStore {
         }
         self.complain("the mount's session ended during a change, which may or may not have taken effect")
         throw PosixError(EIO)
+    }
+
+    /// The state keeps the reply to a conditional write until `resolve` asks for it. If such a write is applied late, it finds the
+    /// file unchanged or does nothing.
+    private func abandon(_ ticket: MountTicket, of request: MountRequest) {
+        self.state.withLock { state in
+            guard let tag = request.conditionalWrite else {
+                state.session?.end(ticket)
+                return
+            }
+            state.unresolved.append((tag, ticket))
+            if state.unresolved.count > Self.maxUnresolved {
+                let oldest = state.unresolved.removeFirst()
+                state.session?.end(oldest.ticket)
+            }
+        }
+    }
+
+    package func resolve(_ tag: EntityTag) throws(PosixError) -> FileDescription? {
+        guard let ticket = self.state.withLock({ $0.unresolved.first { $0.tag == tag }?.ticket }) else { return nil }
+        // A change that does nothing, under the write's number: the reply is that of whichever was applied first.
+        let reply = try self.send(.numbered(ticket, .send(.abortUpload(0, key: []))), []).reply
+        self.state.withLock { state in
+            state.unresolved.removeAll { $0.tag == tag }
+            state.session?.end(ticket)
+        }
+        guard case .written(let file) = reply else { return nil }
+        return file
     }
 
     /// Opens a session if there is none. Nil if the cluster's agreed version has no sessions.

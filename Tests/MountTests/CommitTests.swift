@@ -54,6 +54,21 @@ struct CommitTests {
         #expect(try self.contents("f") == [0, 3])
     }
 
+    @Test func anAppendWhoseSyncFailedIsNotRepeated() throws {
+        try self.one.put("f", [1])
+        let (a, b) = (try self.one.find("f").nodeid, try self.other.find("f").nodeid)
+        let first = try self.one.open(a, O_WRONLY | O_APPEND).fh
+        try self.one.write(a, first, 0, [2], flags: O_APPEND)
+        self.store.losesAnswer = true
+        #expect(throws: PosixError(EIO)) { try self.one.flush(a, first) }
+        let second = try self.other.open(b, O_WRONLY | O_APPEND).fh
+        try self.other.write(b, second, 0, [3], flags: O_APPEND)
+        try self.other.close(b, second)
+        try self.one.write(a, first, 0, [4], flags: O_APPEND)
+        try self.one.close(a, first)
+        #expect(try self.contents("f") == [1, 2, 3, 4])
+    }
+
     @Test func aCommitFollowsARenameByAnotherMount() throws {
         let (node, handle) = try self.one.create("f", in: try self.one.mkdir("old"))
         try self.one.write(node, handle, 0, [1])

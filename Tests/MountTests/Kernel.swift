@@ -16,6 +16,9 @@ final class LocalStore: MountStore, @unchecked Sendable {
     var repeats = 0
     /// What the next requests come to, in the place of an answer.
     var failure: PosixError?
+    /// The next write takes effect, and fails all the same.
+    var losesAnswer = false
+    private var unanswered: FileDescription?
     /// Runs once, before the next contents are stored.
     var beforeStore: (() -> Void)?
 
@@ -35,6 +38,8 @@ final class LocalStore: MountStore, @unchecked Sendable {
     }
 
     func end() {}
+
+    func resolve(_ tag: EntityTag) -> FileDescription? { self.unanswered.take() }
 
     func carryOut(
         _ request: MountRequest, _ contents: [UInt8]
@@ -62,6 +67,10 @@ final class LocalStore: MountStore, @unchecked Sendable {
             command = .write(.bytes(contents), to: destination, tag, metadata: metadata)
         }
         let reply = self.enter(command)
+        if self.losesAnswer, case .written(let file) = reply {
+            (self.losesAnswer, self.unanswered) = (false, file)
+            throw PosixError(EIO)
+        }
         guard self.random.below(100) < self.repeats else { return (reply, false) }
         return (self.enter(command), true)
     }
