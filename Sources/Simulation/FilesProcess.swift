@@ -18,8 +18,6 @@ final class FilesProcess {
     private var rests = 0
     private var (isWoken, isDamaged) = (false, false)
     private var questions: [ClientID: (FilesReply?) throws -> Void] = [:]
-    /// Acknowledged before this process started: it has to hold them when it is first `up`.
-    var owed: [Chunk]
 
     private static let peerTimeout = Nanoseconds.milliseconds(400)
     /// Shorter than a real node's, as simulated runs are short.
@@ -36,7 +34,6 @@ final class FilesProcess {
         self.group = group
         self.life = node.life
         self.reconciler = ChunkReconciler(group, me: node.member, run: node.run.run, timing: Self.timing)
-        self.owed = world.files!.objects.filter { $0.state == .acknowledged }.flatMap(\.chunks)
     }
 
     private var core: NodeCore { self.node.core! }

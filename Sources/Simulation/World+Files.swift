@@ -27,6 +27,8 @@ final class FilesLoad {
     /// By node.
     var processes: [Int: FilesProcess] = [:]
     var disks: [Int: SimulatedChunks] = [:]
+    /// By node: acknowledged before its process started, so it has to hold them when it is first `up`.
+    var owed: [Int: [Chunk]] = [:]
     /// Each has its index as its key, and is put once.
     var objects: [Object] = []
     var mounts: [SimulatedMount] = []
@@ -78,6 +80,11 @@ extension World {
         node.core!.closed(reply.client)
         load.processes[node.index]?.answered(reply.client, SpaceAnswer(reply.outcome, bytes))
         return true
+    }
+
+    func noteOwedChunks(of node: SimulatedNode) {
+        guard let load = self.files else { return }
+        load.owed[node.index] = load.objects.filter { $0.state == .acknowledged }.flatMap(\.chunks)
     }
 
     func endFiles(at node: SimulatedNode) { self.files?.processes.removeValue(forKey: node.index)?.end() }
@@ -164,7 +171,7 @@ extension World {
         let node = self.anyNode(&draw)
         guard let load = self.files, self.isMinorityDamaged(with: node) else { return }
         let names = self.chunks(of: node).deleteFiles(&draw)
-        load.processes[node.index]?.owed.removeAll { names.contains($0.name) }
+        load.owed[node.index]?.removeAll { names.contains($0.name) }
         self.note(.chunksDeleted, node, UInt64(names.count))
     }
 

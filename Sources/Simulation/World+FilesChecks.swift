@@ -29,12 +29,12 @@ extension World {
     func checkChunks() throws {
         guard let load = self.files else { return }
         for node in self.present {
-            guard let process = load.processes[node.index], !process.owed.isEmpty, self.isUp(node) else { continue }
-            let named = Set(self.namedChunks(at: node))
-            if let chunk = process.owed.first(where: { named.contains($0) && !process.disk.holds($0) }) {
+            guard let owed = load.owed[node.index], self.isUp(node) else { continue }
+            let (named, disk) = (Set(self.namedChunks(at: node)), self.chunks(of: node))
+            if let chunk = owed.first(where: { named.contains($0) && !disk.holds($0) }) {
                 throw Violation(.upWithChunks, "node \(node.number) is up without chunk \(chunk.name)")
             }
-            process.owed = []
+            load.owed[node.index] = nil
         }
         let disks = self.present.map(self.chunks)
         for (key, object) in load.objects.enumerated() where object.state == .acknowledged {

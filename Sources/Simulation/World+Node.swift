@@ -123,6 +123,7 @@ extension World {
         for (group, mark, number) in node.core!.snapshotsToLoad {
             self.add(.action(.load(group, mark, number: number)), to: node)
         }
+        self.noteOwedChunks(of: node)
         self.startTransport(node)
         self.after(self.random.below(Self.tickInterval), .tick(node.index, life: node.life))
         self.after(self.random.below(Self.heartbeatInterval), .beat(node.index, life: node.life))
