@@ -42,9 +42,6 @@ package struct FuseRequest {
         case malformed
     }
 
-    /// Far more than the kernel is allowed to ask for at once. The answer is built in memory, holes included.
-    private static let maxReadBytes = 32 << 20
-
     package var id: UInt64
     package var node: UInt64
     package var user: UInt32
@@ -102,8 +99,7 @@ package struct FuseRequest {
             guard let file = fields.take(fuse_create_in.self), let name = fields.name() else { return nil }
             return .create(name: name, mode: file.mode, flags: file.flags)
         case FUSE_READ:
-            guard let read = fields.take(fuse_read_in.self), read.size <= Self.maxReadBytes else { return nil }
-            return .read(handle: read.fh, offset: read.offset, size: Int(read.size))
+            return fields.take(fuse_read_in.self).map { .read(handle: $0.fh, offset: $0.offset, size: Int($0.size)) }
         case FUSE_WRITE:
             guard let write = fields.take(fuse_write_in.self), let bytes = fields.take(Int(write.size)) else {
                 return nil

@@ -97,6 +97,8 @@ extension MountedSpace {
     func readlink(_ node: Node) throws(PosixError) -> [UInt8] {
         try node.lock.withLock { () throws(PosixError) in
             guard let file = node.file else { throw PosixError(EINVAL) }
+            // S3 can give an object of any size the mode of a link.
+            guard file.size < PATH_MAX else { throw PosixError(ENAMETOOLONG) }
             return try self.space.read(
                 .file(key: self.tree.key(of: node), number: file.number, offset: 0, length: file.size))
         }
@@ -163,6 +165,7 @@ extension MountedSpace {
         defer { if isLent { self.tree.forget(node.id, lookups: 1) } }
         let old = self.tree.child(newParent, newShownName)
         guard old !== node else { return }
+        guard !self.tree.isWithin(newParent, node) else { throw PosixError(EINVAL) }
         if let old, old.isDirectory != node.isDirectory { throw PosixError(old.isDirectory ? EISDIR : ENOTDIR) }
         // Always in one order: two threads may exchange names.
         let locked = [node, old].compactMap { $0 }.sorted { $0.id < $1.id }

@@ -178,6 +178,11 @@ final class Tree: @unchecked Sendable {
         self.lock.withLock { self.removals[directory.id] ?? 0 > tick }
     }
 
+    /// Whether a node is the other one, or lies below it.
+    func isWithin(_ node: Node, _ other: Node) -> Bool {
+        self.lock.withLock { sequence(first: node) { $0.parent }.contains { $0 === other } }
+    }
+
     func move(_ node: Node, to parent: Node, _ shownName: [UInt8], _ name: [UInt8]) {
         self.lock.withLock {
             self.unplace(node)

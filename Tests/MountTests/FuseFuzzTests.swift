@@ -1,14 +1,22 @@
 import CFuse
 import Fuzzing
+import Glibc
 import Testing
 
 @testable import Mount
 
 @Suite struct FuseRequestTests {
-    @Test func aReadOfGigabytesIsMalformed() throws {
+    @Test func aFileDoesNotBecomeItsOwnParent() throws {
         let kernel = Kernel(LocalStore())
-        let (node, handle) = try kernel.create("f")
-        #expect(throws: PosixError.self) { try kernel.read(node, handle, 0, 1 << 31) }
+        let (node, _) = try kernel.create("f")
+        #expect(throws: PosixError(EINVAL)) { try kernel.rename("f", to: "g", into: node) }
+    }
+
+    @Test func aLinkLongerThanAPathIsNotRead() throws {
+        let kernel = Kernel(LocalStore())
+        let target = Kernel.name(String(repeating: "x", count: 5000))
+        let link = try kernel.call(FUSE_SYMLINK, 1, Kernel.name("link") + target, as: fuse_entry_out.self)
+        #expect(throws: PosixError(ENAMETOOLONG)) { try kernel.call(FUSE_READLINK, link.nodeid) }
     }
 }
 
