@@ -34,9 +34,6 @@ extension NodeCore {
         }
     }
 
-    /// The catalog is not told where this node's streams ended.
-    package func forgetStreamEnds() { self.tails.ends.removeAll() }
-
     /// A replica takes a sealed log for any other.
     package func forgetSeal(_ id: GroupID) { self.group(id)?.replica.forgetSeal() }
 }

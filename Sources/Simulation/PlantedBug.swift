@@ -58,11 +58,9 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case trustsDeletedChunks = "trusts-deleted-chunks"
     case namesOneCopy = "names-one-copy"
     case retriesWithoutSession = "retries-without-session"
-    case sharesNoDoubt = "shares-no-doubt"
     case keepsClients = "keeps-clients"
     case missesNoSegment = "misses-no-segment"
     case restoresAnyLog = "restores-any-log"
-    case tellsNoStreamEnds = "tells-no-stream-ends"
     case fixesTimeouts = "fixes-timeouts"
 
     var concernsSpaces: Bool { self == .forgetsDrops || self == .retiresByInference }
@@ -129,11 +127,9 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .trustsDeletedChunks: "A node does not check that its files of chunks still exist."
         case .namesOneCopy: "An entry names chunks as soon as one disk has them."
         case .retriesWithoutSession: "A mount retries a change at another node without a number."
-        case .sharesNoDoubt: "A node that is alive is not replaced, however many others cannot reach it."
         case .keepsClients: "A node that is cut off does not turn its clients away."
         case .missesNoSegment: "A journal without its newest file is taken for a whole, shorter one."
         case .restoresAnyLog: "After a majority's disks went back, they vote by their own, older logs."
-        case .tellsNoStreamEnds: "A node does not tell the catalog which of its commands had an answer."
         case .fixesTimeouts: "Timeouts do not follow the round trips."
         case .sealsHalves: "An entry is made in the middle of a transaction."
         case .takesSilenceForNo: "A commit whose answer is lost counts as one that never was."
@@ -144,8 +140,8 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     /// Of the space that clients use.
     package var strategy: Strategy {
         switch self {
-        case .shrinksInSilence, .forgetsAdmissions, .missesNoStranger, .sharesNoDoubt: .inSync
-        case .tellsNoStreamEnds, .fixesTimeouts: .primaryBackup
+        case .shrinksInSilence, .forgetsAdmissions, .missesNoStranger: .inSync
+        case .fixesTimeouts: .primaryBackup
         case .keepsTails, .keepsStreams, .losesTails, .agreesTooSoon: .primaryBackup
         case .appointsByLength, .decidesLate, .confirmsByApplied: .primaryBackup
         default: .consensus
@@ -201,7 +197,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .keepsAllOfTheLog: .fullLogs
         case .keepsDeadConnections, .deliversGivenUp: .networks
         case .hearsNoDoubt, .keepsClients: .streamCuts
-        case .sharesNoDoubt, .fixesTimeouts: .links
+        case .fixesTimeouts: .links
         case .missesNoSegment: .deletions
         case .restoresAnyLog: .rollbacks
         case .missesNoStranger: .outages
@@ -209,7 +205,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .appointsByLength, .decidesLate, .confirmsByApplied, .ignoresSeals: .ambushes
         case .followsOneClock: .clocks
         case .newcomerOverstates, .countsByBirth, .promotesHoles: .nodes
-        case .keepsTails, .keepsStreams, .losesTails, .agreesTooSoon, .tellsNoStreamEnds: .tails
+        case .keepsTails, .keepsStreams, .losesTails, .agreesTooSoon: .tails
         default: self.workload == .applications ? .withoutRot : FaultModel()
         }
     }

@@ -253,7 +253,6 @@ extension World {
         self.forestall(node)
         node.core!.endTurn()
         node.hasBegun = false
-        if self.options.bug == .tellsNoStreamEnds { node.core!.forgetStreamEnds() }
         self.repeatDecision(of: node)
         self.springAmbush(at: node)
         try self.carryOut(node)

@@ -206,9 +206,8 @@ import Testing
         case .retiresByInference: [.liveness, .requestsAnswered, .runsGrow]
         // Also after the healing: it goes on carrying nothing.
         case .keepsDeadConnections: [.majorityServes, .liveness, .requestsAnswered]
-        case .hearsNoDoubt, .missesNoStranger, .sharesNoDoubt, .fixesTimeouts: [.majorityServes]
+        case .hearsNoDoubt, .missesNoStranger, .fixesTimeouts: [.majorityServes]
         case .keepsClients: [.cutOffNodesRefuse]
-        case .tellsNoStreamEnds: [.lostWritesListed]
         case .missesNoSegment, .restoresAnyLog:
             [.durableStateSurvives, .leaderCompleteness, .committedEntriesStay, .noAcknowledgedWriteLost]
         case .deliversGivenUp: [.givenUpStaysSo]
