@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 """Lists every call in botocore's description of S3, for the test of the routing table. Needs botocore.
 
-    tools/s3-operations.py > Tests/Fixtures/s3-operations.txt
+tools/s3-operations.py > Tests/Fixtures/s3-operations.txt
 """
 
-import botocore  # type: ignore[import-untyped]
-import botocore.session  # type: ignore[import-untyped]
+import botocore
+import botocore.session
 
 MARKS = {"querystring": "?", "header": ":", "headers": ":"}
 
