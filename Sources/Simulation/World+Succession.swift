@@ -10,6 +10,8 @@ struct Succession {
     var ends: [Term: LogIndex] = [:]
     /// When last there was a reason to doubt anybody.
     var troubledAt: Nanoseconds = 0
+    /// The latest term that a node has begun to lead, and for how long all had been well then.
+    var begun: (term: Term, calm: Nanoseconds) = (0, 0)
 }
 
 /// A leader goes for a reason, and when it is replaced it acknowledges nothing new.
@@ -19,7 +21,11 @@ extension World {
 
     func checkSuccession(_ node: SimulatedNode) throws {
         if self.schedule.model[.ambush] > 0 { self.noteTrouble() }
-        guard let view = node.core?.inspect(.default), view.role == .leader, view.hasCommittedInTerm else { return }
+        guard let view = node.core?.inspect(.default), view.role == .leader else { return }
+        if view.term > self.succession.begun.term {
+            self.succession.begun = (view.term, self.now - self.succession.troubledAt)
+        }
+        guard view.hasCommittedInTerm else { return }
         if view.term < self.succession.term, let end = self.succession.ends[view.term], view.commit > end {
             throw Violation(
                 .replacedLeadersAreSilent,
@@ -33,12 +39,12 @@ extension World {
         }
         // Other faults give other reasons.
         guard self.options.faults == .ambushes, self.options.strategy.isAppointed,
-            self.now - self.succession.troubledAt > Self.calm
+            self.succession.begun.calm > Self.calm
         else { return }
         throw Violation(
             .healthyPrimariesStay,
             "node \(node.number) begins term \(view.term), and all has been well for "
-                + "\((self.now - self.succession.troubledAt) / 1_000_000) ms")
+                + "\(self.succession.begun.calm / 1_000_000) ms")
     }
 
     private func noteTrouble() {

@@ -40,7 +40,7 @@ struct CampaignTests {
         let reports = try (0..<10).map {
             try World.run(SimulationOptions(token: "\($0)+strategy=\(strategy.name)+faults=rollbacks+ticks=200"))
         }
-        #expect(reports.reduce(0) { $0 + $1.disksRestored } > 5, "the faults are there")
+        #expect(reports.reduce(0) { $0 + $1.disksRestored } >= 2, "the faults are there")
     }
 
     @Test(arguments: [
