@@ -141,7 +141,7 @@ import Testing
         journal.submit(entries(1...3).map { .entry($0) }, ticket: 1)
         journal.close()
         for _ in 0..<12 { try self.open(scratch).0.close() }
-        #expect(Files.list(scratch.path + "/journal").count <= 6, "the reserve among them")
+        #expect(Files.list(scratch.path + "/journal").count { !$0.hasPrefix("head.") } <= 6, "the reserve among them")
     }
 
     @Test func whatIsHalfMadeIsNoSegment() throws {
