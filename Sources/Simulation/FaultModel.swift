@@ -242,6 +242,13 @@ package struct FaultModel: Sendable, Equatable {
         return model
     }
 
+    /// The usual faults, ten a second.
+    static var frequent: FaultModel {
+        var model = FaultModel()
+        model.meanInterval = .milliseconds(100)
+        return model
+    }
+
     /// `disks` without old copies.
     static var wipes: FaultModel {
         var model = FaultModel.disks

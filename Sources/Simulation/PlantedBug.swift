@@ -191,6 +191,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .losesHardState: .elections
         case .emptyDiskVotes: .wipes
         case .namesOneCopy: .disks
+        case .forgetsAdmissions: .frequent
         case .takesTheLeadersWord: .states
         case .cutsAtBadChecksum, .needsBothCopies, .blindScrubber: .rot
         case .deniesHoles: .anyFile
