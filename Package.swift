@@ -86,15 +86,28 @@ let package = Package(
                 "Formats", "Journal", "Listening", "Replication", "CKintsugi", "Digests", logging,
             ] + nio),
         layer(
+            "Node",
+            [
+                "ByteText", "CKintsugi", "Catalog", "Formats", "Journal", "Listening", "NodeCore", "Replication", "TLS",
+                "Transport", logging,
+            ] + nio),
+
+        // Services, which plug into the node.
+        layer(
             "RedisServer",
-            ["Cache", "CKintsugi", "Listening", "Replication", "TLS", logging] + nio + collections),
+            [
+                "Cache", "CKintsugi", "Formats", "Journal", "Listening", "Node", "NodeCore", "Replication", "TLS",
+                logging,
+            ]
+                + nio + collections),
         layer(
             "Chunks",
             ["Files", "Journal", "Formats", "Listening", "Replication", "CKintsugi", "Digests", logging] + nio),
         layer(
             "S3Server",
             [
-                "ByteText", "Chunks", "Files", "Digests", "Formats", "Listening", "Replication", "TLS", logging,
+                "ByteText", "Chunks", "Files", "Digests", "Formats", "Journal", "Listening", "Node", "Replication",
+                "TLS", logging,
                 .product(name: "NIOHTTP1", package: "swift-nio"),
             ] + nio),
         .systemLibrary(name: "CSQLite", providers: [.apt(["libsqlite3-dev"])]),
@@ -103,16 +116,10 @@ let package = Package(
             "PostgresServer",
             [
                 "CKintsugi", "CPCRE", "CUTF8Proc", "Database", "Journal", "Pages", "PostgresLanguage", "Replication",
-                "Digests", "SQLText", "TLS", logging,
+                "Digests", "Formats", "Node", "SQLText", "TLS", logging,
             ] + nio),
-        layer(
-            "Node",
-            [
-                "NodeCore", "Formats", "Replication", "Cache", "Catalog", "Files", "Chunks", "Journal", "Transport",
-                "Listening", "RedisServer", "S3Server", "TLS",
-                "Pages", "PostgresServer", "ByteText", "CKintsugi", logging,
-            ]
-                + nio + collections),
+
+        // The command line and the library.
         layer("LocalCluster", ["ByteText", "CKintsugi", "Digests", "TLS"]),
         .target(name: "CFuse"),
         layer("Mount", ["Files", "Replication", "CFuse", "Digests", "Journal", "LocalCluster"]),
@@ -121,7 +128,7 @@ let package = Package(
             "KintsugiCommand",
             [
                 "Node", "LocalCluster", "Mount", "Cache", "Database", "Bench", "Simulation", "Journal", "Formats",
-                "Catalog",
+                "Catalog", "PostgresServer", "RedisServer", "S3Server",
                 "Replication", "Listening", "TLS",
                 "ByteText", "CKintsugi", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),

@@ -4,7 +4,6 @@ import Catalog
 import Formats
 import Glibc
 import LocalCluster
-import Node
 import Replication
 
 struct ClusterCommand: ParsableCommand {
@@ -175,7 +174,8 @@ func started(
 ) throws(CommandFailure) -> LocalCluster {
     do {
         return try LocalCluster.start(
-            directory: directory, count: nodes, basePort: basePort, protocols: Server.protocols, program: program(),
+            directory: directory, count: nodes, basePort: basePort, protocols: ServeCommand.protocols,
+            program: program(),
             options: [],
             makeSeed: { peers in
                 do { return try InitCommand.seed(for: peers, strategy: strategy).text } catch {

@@ -8,7 +8,10 @@ import Journal
 import Listening
 import LocalCluster
 import Node
+import PostgresServer
+import RedisServer
 import Replication
+import S3Server
 import TLS
 
 struct ServeCommand: AsyncParsableCommand {
@@ -48,15 +51,21 @@ struct ServeCommand: AsyncParsableCommand {
         do {
             try await server.run { [settings] ready in
                 if let directory = settings.text(.dir) { KeptSettings.write(settings, to: directory) }
-                let others = ready.servers.map { " \($0.name)=\($0.host):\($0.port)" }.joined()
-                print(
-                    "ready node=\(ready.node) redis=\(ready.redisHost):\(ready.redisPort) peer=\(ready.peerHost):\(ready.peerPort)\(others)"
-                )
+                print(Self.readyLine(ready))
                 fflush(nil)
             }
         } catch let error as ServerError {
             throw CommandFailure(code: error.code, message: error.message)
         }
+    }
+
+    /// The protocols besides Redis's. Each has a setting `NAME.listen`, and a place in a local cluster's block of ports.
+    static let protocols = ["postgres", "s3"]
+
+    private static func readyLine(_ ready: ReadyAddresses) -> String {
+        var addresses = ready.ports.map { "\($0.name)=\($0.host):\($0.port)" }
+        addresses.insert("peer=\(ready.peerHost):\(ready.peerPort)", at: 1)
+        return "ready node=\(ready.node) \(addresses.joined(separator: " "))"
     }
 
     /// Each client is a descriptor. Where they are short nothing else can be opened either.
@@ -135,19 +144,21 @@ struct ServeCommand: AsyncParsableCommand {
             settings.text(.redisAdvertise).flatMap(HostPort.init)
             ?? HostPort("[\(isAnywhere ? kept?.host ?? redis.host : redis.host)]:\(redis.port)")!
         let maxMemory = settings.bytes(.maxMemory) ?? Self.halfOfMemory()
-        var configuration = ServerConfiguration(
-            node: node, directory: directory, seed: seed, redisHost: redis.host, redisPort: redis.port,
-            redisAdvertised: (advertised.host, advertised.port),
-            peerHost: peer.host, peerPort: peer.port,
-            listeners: [
-                "postgres": listener(.postgresListen, 200), "s3": listener(.s3Listen, 300),
+        let services: [any Service] = [
+            RedisService(address: (redis.host, redis.port), maxClients: Self.clients(settings.number(.maxClients))),
+            PostgresService(address: listener(.postgresListen, 200)),
+            FilesService(
+                s3: listener(.s3Listen, 300),
                 // Always the same port, for whoever has a firewall to open.
-                "files": settings.text(.filesListen).flatMap(HostPort.init).map { ($0.host, $0.port) }
+                chunks: settings.text(.filesListen).flatMap(HostPort.init).map { ($0.host, $0.port) }
                     ?? (peer.host, LocalNode.contentsPort(beside: peer.port)),
-            ],
-            password: password,
-            maxMemory: maxMemory, memoryCeiling: Self.memoryCeiling(maxMemory),
-            maxClients: Self.clients(settings.number(.maxClients)),
+                domain: settings.text(.s3Domain).flatMap { $0 == "none" ? nil : $0 },
+                memory: settings.bytes(.filesMemory)),
+        ]
+        var configuration = ServerConfiguration(
+            node: node, directory: directory, seed: seed, redisAdvertised: (advertised.host, advertised.port),
+            peerHost: peer.host, peerPort: peer.port, services: services, password: password, maxMemory: maxMemory,
+            memoryCeiling: Self.memoryCeiling(maxMemory),
             requestTimeoutMilliseconds: settings.milliseconds(.requestTimeout),
             segmentBytes: settings.bytes(.segmentBytes)!, checkpointBytes: settings.bytes(.checkpointBytes)!,
             checkpointSeconds: settings.number(.checkpointSeconds),
@@ -157,11 +168,9 @@ struct ServeCommand: AsyncParsableCommand {
             scrubIntervalMilliseconds: settings.milliseconds(.scrubInterval), logLevel: settings.text(.logLevel)!,
             logFormat: settings.text(.logFormat)!,
             version: "\(KintsugiCommand.configuration.version) (\(BuildIdentity.commit))")
-        if let filesMemory = settings.bytes(.filesMemory) { configuration.filesMemory = filesMemory }
         configuration.tls = try Self.tls(settings)
         configuration.peerEncryption = PeerEncryption(rawValue: settings.text(.peerEncryption)!)!
         configuration.peerAdvertised = moved
-        configuration.s3Domain = settings.text(.s3Domain).flatMap { $0 == "none" ? nil : $0 }
         configuration.peersElsewhere = settings.text(.peerFind).flatMap(Setting.nodes) ?? [:]
         return configuration
     }

@@ -35,9 +35,7 @@ public final class KintsugiNode: Sendable {
     public init(
         number: Int, directory: String, seedFile: String?, makeMachine: @escaping @Sendable () -> any StateMachine
     ) async throws {
-        var configuration = try Self.configuration(number, directory, seedFile)
-        configuration.makeMachine = makeMachine
-        let server = Server(configuration)
+        let server = Server(try Self.configuration(number, directory, seedFile, OwnService(makeMachine: makeMachine)))
         self.server = server
         let (events, serves) = AsyncThrowingStream.makeStream(of: Void.self)
         self.running = Task {
@@ -53,7 +51,7 @@ public final class KintsugiNode: Sendable {
     }
 
     private static func configuration(
-        _ number: Int, _ directory: String, _ seedFile: String?
+        _ number: Int, _ directory: String, _ seedFile: String?, _ service: OwnService
     ) throws -> ServerConfiguration {
         let seed = try seedFile.map {
             try ClusterSeed(text: String(fileContents: Array(Data(contentsOf: URL(filePath: $0)))))
@@ -64,9 +62,10 @@ public final class KintsugiNode: Sendable {
                 code: 78, message: "The seed has no node \(number), or there is none for a new directory.")
         }
         return ServerConfiguration(
-            node: UInt32(number), directory: directory, seed: seed, redisHost: "127.0.0.1", redisPort: 0,
-            redisAdvertised: ("127.0.0.1", 0), peerHost: own.host, peerPort: own.port, password: nil,
-            maxMemory: .max / 2, memoryCeiling: .max / 2, maxClients: 0,
+            node: UInt32(number), directory: directory, seed: seed,
+            redisAdvertised: ("127.0.0.1", 0), peerHost: own.host, peerPort: own.port, services: [service],
+            password: nil,
+            maxMemory: .max / 2, memoryCeiling: .max / 2,
             requestTimeoutMilliseconds: 5000, segmentBytes: 16 << 20, checkpointBytes: 64 << 20, checkpointSeconds: 60,
             heartbeatMilliseconds: 25, sickAfterMilliseconds: 4000, scrubIntervalMilliseconds: 7 * 86_400_000,
             logLevel: "warning", logFormat: "text", version: "library")
@@ -96,4 +95,14 @@ public final class KintsugiNode: Sendable {
         self.server.stop()
         try await self.running.value
     }
+}
+
+/// Puts the program's state machine into the space `default`, which the catalog lists as a cache. It has no ports: the program
+/// is its only client.
+private struct OwnService: Service {
+    let kind = SpaceKind.cache
+    let ports: [ServicePort] = []
+    let makeMachine: @Sendable () -> any StateMachine
+
+    func open(_ context: ServiceContext) -> OpenService { OpenService(makeMachine: { _ in self.makeMachine() }) }
 }

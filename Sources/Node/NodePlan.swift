@@ -1,6 +1,5 @@
 import Catalog
 import NodeCore
-import RedisServer
 import Replication
 
 /// What a change of the nodes comes to.

@@ -1,9 +1,7 @@
-import Cache
 import Catalog
 import Formats
 import Journal
 import NodeCore
-import RedisServer
 import Replication
 import TLS
 import Transport
@@ -11,22 +9,25 @@ import Transport
 /// `KINTSUGI …`: what the command line asks of a node. Replies are JSON in a bulk string; docs and forms are the command
 /// line's.
 extension Runtime {
-    func administer(_ words: [String], into reply: inout ReplyBuffer) {
+    func administer(_ words: [String], _ caller: @escaping AdminCompletion) {
+        self.begin()
+        self.scheduleTurn()
+        let rest = Array(words.dropFirst())
         switch words.first?.uppercased() {
-        case "STATUS" where words.count == 1:
-            reply.bulk(self.statusJSON())
-        case "INCIDENTS" where words.count == 1:
-            reply.bulk(self.core.incidentsJSON(withOwn: true))
+        case "SPACE": self.administerSpaces(rest, from: caller)
+        case "QUARANTINE": self.administerQuarantine(rest, from: caller)
+        case "NODE": self.administerNodes(rest, from: caller)
+        case "FILES": self.administerFiles(rest, from: caller)
+        case "STATUS" where words.count == 1: caller(.success(self.statusJSON()))
+        case "INCIDENTS" where words.count == 1: caller(.success(self.core.incidentsJSON(withOwn: true)))
         case "SCRUB" where words.count == 1 || (words.count == 2 && words[1].uppercased() == "NOW"):
-            reply.bulk(self.scrubJSON(begins: words.count == 2))
-        case "RESUME" where words.count == 1:
-            self.resume(into: &reply)
-        case "TRANSFER" where words.count == 2 || words.count == 3:
-            self.transfer(words, into: &reply)
+            caller(.success(self.scrubJSON(begins: words.count == 2)))
+        case "RESUME" where words.count == 1: caller(self.resume())
+        case "TRANSFER" where words.count == 2 || words.count == 3: caller(self.transfer(words))
         default:
-            reply.error(
-                "ERR usage: KINTSUGI STATUS | INCIDENTS | FILES … | NODE … | QUARANTINE … | RESUME | SCRUB [NOW] | SPACE … | TRANSFER group [node]"
-            )
+            let usage =
+                "usage: KINTSUGI STATUS | INCIDENTS | FILES … | NODE … | QUARANTINE … | RESUME | SCRUB [NOW] | SPACE … | TRANSFER group [node]"
+            caller(.failure(AdminError(.refused, usage)))
         }
     }
 
@@ -44,7 +45,9 @@ extension Runtime {
         }
         let disk = (self.core.contentsProgress.isDiskFull ? .full : self.core.disk.fault)?.text ?? "well"
         let unserved = self.hasServed ? self.core.unservedSpaces : self.core.spaces
-        let listeners = self.serverPorts.map { "\"\($0.name)\":\"\($0.host):\($0.port)\"" }
+        let listeners = self.ports.filter { $0.audience != .clientsAndOperators }.map {
+            "\"\($0.name)\":\"\($0.host):\($0.port)\""
+        }
         let certificate = self.configuration.tls?.expiry.map { expiry in
             "{\"expires\":\"\(expiry.text)\",\"is_due\":\(expiry.isDue(at: Int(Clock.wall.nanoseconds / 1_000_000_000)))}"
         }
@@ -73,26 +76,27 @@ extension Runtime {
                     : self.hasServed && self.core.isReadyForOthers ? "up" : "starting"
     }
 
-    private func transfer(_ words: [String], into reply: inout ReplyBuffer) {
+    private func transfer(_ words: [String]) -> Result<[UInt8], AdminError> {
         let groups = [.system] + self.core.spaces.map(\.group.id)
         guard let group = groups.first(where: { self.name(of: $0) == words[1] }) else {
-            return reply.error("ERR no group is called '\(words[1])'")
+            return .failure(AdminError(.refused, "no group is called '\(words[1])'"))
         }
         var to: NodeID?
         if words.count == 3 {
             guard let number = UInt32(words[2]), self.nodes.nodes.contains(where: { $0.node.rawValue == number }) else {
-                return reply.error("ERR no node has the number '\(words[2])'")
+                return .failure(AdminError(.refused, "no node has the number '\(words[2])'"))
             }
             to = NodeID(number)
             guard self.core.spaces.first(where: { $0.group.id == group })?.placement?.wants(NodeID(number)) ?? true
             else {
-                return reply.error("ERR node \(number) keeps no copy of '\(words[1])'")
+                return .failure(AdminError(.refused, "node \(number) keeps no copy of '\(words[1])'"))
             }
         }
         guard let from = self.core.transfer(group, to: to) else {
-            return reply.error("NOQUORUM nobody is known to lead the group '\(words[1])'")
+            return .failure(AdminError(.noQuorum, "nobody is known to lead the group '\(words[1])'"))
         }
-        reply.bulk(Array("{\"group\":\"\(words[1])\",\"from\":\(from),\"to\":\(to.map { "\($0)" } ?? "null")}".utf8))
+        return .success(
+            Array("{\"group\":\"\(words[1])\",\"from\":\(from),\"to\":\(to.map { "\($0)" } ?? "null")}".utf8))
     }
 }
 

@@ -1,12 +1,10 @@
 import CKintsugi
 import Catalog
-import Chunks
 import Formats
 import Journal
 import Logging
 import NIOCore
 import NodeCore
-import RedisServer
 import Replication
 import Transport
 
@@ -27,14 +25,9 @@ extension Runtime {
             && self.core.effects.messages.allSatisfy(\.message.hasNoEntries)
         if !repliesGoFirst { self.sendMessages() }
         if !self.core.effects.replies.isEmpty {
-            self.core.effects.replyBytes.withUnsafeBytes { bytes in
-                for reply in self.core.effects.replies {
-                    self.deliver(
-                        UnsafeRawBufferPointer(rebasing: bytes[reply.offset..<reply.offset + reply.count]), reply)
-                }
-            }
+            self.core.effects.replyBytes.withUnsafeBytes { self.deliver(self.core.effects.replies, in: $0) }
         }
-        self.redis.flush()
+        self.clients?.flush()
         if repliesGoFirst { self.sendMessages() }
         for action in self.core.effects.snapshots { self.perform(action) }
         if let (bytes, version) = self.core.effects.peerRuns { self.runs.replace(with: bytes, version: version) }
@@ -113,8 +106,7 @@ extension Runtime {
         case .snapshotInstalled(let group, let index):
             self.logger.notice("snapshot installed", metadata: ["group": "\(group)", "index": "\(index)"])
         case .stateReplaced(let group, let hasSkipped):
-            self.measure(group)
-            self.redis.stateReplaced(in: group, hasSkipped: hasSkipped)
+            self.tellServices(.stateReplaced(group, hasSkipped: hasSkipped))
         case .outageChanged: self.followOutage()
         case .rollbackWaits:
             self.logger.error(
@@ -289,9 +281,10 @@ extension Runtime {
                 "a snapshot counts though no majority has said that it has the same",
                 metadata: ["group": "\(group)", "index": "\(index)"])
         case .catalogChanged: for server in self.servers { server.spacesChanged() }
-        case .contentsDue: self.chunks.spacesChanged()
+        case .contentsDue: self.contents?.spacesChanged()
         case .groupOpened(let group):
-            self.measure(group)
+            self.requireServices()
+            self.tellServices(.spaceOpened(group))
             self.logger.notice(
                 "a space is there", metadata: ["space": "\(self.name(of: group))", "group": "\(group)"])
         case .copyDeleted(let group):
@@ -299,7 +292,7 @@ extension Runtime {
                 "other nodes keep a space now: its copy here is deleted", metadata: ["space": "\(self.name(of: group))"]
             )
         case .groupClosed(let group):
-            self.redis.spaceDropped(group)
+            self.tellServices(.spaceDropped(group))
             self.logger.notice("a space is dropped", metadata: ["group": "\(group)"])
         case .stateTooLarge(let group, let bytes):
             self.end(

@@ -1,9 +1,7 @@
 import Catalog
-import Chunks
 import Formats
 import NIOCore
 import NodeCore
-import RedisServer
 import Replication
 
 /// `KINTSUGI NODE …`: nodes are listed, added, taken out and put aside. What is wanted stands in the catalog; it goes on by
@@ -13,8 +11,8 @@ extension Runtime {
         "usage: KINTSUGI NODE LIST | ADD n=host:port [SPARE] | REMOVE n | REPLACE n WITH m | DRAIN n | RESUME n; the last four with [FORCE] [DRY-RUN]"
 
     /// `words` without NODE.
-    func administerNodes(_ words: [String], from connection: ConnectionID) {
-        func reply(_ outcome: Result<[UInt8], SpaceRefusal>) { self.deliver(outcome, to: connection) }
+    func administerNodes(_ words: [String], from caller: @escaping AdminCompletion) {
+        func reply(_ outcome: Result<[UInt8], SpaceRefusal>) { self.deliver(outcome, to: caller) }
         var words = words
         var options: Set<String> = []
         while words.count > 1, let last = words.last?.uppercased(), ["FORCE", "DRY-RUN", "SPARE"].contains(last) {
@@ -144,9 +142,10 @@ extension Runtime {
     }
 
     private func countLostFiles(_ answer: @escaping (Int?) -> Void) {
+        guard let contents = self.contents else { return answer(0) }
         let loop = self.loop
         let bound = NIOLoopBound(answer, eventLoop: loop)
-        self.chunks.countLost { lost in loop.execute { bound.value(lost) } }
+        contents.countLost { lost in loop.execute { bound.value(lost) } }
     }
 
     /// Answers with why it was not done; nil: it was.

@@ -1,8 +1,6 @@
-import Cache
 import Catalog
 import Logging
 import NodeCore
-import RedisServer
 import Replication
 
 /// What a node tells clients and operators when it cannot serve: it is cut off, or its disk went back.
@@ -10,7 +8,7 @@ extension Runtime {
     func followOutage() {
         // A node that is starting answers `LOADING`, and its like.
         let outage = self.hasServed ? self.core.outage : Outage()
-        guard outage != self.redis.outage else { return }
+        guard outage != self.outage else { return }
         if outage == Outage() {
             self.logger.notice("this node serves its clients again")
         } else {
@@ -20,7 +18,7 @@ extension Runtime {
                     : "this node cannot reach a leader that other nodes reach: it turns those clients away",
                 metadata: ["spaces": "\(outage.spaces.count { $0 != .system })"])
         }
-        self.redis.outage = outage
+        self.outage = outage
         for server in self.servers { server.outageChanged(outage) }
     }
 
@@ -39,13 +37,14 @@ extension Runtime {
     }
 
     /// `KINTSUGI RESUME`.
-    func resume(into reply: inout ReplyBuffer) {
-        guard let status = self.core.rollbackStatus else { return reply.bulk(Array("{\"resumes\":false}".utf8)) }
+    func resume() -> Result<[UInt8], AdminError> {
+        guard let status = self.core.rollbackStatus else { return .success(Array("{\"resumes\":false}".utf8)) }
         guard status.mayContinue else {
-            return reply.error("ERR the nodes that are present are no majority: \(self.rollbackAdvice ?? "")")
+            return .failure(
+                AdminError(.refused, "the nodes that are present are no majority: \(self.rollbackAdvice ?? "")"))
         }
         self.core.acceptLoss()
         let absent = status.absent.map { "\($0)" }.joined(separator: ",")
-        reply.bulk(Array("{\"resumes\":true,\"aside\":[\(absent)]}".utf8))
+        return .success(Array("{\"resumes\":true,\"aside\":[\(absent)]}".utf8))
     }
 }

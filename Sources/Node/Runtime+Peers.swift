@@ -57,6 +57,10 @@ extension Runtime: PeerTransportDelegate {
 
     func found(_ node: NodeID, at address: SocketAddress) { self.heartbeats.reach(node, at: address) }
 
+    func redisAddress(of node: NodeID) -> (host: String, port: Int)? {
+        node.rawValue == self.configuration.node ? self.configuration.redisAdvertised : self.redisAddresses[node]
+    }
+
     /// The file of the peers' runs was replaced, or could not be.
     func peerRunsWritten(_ version: UInt64, _ error: FileError?) {
         self.begin()

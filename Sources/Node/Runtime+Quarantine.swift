@@ -1,11 +1,8 @@
-import Cache
 import Catalog
 import Formats
 import Journal
 import NIOCore
 import NodeCore
-import PostgresServer
-import RedisServer
 import Replication
 
 /// `KINTSUGI QUARANTINE …`: writes that a change of primary cut off. The catalog lists them; what they were, only nodes that keep
@@ -15,10 +12,10 @@ extension Runtime {
         "usage: KINTSUGI QUARANTINE LIST | SHOW id | REPLAY id [DRY-RUN] | DROP id, with an id as in q-12"
 
     /// `words` without QUARANTINE. An error that begins with `ELSEWHERE` names who has the file.
-    func administerQuarantine(_ words: [String], from connection: ConnectionID) {
-        func refuse(_ text: String) { self.deliver(.failure(SpaceRefusal(.refused, text)), to: connection) }
+    func administerQuarantine(_ words: [String], from caller: @escaping AdminCompletion) {
+        func refuse(_ text: String) { self.deliver(.failure(SpaceRefusal(.refused, text)), to: caller) }
         let action = words.first?.uppercased()
-        if action == "LIST", words.count == 1 { return self.deliver(.success(self.core.tailsJSON()), to: connection) }
+        if action == "LIST", words.count == 1 { return self.deliver(.success(self.core.tailsJSON()), to: caller) }
         let isDry = words.count == 3 && words[2].uppercased() == "DRY-RUN" && action == "REPLAY"
         guard words.count == 2 || isDry, words[1].hasPrefix("q-"), let number = UInt64(words[1].dropFirst(2)) else {
             return refuse(Self.usage)
@@ -26,35 +23,35 @@ extension Runtime {
         guard let item = self.core.tail(number) else {
             return refuse("there is no \(words[1]): `kintsugi quarantine list` shows what there is")
         }
-        let isDatabase = self.core.spaces.contains { $0.group.id == item.group && $0.kind == .database }
+        // A dropped space is no longer in the catalog, and its writes are taken for a cache's.
+        let kind = self.core.spaces.first { $0.group.id == item.group }?.kind ?? .cache
+        guard let service = self.service(for: kind) else { return refuse("this node does not serve that space") }
         switch action {
         case "DROP":
             self.change(.dropped(number)) { refusal in
                 self.deliver(
                     refusal.map { .failure($0) } ?? .success(Array("{\"dropped\":\"\(words[1])\"}".utf8)),
-                    to: connection)
+                    to: caller)
             }
         case "SHOW":
-            self.readTail(item, for: connection) { entries in
+            self.readTail(item, for: caller) { entries in
                 let writes = self.core.lostWrites(of: item, in: entries)
-                self.deliver(.success(Self.json(words[1], writes, isDatabase: isDatabase)), to: connection)
+                self.deliver(.success(Self.json(words[1], writes, by: service)), to: caller)
             }
         case "REPLAY":
             if item.isReplayed, !isDry { return refuse("the writes of \(words[1]) were replayed already") }
-            self.readTail(item, for: connection) { entries in
+            self.readTail(item, for: caller) { entries in
                 let commands = self.core.lostWrites(of: item, in: entries).map(\.command.bytes)
-                guard isDatabase else {
-                    let replay = Replay(commands, after: item.after, maxBytes: self.core.configuration.maxCommandBytes)
-                    return self.replay(replay, item, isDry: isDry, connection)
-                }
                 // Numbers of items come again in a cluster that imports the database.
                 let batch = "\(words[1]) of \(timestamp(entries.first?.time ?? WallTime(nanoseconds: 0)))"
-                let server = self.servers.lazy.compactMap { $0 as? PostgresSpaces }.first!
-                server.replay(commands, as: batch, in: self.name(of: item.group), isDry: isDry) { result in
+                let writes = QuarantinedWrites(
+                    commands: commands, group: item.group, space: self.name(of: item.group), after: item.after,
+                    batch: batch, isDryRun: isDry)
+                service.replay(writes) { result in
                     switch result {
-                    case .success(let (done, left)):
-                        self.endReplay(item, done: done, left: left, isDry: isDry, connection)
-                    case .failure(let refusal): self.deliver(.failure(refusal), to: connection)
+                    case .success(let count):
+                        self.endReplay(item, done: count.replayed, left: count.leftAlone, isDry: isDry, caller)
+                    case .failure(let refusal): self.deliver(.failure(refusal), to: caller)
                     }
                 }
             }
@@ -64,16 +61,16 @@ extension Runtime {
 
     /// The entries of all of the item's files. They are stretches of one primary's log, and the longest has the most.
     private func readTail(
-        _ item: TailLedger.Item, for connection: ConnectionID, _ body: @escaping ([Quarantine.Record]) -> Void
+        _ item: TailLedger.Item, for caller: @escaping AdminCompletion, _ body: @escaping ([Quarantine.Record]) -> Void
     ) {
         let kept = self.core.keptTails
         let names = Set(item.files.map(\.name)).filter(kept.contains).sorted()
         let lacking = self.core.lackingTails.filter(item.files.contains)
         // A node that answers has a file that this one is still fetching.
         guard !names.isEmpty, !lacking.contains(where: { self.core.isUp($0.node) }) else {
-            return self.referElsewhere(item, connection)
+            return self.referElsewhere(item, caller)
         }
-        let bound = NIOLoopBound((runtime: self, body: body), eventLoop: self.loop)
+        let bound = NIOLoopBound((runtime: self, body: body, caller: caller), eventLoop: self.loop)
         let (loop, store) = (self.loop, self.snapshots)
         store.perform {
             let files = names.map { name in (name, Result { try Quarantine.decode(store.readTail(name)).entries }) }
@@ -84,7 +81,7 @@ extension Runtime {
                     do { entries += try file.get() } catch {
                         runtime.begin()
                         runtime.core.rotten(.tail(name: name, reason: "\(error)"), window: 0)
-                        return runtime.referElsewhere(item, connection)
+                        return runtime.referElsewhere(item, bound.value.caller)
                     }
                 }
                 bound.value.body(entries.sorted { ($0.term, $0.index) < ($1.term, $1.index) })
@@ -92,29 +89,22 @@ extension Runtime {
         }
     }
 
-    private func referElsewhere(_ item: TailLedger.Item, _ connection: ConnectionID) {
+    private func referElsewhere(_ item: TailLedger.Item, _ caller: @escaping AdminCompletion) {
         let nodes = item.holders.filter { $0.rawValue != self.configuration.node }.map { "\($0)" }
-        var reply = ReplyBuffer()
-        reply.error(
+        let message =
             !nodes.isEmpty
-                ? "ELSEWHERE node \(nodes.joined(separator: ", ")) keeps these writes, and does not answer"
-                : item.files.isEmpty
-                    ? "ELSEWHERE no node has come back with these writes"
-                    : "ELSEWHERE every copy of these writes is missing or corrupt")
-        reply.bytes.withUnsafeBytes { self.redis.deliver($0, to: connection) }
-        self.scheduleTurn()
+            ? "node \(nodes.joined(separator: ", ")) keeps these writes, and does not answer"
+            : item.files.isEmpty
+                ? "no node has come back with these writes" : "every copy of these writes is missing or corrupt"
+        caller(.failure(AdminError(.elsewhere, message)))
     }
 
     /// A write is a command with its words, or a transaction with its statements.
     private static func json(
-        _ id: String, _ lost: [(entry: Quarantine.Record, command: CommandList.Command)], isDatabase: Bool
+        _ id: String, _ lost: [(entry: Quarantine.Record, command: CommandList.Command)], by service: any RunningService
     ) -> [UInt8] {
         let rows = lost.flatMap { entry, command in
-            let writes =
-                isDatabase
-                ? PostgresSpaces.transactions(in: command.bytes)
-                : [command.bytes.withUnsafeBytes { Replay.words(of: $0) }]
-            return writes.map { words in
+            service.describe(command.bytes).map { words in
                 """
                 {"at":"\(timestamp(entry.time))","node":\(command.origin),"command":[\(words.map(Self.quoted).joined(separator: ","))]}
                 """
@@ -136,36 +126,13 @@ extension Runtime {
         return out + "\""
     }
 
-    /// One part after the other, so that a space under load is not flooded.
-    private func replay(_ replay: Replay, _ item: TailLedger.Item, isDry: Bool, _ connection: ConnectionID) {
-        var (done, left) = (0, replay.leftAlone)
-        func next(_ at: Int) {
-            guard at < replay.parts.count else {
-                return self.endReplay(item, done: done, left: left, isDry: isDry, connection)
-            }
-            let part = replay.parts[at]
-            self.write(isDry ? part.trial : part.transaction, to: item.group) { answer in
-                guard case .reply(let bytes) = answer else {
-                    return self.deliver(
-                        .failure(
-                            SpaceRefusal(
-                                .notInTime,
-                                "\(done) writes are replayed, and the space does not answer: replay it again, none is done twice"
-                            )),
-                        to: connection)
-                }
-                if Replay.tookEffect(bytes) { done += part.commands } else { left += part.commands }
-                next(at + 1)
-            }
-        }
-        next(0)
-    }
-
-    private func endReplay(_ item: TailLedger.Item, done: Int, left: Int, isDry: Bool, _ connection: ConnectionID) {
+    private func endReplay(
+        _ item: TailLedger.Item, done: Int, left: Int, isDry: Bool, _ caller: @escaping AdminCompletion
+    ) {
         let reply = Array("{\"replayed\":\(done),\"left_alone\":\(left)}".utf8)
-        if isDry { return self.deliver(.success(reply), to: connection) }
+        if isDry { return self.deliver(.success(reply), to: caller) }
         self.change(.replayed(item.number)) { refusal in
-            self.deliver(refusal.map { .failure($0) } ?? .success(reply), to: connection)
+            self.deliver(refusal.map { .failure($0) } ?? .success(reply), to: caller)
         }
     }
 

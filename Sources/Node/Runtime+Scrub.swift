@@ -1,5 +1,4 @@
 import Catalog
-import Chunks
 import Formats
 import Glibc
 import Journal
@@ -17,9 +16,9 @@ extension Runtime {
         self.scheduleTurn()
     }
 
-    func contents(_ rot: ChunkRot) {
+    func found(_ damage: ContentDamage) {
         self.begin()
-        switch rot {
+        switch damage {
         case .found: self.core.contentsRotten()
         case .repaired(let copies, let bytes, let what):
             self.core.contentsRepaired(copies: copies, bytes: bytes, what: what)

@@ -1,11 +1,8 @@
-import Cache
 import Catalog
 import Formats
 import NIOCore
 import NodeCore
-import RedisServer
 import Replication
-import S3Server
 
 /// How this node's own servers reach the groups. Each question is a client of its own to the core, so that none waits for
 /// another.
@@ -46,8 +43,6 @@ extension Runtime: SpaceGateway {
 }
 
 extension Runtime: SpaceDirectory {
-    func space(numbered number: UInt32) -> GroupID? { self.core.spaces.first { $0.number == number }?.group.id }
-
     func group(of name: String, _ kind: SpaceKind) -> GroupID? {
         self.core.spaces.first { $0.name == name && $0.kind == kind }?.group.id
     }
@@ -89,7 +84,7 @@ extension Runtime: SpaceDirectory {
     func create(
         _ wish: SpaceTable.Wish, since: NIODeadline = .now(), _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void
     ) {
-        guard Self.servedKinds.contains(wish.kind) else {
+        guard self.serves(wish.kind) else {
             return answer(.failure(SpaceRefusal(.refused, "this version has no spaces of kind \(wish.kind) yet")))
         }
         // In a cluster's first moments. Made now, the space would be on every node for good.
@@ -181,8 +176,8 @@ extension Runtime {
 
     /// `words` without SPACE. Errors begin with `ERR` where the cluster refuses, with `TIMEOUT` where it is not done in time
     /// and may go on by itself.
-    func administerSpaces(_ words: [String], from connection: ConnectionID) {
-        func reply(_ outcome: Result<[UInt8], SpaceRefusal>) { self.deliver(outcome, to: connection) }
+    func administerSpaces(_ words: [String], from caller: @escaping AdminCompletion) {
+        func reply(_ outcome: Result<[UInt8], SpaceRefusal>) { self.deliver(outcome, to: caller) }
         switch (words.first?.uppercased(), words.count) {
         case ("LIST", 1):
             // With all that any node has said to be done. Without a majority as far as this one knows, if it has ever known all.
@@ -279,21 +274,16 @@ extension Runtime {
         }
     }
 
-    func deliver(_ outcome: Result<[UInt8], SpaceRefusal>, to connection: ConnectionID) {
-        var buffer = ReplyBuffer()
-        switch outcome {
-        case .success(let json): buffer.bulk(json)
-        case .failure(let refusal):
-            buffer.error("\(refusal.kind == .refused ? "ERR" : "TIMEOUT") \(refusal.description)")
-        }
-        buffer.bytes.withUnsafeBytes { self.redis.deliver($0, to: connection) }
-        self.scheduleTurn()
+    func deliver(_ outcome: Result<[UInt8], SpaceRefusal>, to caller: AdminCompletion) {
+        caller(outcome.mapError { AdminError($0) })
     }
 
     /// `words` without FILES.
-    func administerFiles(_ words: [String], from connection: ConnectionID) {
-        let server = self.servers.lazy.compactMap { $0 as? S3Server }.first!
-        server.administer(words) { self.deliver($0, to: connection) }
+    func administerFiles(_ words: [String], from caller: @escaping AdminCompletion) {
+        guard let service = self.service(for: .files) else {
+            return caller(.failure(AdminError(.refused, "this node serves no files")))
+        }
+        service.administer(words) { self.deliver($0, to: caller) }
     }
 
     private func wish(_ words: ArraySlice<String>) -> SpaceTable.Wish? {

@@ -1,12 +1,9 @@
-import Cache
 import Catalog
 import Formats
-import Glibc
 import Journal
 import Logging
 import NIOCore
 import NodeCore
-import RedisServer
 import Replication
 import Transport
 
@@ -29,7 +26,6 @@ final class Runtime {
     let heartbeats: Heartbeats
     let logger: Logger
     let transport: PeerTransport
-    let redis: RedisServer
     let runs: PeerRunsFile
     let scrubber: Scrubber
     let directory: DataDirectory
@@ -48,12 +44,14 @@ final class Runtime {
     /// Questions of this node's own servers to the groups, and the number of the last one.
     var questions: [ClientID: (SpaceAnswer) -> Void] = [:]
     var lastQuestion: ClientID = 0
-    /// Spaces on their way to clients as files, each by a thread of its own.
-    var copies: [UInt64: JoinableThread] = [:]
-    var lastCopy: UInt64 = 0
-    /// Of other protocols, and where they listen.
-    let servers: [any SpaceServer]
-    var serverPorts: [(name: String, host: String, port: Int)] = []
+    var services: [(kind: SpaceKind, service: any RunningService)] = []
+    var servers: [any SpaceServer] = []
+    var clients: (any CoreLoopClients)?
+    let contents: (any ContentStore)?
+    /// Where the servers listen.
+    var ports: [ServicePort] = []
+    /// What the servers were last told.
+    var outage = Outage()
 
     private var isTurnScheduled = false
     private var isAnotherTurnScheduled = false
@@ -66,10 +64,6 @@ final class Runtime {
     var expectedTailsVersion: UInt64?
     /// Of the snapshot that was last sent: its bytes, and how far its group had come with the piece before.
     var sending: [GroupID: (size: UInt64, applied: LogIndex)] = [:]
-    /// Peers that do not answer.
-    var silentSince: [NodeID: Instant] = [:]
-    /// The nodes' runs, and the terms in which this node has looked since for listeners that are gone.
-    var listenersSeen: (runs: [UInt32: Run], terms: [GroupID: Term]) = ([:], [:])
     /// What the journal's disk last said, for the log.
     var diskText = ""
     private var tick: Scheduled<Void>?
@@ -100,14 +94,13 @@ final class Runtime {
         self.directory = parts.directory
         self.inbox = parts.inbox
         self.incidents = parts.incidents
+        self.contents = parts.contents
         self.isJournalDamaged = parts.isJournalDamaged
         self.unreadableTails = parts.unreadableTails
         var core = NodeConfiguration(
             cluster: parts.identity.cluster, me: parts.identity.member, history: parts.identity.history,
             founders: parts.nodes.peers.map(\.member), seed: UInt64.random(in: 0...UInt64.max),
-            makeMachine: Self.makeMachine(
-                HashKey(parts.identity.cluster), maxMemory: parts.configuration.maxMemory,
-                own: parts.configuration.makeMachine))
+            makeMachine: Self.machineMaker(parts.services))
         core.strategy = parts.nodes.strategy
         core.register = NodeRegister(parts.nodes)
         core.peerRuns = parts.peerRuns
@@ -131,42 +124,22 @@ final class Runtime {
         detector.sickAfter = .milliseconds(UInt64(parts.configuration.sickAfterMilliseconds))
         self.core = NodeCore(core, recovered: parts.groups, detector: FailureDetector(detector), now: Clock.now)
         self.transport = PeerTransport(loop: loop, local: parts.local, peers: parts.peers, logger: parts.logger)
-        var redis = RedisServerOptions(
-            host: parts.configuration.redisHost, port: parts.configuration.redisPort,
-            password: parts.configuration.password, maxClients: parts.configuration.maxClients,
-            maxMemory: parts.configuration.maxMemory, clientsLimit: parts.configuration.maxClientBytes)
-        redis.requestTimeout = .milliseconds(Int64(parts.configuration.requestTimeoutMilliseconds))
-        (redis.maxRequests, redis.maxRequestBytes) = (core.maxOutstandingCommands, core.maxOutstandingBytes)
-        redis.tls = parts.configuration.tls
-        redis.provingLoop = parts.serverLoop
-        self.redis = RedisServer(loop: loop, options: redis, logger: parts.logger)
-        self.servers = Self.makeServers(parts, loop: loop)
         self.transport.setDelegate(self)
-        self.redis.setBackend(self)
+        self.attach(parts.services)
     }
 
     // MARK: Lifecycle
 
-    /// Opens both ports: the peers' first, so that a dying process closes it among the first.
+    /// Opens the ports: the peers' first, so that a dying process closes it among the first.
     func listen() -> EventLoopFuture<Void> {
-        let configuration = self.configuration
+        let (host, port) = (self.configuration.peerHost, self.configuration.peerPort)
         let bound = NIOLoopBound(self, eventLoop: self.loop)
-        @Sendable func explained(_ what: String, _ host: String, _ port: Int, _ error: any Error) -> any Error {
-            ListenFailed(
-                what: what, host: host, port: port,
-                reason: (error as? IOError).map { String(cString: strerror($0.errnoCode)) } ?? "\(error)")
-        }
         return self.transport.listen()
-            .flatMapErrorThrowing { throw explained("peer", configuration.peerHost, configuration.peerPort, $0) }
+            .flatMapErrorThrowing { throw ListenFailed(what: "peer", host: host, port: port, $0) }
             .flatMap { port in
                 bound.value.peerPort = port
-                guard configuration.makeMachine == nil else { return bound.value.loop.makeSucceededFuture(0) }
-                return bound.value.redis.listen()
-                    .flatMapErrorThrowing {
-                        throw explained("redis", configuration.redisHost, configuration.redisPort, $0)
-                    }
+                return bound.value.startServers()
             }
-            .flatMap { _ in bound.value.listenForSpaces() }
     }
 
     func start() {
@@ -180,18 +153,18 @@ final class Runtime {
         for (node, address) in self.configuration.peersElsewhere { self.transport.mayBe(NodeID(node), at: address) }
         self.scheduleTick()
         self.scheduleTurn()
+        self.requireServices()
     }
 
     func close() {
-        for server in self.servers { server.stop() }
-        self.redis.stop()
+        self.detachServices()
         self.transport.stop()
     }
 
     var addresses: ReadyAddresses {
         ReadyAddresses(
-            node: self.configuration.node, redisHost: self.configuration.redisHost, redisPort: self.redis.port,
-            peerHost: self.configuration.peerHost, peerPort: self.peerPort, servers: self.serverPorts)
+            node: self.configuration.node, peerHost: self.configuration.peerHost, peerPort: self.peerPort,
+            ports: self.ports)
     }
 
     // MARK: Turns
@@ -240,8 +213,7 @@ final class Runtime {
         self.armDeadline()
         if !self.hasServed, self.core.mayServe {
             self.hasServed = true
-            for group in self.core.groupStatus { self.measure(group.id) }
-            self.redis.askPostponed()
+            self.tellServices(.beganServing)
             self.onReady?()
         }
         if self.core.isStopped { return self.end(.stopped) }
@@ -270,10 +242,10 @@ final class Runtime {
         if Clock.now - self.secondBegan >= .seconds(1) {
             self.secondBegan = Clock.now
             self.considerTrimming()
-            self.considerListeners()
+            self.tellServices(.second)
         }
         self.considerAddress()
-        self.redis.supervise()
+        self.tellServices(.tick)
         // Where turns outlast ticks one would be due after each, and the loop would never look at its sockets.
         if !self.isAnotherTurnScheduled { self.scheduleTurn() }
     }
@@ -318,7 +290,7 @@ final class Runtime {
     func stop() {
         self.begin()
         self.core.stop()
-        self.redis.endAfterReplies()
+        self.clients?.drain()
         self.scheduleTurn()
     }
 

@@ -6,14 +6,13 @@ extension Server {
     /// Why the node may not start: other machines would reach a port for clients, and no password is set.
     static func unprotectedListener(_ configuration: ServerConfiguration) -> ServerError? {
         guard configuration.password == nil else { return nil }
-        let hosts =
-            [("redis", configuration.redisHost)]
-            + Self.protocols.compactMap { name in configuration.listeners[name].map { (name, $0.host) } }
-        guard let (name, host) = hosts.first(where: { !Self.isLoopback($0.1) }) else { return nil }
+        guard let open = configuration.ports.first(where: { $0.audience != .peers && !Self.isLoopback($0.host) }) else {
+            return nil
+        }
         return ServerError(
             code: 78,
             message:
-                "\(name).listen is \(host), which others reach, and no password is set: set one with --password-file, or listen on 127.0.0.1."
+                "\(open.name).listen is \(open.host), which others reach, and no password is set: set one with --password-file, or listen on 127.0.0.1."
         )
     }
 
@@ -30,13 +29,9 @@ extension Server {
     /// 1. `serve --node 2` is typed on node 1's machine, which has no such address, and ends.
     /// 2. `serve --node 1`, as it should have been, is refused: the directory is node 2's.
     static func unusableAddress(_ configuration: ServerConfiguration) -> ServerError? {
-        var addresses = [("peer", configuration.peerHost, configuration.peerPort)]
-        if configuration.makeMachine == nil {
-            addresses.append(("redis", configuration.redisHost, configuration.redisPort))
-        }
-        for (name, address) in configuration.listeners.sorted(by: { $0.key < $1.key }) {
-            addresses.append((name, address.host, address.port))
-        }
+        let addresses =
+            [("peer", configuration.peerHost, configuration.peerPort)]
+            + configuration.ports.map { ($0.name, $0.host, $0.port) }
         for (what, host, port) in addresses {
             guard let reason = Self.whyNot(host, port) else { continue }
             return ServerError(code: 69, message: Self.unusable(what, host, port, reason))

@@ -1,13 +1,10 @@
 import CKintsugi
-import Cache
-import Chunks
 import Formats
 import Journal
 import Logging
 import NIOCore
 import NIOPosix
 import NodeCore
-import RedisServer
 package import Replication
 import Synchronization
 import Transport
@@ -58,13 +55,14 @@ package final class Server: Sendable {
         logger[metadataKey: "node"] = "\(configuration.node)"
         if let error = Self.unprotectedListener(configuration) { throw error }
 
-        logger.notice(
-            "kintsugi starts",
-            metadata: [
-                "version": "\(configuration.version)", "dir": "\(configuration.directory)",
-                "redis": "\(configuration.redisHost):\(configuration.redisPort)",
-                "peer": "\(configuration.peerHost):\(configuration.peerPort)",
-            ])
+        var metadata: Logger.Metadata = [
+            "version": "\(configuration.version)", "dir": "\(configuration.directory)",
+            "peer": "\(configuration.peerHost):\(configuration.peerPort)",
+        ]
+        for port in configuration.ports where port.audience == .clientsAndOperators {
+            metadata[port.name] = "\(port.host):\(port.port)"
+        }
+        logger.notice("kintsugi starts", metadata: metadata)
 
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let loop = group.next()
@@ -185,12 +183,18 @@ package final class Server: Sendable {
         let peerRuns = PeerRunsFile.read(directory: directory.path, logger: logger)
         let runs = PeerRunsFile(directory: directory.path) { inbox.peerRuns($0, $1) }
         defer { runs.close() }
-        let chunks = try Self.openChunks(
-            directory, configuration, journal, inbox, loop: loop, chunkLoop: servers, logger)
-        defer { chunks.close() }
+        let context = ServiceContext(
+            configuration: configuration, directory: directory,
+            advertisedHost: Self.advertisedHost(configuration, identity, nodes), loop: loop, serverLoop: servers,
+            logger: logger, oldestSync: { journal.oldestUnfinishedSync.load(ordering: .relaxed) },
+            report: { inbox.contents($0) })
+        var services: [(kind: SpaceKind, service: OpenService)] = []
+        defer { for (_, service) in services { service.contents?.close() } }
+        for service in configuration.services { services.append((service.kind, try service.open(context))) }
+        let contents = services.compactMap(\.service.contents).first
         let scrubber = Scrubber(
             directory: directory, interval: .milliseconds(UInt64(configuration.scrubIntervalMilliseconds)),
-            contents: chunks, doubt: snapshots.doubt, extents: { journal.extents }, found: { inbox.rot($0) })
+            contents: contents, doubt: snapshots.doubt, extents: { journal.extents }, found: { inbox.rot($0) })
         defer { scrubber.close() }
         let openIncidents = OpenIncidentsFile.read(directory: directory.path)
         let incidents = OpenIncidentsFile(directory: directory.path) { inbox.openIncidents($0, $1) }
@@ -221,9 +225,9 @@ package final class Server: Sendable {
         var start = StartParts(
             configuration: configuration, identity: identity, nodes: nodes, local: local, peers: peers,
             journal: journal, snapshots: snapshots, heartbeats: heartbeats, groups: groups, logger: logger,
-            runs: runs, peerRuns: peerRuns, scrubber: scrubber, directory: directory, inbox: inbox, serverLoop: servers,
+            runs: runs, peerRuns: peerRuns, scrubber: scrubber, directory: directory, inbox: inbox,
             journalBytes: journalBytes, incidents: incidents, openIncidents: openIncidents,
-            isJournalDamaged: !recovered.damage.isEmpty, chunks: chunks)
+            isJournalDamaged: !recovered.damage.isEmpty, services: services, contents: contents)
         for (name, bytes) in snapshots.tails() {
             do { start.keptTails.append(KeptTail(name: name, try Quarantine.decode(bytes))) } catch {
                 start.unreadableTails.append(.tail(name: name, reason: "\(error)"))
@@ -285,33 +289,20 @@ package final class Server: Sendable {
         self.stopping.withLock { $0.ask = nil }
         // Clients read their last replies; who waited for a node that begins anew hears `LOADING`.
         let lingering: TimeAmount = if case .stopped = outcome { .milliseconds(500) } else { .milliseconds(20) }
-        try? await loop.flatSubmit {
-            if !runtime.value.hasServed { runtime.value.redis.endAfterReplies() }
-            return runtime.value.redis.ended(within: lingering)
+        try? await loop.flatSubmit { () -> EventLoopFuture<Void> in
+            guard let clients = runtime.value.clients else { return loop.makeSucceededVoidFuture() }
+            if !runtime.value.hasServed { clients.drain() }
+            return clients.drained(within: lingering)
         }.hop(to: servers).get()
         try? await loop.submit { runtime.value.close() }.hop(to: servers).get()
         return outcome
     }
 
-    private static func openChunks(
-        _ directory: DataDirectory, _ configuration: ServerConfiguration, _ journal: Journal, _ inbox: Inbox,
-        loop: any EventLoop, chunkLoop: any EventLoop, _ logger: Logger
-    ) throws -> ChunkStore {
-        let identity = directory.identity
-        let spared = 4 * configuration.segmentBytes + configuration.maxMemory
-        let disk = try ChunkDisk(directory: directory.chunksPath, key: HashKey(identity.cluster), spared: spared) {
-            journal.oldestUnfinishedSync.load(ordering: .relaxed)
-        }
+    private static func advertisedHost(
+        _ configuration: ServerConfiguration, _ identity: NodeIdentity, _ nodes: ClusterSeed
+    ) -> String {
         let moved = configuration.peerAdvertised.flatMap { PeerAddress(member: identity.member, $0) }?.host
-        let host =
-            moved ?? directory.present.nodes.first { $0.node == identity.node }?.host ?? configuration.peerHost
-        var options = ChunkStoreOptions(
-            cluster: identity.cluster, member: identity.member, run: identity.run, key: directory.seed.key,
-            host: host, memory: configuration.filesMemory)
-        options.encryption = configuration.peerEncryption
-        return ChunkStore(options, disk: disk, loop: loop, chunkLoop: chunkLoop, logger: logger) {
-            inbox.contents($0)
-        }
+        return moved ?? nodes.nodes.first { $0.node == identity.node }?.host ?? configuration.peerHost
     }
 
     private static func tell(_ damage: [JournalDamage], _ logger: Logger) {
@@ -384,74 +375,14 @@ struct StartParts: Sendable {
     var scrubber: Scrubber
     var directory: DataDirectory
     var inbox: Inbox
-    /// For servers that have their sockets beside the core loop. None of theirs is opened on the core loop's thread, which has a
-    /// table of descriptors of its own, nor a thread or task begun there, which might share it.
-    var serverLoop: any EventLoop
     /// What the journal holds.
     var journalBytes: Int
     var incidents: OpenIncidentsFile
     var openIncidents: OpenIncidents
     var isJournalDamaged: Bool
-    var chunks: ChunkStore
+    var services: [(kind: SpaceKind, service: OpenService)]
+    var contents: (any ContentStore)?
     var keptTails: [KeptTail] = []
     var unreadableTails: [Rot] = []
     var restoration: Restoration?
-}
-
-struct ListenFailed: Error {
-    var what: String
-    var host: String
-    var port: Int
-    var reason: String
-}
-
-/// Brings the answers of the disk's threads to the core loop.
-final class Inbox: Sendable {
-    private let loop: any EventLoop
-    private let runtime = Mutex<NIOLoopBound<Runtime>?>(nil)
-
-    init(loop: any EventLoop) { self.loop = loop }
-
-    func attach(_ runtime: Runtime) {
-        let bound = NIOLoopBound(runtime, eventLoop: self.loop)
-        self.runtime.withLock { $0 = bound }
-    }
-
-    /// What comes from here on is nobody's.
-    func detach() { self.runtime.withLock { $0 = nil } }
-
-    func journal(_ completion: JournalCompletion) {
-        guard let runtime = self.runtime.withLock({ $0 }) else { return }
-        self.loop.execute { runtime.value.journalCompleted(completion) }
-    }
-
-    func peerRuns(_ version: UInt64, _ error: FileError?) {
-        guard let runtime = self.runtime.withLock({ $0 }) else { return }
-        self.loop.execute { runtime.value.peerRunsWritten(version, error) }
-    }
-
-    func rot(_ rot: Rot) {
-        guard let runtime = self.runtime.withLock({ $0 }) else { return }
-        self.loop.execute { runtime.value.found(rot) }
-    }
-
-    func contents(_ rot: ChunkRot) {
-        guard let runtime = self.runtime.withLock({ $0 }) else { return }
-        self.loop.execute { runtime.value.contents(rot) }
-    }
-
-    func rewritten(_ file: NodeFile, bytes: Int?) {
-        guard let runtime = self.runtime.withLock({ $0 }) else { return }
-        self.loop.execute { runtime.value.rewritten(file, bytes: bytes) }
-    }
-
-    func openIncidents(_ number: UInt64, _ error: FileError?) {
-        guard let runtime = self.runtime.withLock({ $0 }) else { return }
-        self.loop.execute { runtime.value.openIncidentsWritten(number, error) }
-    }
-
-    func snapshot(_ done: SnapshotStore.Done) {
-        guard let runtime = self.runtime.withLock({ $0 }) else { return }
-        self.loop.execute { runtime.value.snapshotDone(done) }
-    }
 }

@@ -1,6 +1,5 @@
 package import Formats
 package import Listening
-package import Replication
 package import TLS
 
 /// Everything `kintsugi serve` was told. The command line checks and fills it; nothing here has a default of its own.
@@ -10,18 +9,13 @@ package struct ServerConfiguration: Sendable {
     package var directory: String
     /// What an empty directory is formatted from; nil where none was given.
     package var seed: ClusterSeed?
-    package var redisHost: String
-    package var redisPort: Int
     /// Under which clients are told to reach this node.
     package var redisAdvertised: (host: String, port: Int)
     package var peerHost: String
     package var peerPort: Int
-    /// Where servers of other protocols listen, by their names (`Server.protocols`).
-    package var listeners: [String: (host: String, port: Int)]
-    /// In lower case. Hosts under it name a bucket of S3.
-    package var s3Domain: String?
-    /// What the space `default` holds in the place of a cache: a program's own state. No clients are served then.
-    package var makeMachine: (@Sendable () -> any StateMachine)?
+    /// One for each kind of space that the node serves. Their ports are opened in this order.
+    package var services: [any Service]
+    var ports: [ServicePort] { self.services.flatMap(\.ports) }
     /// Of the default user; nil: clients on loopback only.
     package var password: String?
     /// Nil: clients speak plain text.
@@ -30,17 +24,12 @@ package struct ServerConfiguration: Sendable {
     package var maxMemory: Int
     /// Bytes of state with which the kernel would kill the process: it ends before, and says so.
     package var memoryCeiling: Int
-    package var maxClients: Int
     /// Bytes of log in memory: a quarter of the state's, within bounds. Up to three quarters where that is little: it has to hold what is
     /// written during a snapshot.
     package var maxLogBytes: Int {
         let least = min(max(self.maxMemory / 4 * 3, 32 << 20), 64 << 20)
         return min(max(self.maxMemory / 4, least), 1 << 30)
     }
-    /// Bytes that all clients' requests and replies may take: half of the state's, within bounds.
-    package var maxClientBytes: Int { min(max(self.maxMemory / 2, 64 << 20), 1 << 30) }
-    /// Bytes that contents of files may take on their way.
-    package var filesMemory: Int
     package var requestTimeoutMilliseconds: Int
     package var segmentBytes: Int
     package var checkpointBytes: Int
@@ -64,10 +53,9 @@ package struct ServerConfiguration: Sendable {
     package var version: String
 
     package init(
-        node: UInt32, directory: String, seed: ClusterSeed?, redisHost: String, redisPort: Int,
+        node: UInt32, directory: String, seed: ClusterSeed?,
         redisAdvertised: (host: String, port: Int), peerHost: String, peerPort: Int,
-        listeners: [String: (host: String, port: Int)] = [:], password: String?, maxMemory: Int, memoryCeiling: Int,
-        maxClients: Int,
+        services: [any Service], password: String?, maxMemory: Int, memoryCeiling: Int,
         requestTimeoutMilliseconds: Int, segmentBytes: Int, checkpointBytes: Int, checkpointSeconds: Int,
         heartbeatMilliseconds: Int, sickAfterMilliseconds: Int, replaceAfterMilliseconds: Int = 0,
         scrubIntervalMilliseconds: Int, logLevel: String, logFormat: String, version: String
@@ -75,17 +63,13 @@ package struct ServerConfiguration: Sendable {
         self.node = node
         self.directory = directory
         self.seed = seed
-        self.redisHost = redisHost
-        self.redisPort = redisPort
         self.redisAdvertised = redisAdvertised
         self.peerHost = peerHost
         self.peerPort = peerPort
-        self.listeners = listeners
+        self.services = services
         self.password = password
         self.maxMemory = maxMemory
-        self.filesMemory = min(max(maxMemory / 8, 32 << 20), 512 << 20)
         self.memoryCeiling = memoryCeiling
-        self.maxClients = maxClients
         self.requestTimeoutMilliseconds = requestTimeoutMilliseconds
         self.segmentBytes = segmentBytes
         self.checkpointBytes = checkpointBytes
@@ -116,21 +100,7 @@ package struct ServerError: Error, Sendable {
 /// Where a server listens, once it serves.
 package struct ReadyAddresses: Sendable {
     package var node: UInt32
-    package var redisHost: String
-    package var redisPort: Int
     package var peerHost: String
     package var peerPort: Int
-    package var servers: [(name: String, host: String, port: Int)]
-
-    package init(
-        node: UInt32, redisHost: String, redisPort: Int, peerHost: String, peerPort: Int,
-        servers: [(name: String, host: String, port: Int)]
-    ) {
-        self.node = node
-        self.redisHost = redisHost
-        self.redisPort = redisPort
-        self.peerHost = peerHost
-        self.peerPort = peerPort
-        self.servers = servers
-    }
+    package var ports: [ServicePort]
 }

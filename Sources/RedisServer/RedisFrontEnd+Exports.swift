@@ -3,8 +3,8 @@ import Glibc
 import Journal
 import Logging
 import NIOCore
+import Node
 import NodeCore
-import RedisServer
 import Replication
 
 /// `SYNC`: a whole cache as one file of Redis's.
@@ -12,7 +12,7 @@ import Replication
 /// 1. What was acknowledged before is in the state that a read finds. The snapshot is no older.
 /// 2. Snapshots are taken anyway, by copy-on-write beside the writes: the core loop has nothing more to do.
 /// 3. A thread reads the snapshot's file, and makes Redis's of it as the client takes it.
-extension Runtime {
+extension RedisFrontEnd {
     /// On their way at once: each reads as fast as its client takes it.
     private static let maxCopies = 4
     private static let copyBytes = 256 << 10
@@ -21,11 +21,11 @@ extension Runtime {
         guard self.copies.count < Self.maxCopies else {
             return copy.refuse("BUSY \(Self.maxCopies) copies are under way at this node: try again")
         }
-        guard self.core.answersFromCopy(space) else {
+        guard self.node.hasCopy(of: space) else {
             return copy.refuse("ERR this node keeps no copy of the space: `kintsugi space list` names those that do")
         }
-        self.read([], in: space) { answer in
-            guard case .reply = answer, let index = self.core.appliedIndex(of: space) else {
+        self.node.gateway.read([], in: space) { answer in
+            guard case .reply = answer, let index = self.node.appliedIndex(of: space) else {
                 return copy.refuse("NOQUORUM this node cannot tell what was written last")
             }
             self.awaitSnapshot(of: space, holding: index, since: .now(), copy)
@@ -36,9 +36,7 @@ extension Runtime {
         of space: GroupID, holding index: LogIndex, since: NIODeadline, _ copy: RedisCopy
     ) {
         guard copy.isWanted else { return }
-        self.begin()
-        self.scheduleTurn()
-        switch self.core.snapshot(of: space, holding: index) {
+        switch self.node.snapshot(of: space, holding: index) {
         case .ready(let mark): return self.send(space, mark.index, copy)
         case .gone: return copy.refuse("ERR the space is dropped, or has moved to other nodes")
         case .hindered where NIODeadline.now() - since > .seconds(10):
@@ -46,8 +44,8 @@ extension Runtime {
         case .underWay, .hindered: break
         }
         copy.keepAlive()
-        let bound = NIOLoopBound(self, eventLoop: self.loop)
-        self.loop.scheduleTask(in: .milliseconds(100)) {
+        let bound = NIOLoopBound(self, eventLoop: self.context.loop)
+        self.context.loop.scheduleTask(in: .milliseconds(100)) {
             bound.value.awaitSnapshot(of: space, holding: index, since: since, copy)
         }
     }
@@ -57,9 +55,9 @@ extension Runtime {
         let number = self.lastCopy
         let thread = JoinableThread()
         self.copies[number] = thread
-        let bound = NIOLoopBound(self, eventLoop: self.loop)
-        let (loop, logger) = (self.loop, self.logger)
-        self.snapshots.keep(space, index: index, as: "copy-\(number)") { path in
+        let bound = NIOLoopBound(self, eventLoop: self.context.loop)
+        let (loop, logger) = (self.context.loop, self.context.logger)
+        self.node.linkSnapshot(of: space, at: index, as: "copy-\(number)") { path in
             thread.start(name: "copy") {
                 do {
                     // A newer one may have taken its place just now.

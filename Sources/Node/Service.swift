@@ -1,0 +1,173 @@
+package import Journal
+package import Logging
+package import NIOCore
+package import NodeCore
+package import Replication
+
+/// Serves one kind of space: it supplies the state machine, and the servers that speak to its clients. A node knows its
+/// services through this protocol alone.
+///
+/// A node may start several times in one process, for example after its disk was lost. Each start opens every service, attaches
+/// it on the core loop, starts its servers, and in the end stops them.
+package protocol Service: Sendable {
+    var kind: SpaceKind { get }
+    /// One for each of its servers, under the server's name.
+    var ports: [ServicePort] { get }
+    /// Called off the core loop, so it may open files and start threads.
+    func open(_ context: ServiceContext) throws -> OpenService
+}
+
+package struct ServicePort: Sendable {
+    package enum Audience: Sendable {
+        /// Clients, and the command line. The node tells its peers this address.
+        case clientsAndOperators
+        case clients
+        /// Other nodes, which authenticate with the cluster's key and need no password.
+        case peers
+    }
+
+    /// As in `--NAME-listen` and in the `ready` line.
+    package var name: String
+    package var host: String
+    /// 0 asks for any free port.
+    package var port: Int
+    package var audience: Audience
+
+    package init(_ name: String, _ address: (host: String, port: Int), for audience: Audience) {
+        self.name = name
+        self.host = address.host
+        self.port = address.port
+        self.audience = audience
+    }
+}
+
+/// What a service is given at each start of the node.
+package struct ServiceContext: Sendable {
+    package var configuration: ServerConfiguration
+    package var directory: DataDirectory
+    /// The host at which the other nodes reach this one.
+    package var advertisedHost: String
+    /// The core loop.
+    package var loop: any EventLoop
+    /// For sockets, threads and tasks beside the core loop. The core loop's thread has a table of descriptors of its own, which
+    /// any thread or task that it starts might share.
+    package var serverLoop: any EventLoop
+    package var logger: Logger
+    /// When the journal's oldest unfinished sync began, or 0.
+    package var oldestSync: @Sendable () -> UInt64
+    /// May be called on any thread.
+    package var report: @Sendable (ContentDamage) -> Void
+}
+
+/// A service that is ready for one start of the node.
+package struct OpenService: Sendable {
+    var makeMachine: @Sendable (GroupID) -> any StateMachine
+    var contents: (any ContentStore)?
+    var attach: @Sendable (ServiceHost) -> (any RunningService)?
+
+    /// - Parameters:
+    ///   - contents: at most one service of a node has a content store.
+    ///   - attach: called on the core loop. Returns nil if the service has no servers.
+    package init(
+        makeMachine: @escaping @Sendable (GroupID) -> any StateMachine, contents: (any ContentStore)? = nil,
+        attach: @escaping @Sendable (ServiceHost) -> (any RunningService)? = { _ in nil }
+    ) {
+        self.makeMachine = makeMachine
+        self.contents = contents
+        self.attach = attach
+    }
+}
+
+/// A service on the core loop, where all calls and completions happen.
+package protocol RunningService: AnyObject {
+    /// In the order in which they start.
+    var servers: [any SpaceServer] { get }
+    /// At most one service of a node has clients on the core loop.
+    var clients: (any CoreLoopClients)? { get }
+    func handle(_ event: ServiceEvent)
+    /// For people: the writes in one command of the log, each as its words or statements.
+    func describe(_ command: [UInt8]) -> [[String]]
+    /// Applies quarantined writes again. Repeating the call applies nothing twice.
+    func replay(_ writes: QuarantinedWrites, completion: @escaping (Result<ReplayCount, SpaceRefusal>) -> Void)
+    /// Carries out the administrative requests that concern this kind of space.
+    func administer(_ words: [String], completion: @escaping (Result<[UInt8], SpaceRefusal>) -> Void)
+}
+
+extension RunningService {
+    package var clients: (any CoreLoopClients)? { nil }
+    package func handle(_ event: ServiceEvent) {}
+    package func describe(_ command: [UInt8]) -> [[String]] { [] }
+
+    package func replay(_ writes: QuarantinedWrites, completion: @escaping (Result<ReplayCount, SpaceRefusal>) -> Void)
+    {
+        completion(.failure(SpaceRefusal(.refused, "writes to this kind of space cannot be replayed")))
+    }
+
+    package func administer(_ words: [String], completion: @escaping (Result<[UInt8], SpaceRefusal>) -> Void) {
+        completion(.failure(SpaceRefusal(.refused, "this kind of space has no such command")))
+    }
+}
+
+package enum ServiceEvent: Sendable {
+    /// The node has state to serve from, for the first time since its start.
+    case beganServing
+    /// Every 20 to 40 ms.
+    case tick
+    /// Once a second.
+    case second
+    case spaceOpened(GroupID)
+    case spaceDropped(GroupID)
+    /// The space has another state machine now. `hasSkipped`: it never applied some of the commands.
+    case stateReplaced(GroupID, hasSkipped: Bool)
+}
+
+/// Clients whose connections are on the core loop. They submit borrowed bytes through `ServiceHost.submit`, and their replies
+/// come in batches, so a request costs no allocation and no closure.
+package protocol CoreLoopClients: AnyObject {
+    /// - Parameter bytes: what the replies' offsets refer to; valid during the call.
+    func deliver(_ replies: ArraySlice<Reply>, in bytes: UnsafeRawBufferPointer)
+    /// The turn has no more replies.
+    func flush()
+    /// Accepts no more requests, and closes each connection after its last reply.
+    func drain()
+    /// Completes when all connections have closed, or after `limit`.
+    func drained(within limit: TimeAmount) -> EventLoopFuture<Void>
+}
+
+/// Acknowledged commands that a change of primary truncated.
+package struct QuarantinedWrites: Sendable {
+    package var commands: [[UInt8]]
+    package var group: GroupID
+    package var space: String
+    /// The last index that the log kept.
+    package var after: LogIndex
+    /// Identifies these writes, also in another cluster that imports the space.
+    package var batch: String
+    package var isDryRun: Bool
+}
+
+package struct ReplayCount: Sendable {
+    package var replayed: Int
+    /// Skipped, because their keys or rows were written since.
+    package var leftAlone: Int
+
+    package init(replayed: Int, leftAlone: Int) {
+        self.replayed = replayed
+        self.leftAlone = leftAlone
+    }
+}
+
+/// Keeps the contents of spaces beside the log.
+package protocol ContentStore: ScrubbedFiles {
+    /// The core wants the store to compare what it holds with what the spaces name.
+    func spacesChanged()
+    /// Counts the pieces that no reachable node has, or answers nil if that is unknown. Answers on any thread.
+    func countLost(_ answer: @escaping @Sendable (Int?) -> Void)
+    func close()
+}
+
+package enum ContentDamage: Sendable {
+    case found
+    /// `what` names the affected objects.
+    case repaired(copies: Int, bytes: Int, what: String)
+}

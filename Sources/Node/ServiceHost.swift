@@ -1,0 +1,94 @@
+import Catalog
+import Journal
+package import NodeCore
+package import Replication
+
+/// The node, as its services use it. Only on the core loop.
+package struct ServiceHost {
+    let node: Runtime
+
+    // MARK: Requests
+
+    /// False while the node starts and has no state to serve from.
+    package var hasServed: Bool { self.node.hasServed }
+
+    /// For requests that are not worth a connection of their own.
+    package var gateway: any SpaceGateway { self.node }
+
+    /// The reply comes by `CoreLoopClients.deliver`, for each client in the order of submission.
+    ///
+    /// - Parameter client: from 1 to 2^63 - 1.
+    package func submit(
+        _ kind: RequestKind, command: UnsafeRawBufferPointer, from client: ClientID, to space: GroupID
+    ) throws(Refusal) {
+        self.node.begin()
+        self.node.scheduleTurn()
+        try self.node.core.submit(kind, command: command, from: client, to: space)
+    }
+
+    /// Replies when `replicas` other nodes hold the client's writes, or at the timeout.
+    package func wait(
+        replicas: Int, timeoutMilliseconds: UInt64, from client: ClientID, in space: GroupID
+    ) throws(Refusal) {
+        self.node.begin()
+        self.node.scheduleTurn()
+        try self.node.core.wait(replicas: replicas, timeoutMilliseconds: timeoutMilliseconds, from: client, in: space)
+    }
+
+    /// The client's outstanding replies are not wanted. Its writes still take effect.
+    package func closed(_ client: ClientID) {
+        self.node.begin()
+        self.node.core.closed(client)
+    }
+
+    package func scheduleTurn() { self.node.scheduleTurn() }
+
+    package func administer(_ words: [String], completion: @escaping (Result<[UInt8], AdminError>) -> Void) {
+        self.node.administer(words, completion)
+    }
+
+    // MARK: State
+
+    /// What this node answers the space's reads from. To be inspected, not to be given commands.
+    package func machine(of space: GroupID) -> (any StateMachine)? { self.node.core.machine(of: space) }
+
+    package func space(numbered number: UInt32) -> GroupID? {
+        self.node.core.spaces.first { $0.number == number }?.group.id
+    }
+
+    package var groups: [GroupStatus] { self.node.core.groupStatus }
+    package var peers: [PeerStatus] { self.node.core.peerStatus }
+    package var maxCommandBytes: Int { self.node.core.configuration.maxCommandBytes }
+    /// How many requests the node takes at once, and their bytes.
+    package var maxOutstanding: (count: Int, bytes: Int) {
+        (self.node.core.configuration.maxOutstandingCommands, self.node.core.configuration.maxOutstandingBytes)
+    }
+    package var usedMemory: Int { self.node.core.usedMemory(with: .default) }
+    package var peakMemory: Int { self.node.core.peakMemory }
+    package var isDiskWell: Bool { self.node.core.disk.isWell }
+    /// Lines of the form `name:value`.
+    package var scrubLines: [String] { self.node.scrubLines }
+
+    package func redisAddress(of node: NodeID) -> (host: String, port: Int)? { self.node.redisAddress(of: node) }
+
+    // MARK: Exports
+
+    package func hasCopy(of space: GroupID) -> Bool { self.node.core.answersFromCopy(space) }
+    package func appliedIndex(of space: GroupID) -> LogIndex? { self.node.core.appliedIndex(of: space) }
+
+    /// Asks for a snapshot that includes `index`. Call it again until the snapshot is ready.
+    package func snapshot(of space: GroupID, holding index: LogIndex) -> NodeCore.SnapshotOutlook {
+        self.node.begin()
+        self.node.scheduleTurn()
+        return self.node.core.snapshot(of: space, holding: index)
+    }
+
+    /// Makes a hard link to a snapshot's file, which the caller deletes.
+    ///
+    /// - Parameter completion: on the snapshots' thread, with the link's path, or nil if the snapshot is gone.
+    package func linkSnapshot(
+        of space: GroupID, at index: LogIndex, as name: String, completion: @escaping @Sendable (String?) -> Void
+    ) {
+        self.node.snapshots.keep(space, index: index, as: name, completion)
+    }
+}

@@ -1,0 +1,46 @@
+import Formats
+import Journal
+package import Node
+import Pages
+package import Replication
+
+/// Databases, served over the PostgreSQL protocol.
+package struct PostgresService: Service {
+    package let kind = SpaceKind.database
+    package let ports: [ServicePort]
+
+    /// It never gives out a number twice, so all nodes of a process may share it.
+    private static let views = DatabaseViews()
+
+    package init(address: (host: String, port: Int)) { self.ports = [ServicePort("postgres", address, for: .clients)] }
+
+    package func open(_ context: ServiceContext) -> OpenService {
+        let (configuration, identity) = (context.configuration, context.directory.identity)
+        let pages = PageCache(bytes: configuration.maxMemory / 4)
+        return OpenService(
+            makeMachine: { _ in DatabaseMachine(Self.views, cache: pages) },
+            attach: { _ in
+                RunningDatabases(
+                    PostgresSpaces(
+                        loop: context.loop, serverLoop: context.serverLoop, views: Self.views, node: identity.node,
+                        instance: identity.run, password: configuration.password, tls: configuration.tls,
+                        maxMemory: configuration.maxMemory, logger: context.logger))
+            })
+    }
+}
+
+private final class RunningDatabases: RunningService {
+    private let spaces: PostgresSpaces
+
+    init(_ spaces: PostgresSpaces) { self.spaces = spaces }
+
+    var servers: [any SpaceServer] { [self.spaces] }
+
+    func describe(_ command: [UInt8]) -> [[String]] { PostgresSpaces.transactions(in: command) }
+
+    func replay(_ writes: QuarantinedWrites, completion: @escaping (Result<ReplayCount, SpaceRefusal>) -> Void) {
+        self.spaces.replay(writes.commands, as: writes.batch, in: writes.space, isDry: writes.isDryRun) { outcome in
+            completion(outcome.map { ReplayCount(replayed: $0.done, leftAlone: $0.left) })
+        }
+    }
+}

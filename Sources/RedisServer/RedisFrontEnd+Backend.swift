@@ -1,0 +1,91 @@
+import Cache
+import Formats
+import Journal
+import Node
+import NodeCore
+import Replication
+
+extension RedisFrontEnd: RedisBackend {
+    func submit(
+        _ kind: OperationKind, command: UnsafeRawBufferPointer, from connection: ConnectionID, to space: GroupID
+    ) -> Submission {
+        guard self.node.hasServed else { return .loading }
+        do {
+            try self.node.submit(kind == .read ? .read : .write, command: command, from: connection, to: space)
+            return .accepted
+        } catch {
+            return Self.submission(error)
+        }
+    }
+
+    func closed(_ connection: ConnectionID) { self.node.closed(connection) }
+
+    func space(numbered number: UInt32) -> GroupID? { self.node.space(numbered: number) }
+
+    func wait(replicas: Int, timeoutMilliseconds: UInt64, from connection: ConnectionID, in space: GroupID) {
+        do {
+            try self.node.wait(
+                replicas: replicas, timeoutMilliseconds: timeoutMilliseconds, from: connection, in: space)
+        } catch {
+            var reply = ReplyBuffer()
+            reply.error("BUSY too many requests of this connection wait: try again")
+            return reply.bytes.withUnsafeBytes { self.server.deliver($0, to: connection) }
+        }
+    }
+
+    func awaits(_ keys: Set<DatabaseKey>, in space: GroupID) { self.cache(of: space)?.awaited = keys }
+
+    func value(of setting: CacheSetting, in space: GroupID) -> [UInt8] {
+        self.cache(of: space)?.value(of: setting) ?? []
+    }
+
+    func pausedScript(in space: GroupID) -> PausedScript? { self.cache(of: space).flatMap(PausedScript.init) }
+
+    var listener: Listener { Listener(node: self.context.configuration.node, run: self.context.directory.identity.run) }
+
+    func turn() { self.node.scheduleTurn() }
+
+    func administer(_ arguments: [[UInt8]], from connection: ConnectionID) {
+        self.node.administer(arguments.map { String(decoding: $0, as: UTF8.self) }) { outcome in
+            var reply = ReplyBuffer()
+            switch outcome {
+            case .success(let json): reply.bulk(json)
+            case .failure(let error): reply.error("\(error.kind.rawValue) \(error.message)")
+            }
+            reply.bytes.withUnsafeBytes { self.server.deliver($0, to: connection) }
+            self.node.scheduleTurn()
+        }
+    }
+
+    private static func submission(_ refusal: Refusal) -> Submission {
+        switch refusal {
+        case .busy, .malformed: .busy
+        case .unknownGroup: .noSpace
+        case .disksFull: .disksFull
+        case .logFull: .logFull
+        case .tooFewCopies: .tooFewCopies
+        case .outOfMemory: .outOfMemory
+        case .tooLarge: .tooLarge
+        case .diverged: .diverged
+        }
+    }
+
+    func describe() -> RedisNodeDescription {
+        let group = self.node.groups.first { $0.id == .default }!
+        let leader = group.leader.flatMap { self.node.redisAddress(of: $0) }
+        let cache = self.cache(of: .default)!
+        let used = self.node.usedMemory
+        let (configuration, identity) = (self.context.configuration, self.context.directory.identity)
+        return RedisNodeDescription(
+            node: configuration.node, isLeader: group.role == .leader, leaderHost: leader?.host ?? "",
+            leaderPort: leader?.port ?? 0, term: group.term, commitIndex: group.commit, appliedIndex: group.applied,
+            run: identity.run, cluster: "\(identity.cluster)", incarnation: "\(identity.incarnation)",
+            databases: cache.databaseSizes, scripts: cache.scriptCount, usedMemory: used,
+            peakMemory: max(used, self.node.peakMemory),
+            maxMemory: configuration.maxMemory, isDiskWell: self.node.isDiskWell, scrub: self.node.scrubLines,
+            peers: self.node.peers.map { peer in
+                let address = self.node.redisAddress(of: peer.node)
+                return (peer.node.rawValue, address?.host ?? "", address?.port ?? 0, peer.isUp, peer.matchIndex)
+            })
+    }
+}

@@ -1,0 +1,142 @@
+import Cache
+import Journal
+import NIOCore
+import Node
+import NodeCore
+import Replication
+
+/// Connects a `RedisServer` to its node. Everything happens on the core loop.
+final class RedisFrontEnd {
+    let node: ServiceHost
+    let context: ServiceContext
+    let server: RedisServer
+    let name: String
+    /// Exports under way, each on a thread of its own.
+    var copies: [UInt64: JoinableThread] = [:]
+    var lastCopy: UInt64 = 0
+    /// Peers that do not answer.
+    var silentSince: [NodeID: NIODeadline] = [:]
+    /// The nodes' runs, and the terms in which this node has since looked for subscribers that are gone.
+    var listenersSeen: (runs: [UInt32: Run], terms: [GroupID: Term]) = ([:], [:])
+
+    init(_ node: ServiceHost, _ context: ServiceContext, port: ServicePort, maxClients: Int) {
+        let configuration = context.configuration
+        // All clients' requests and replies may take half as much memory as the state, within bounds.
+        var options = RedisServerOptions(
+            host: port.host, port: port.port, password: configuration.password, maxClients: maxClients,
+            maxMemory: configuration.maxMemory, clientsLimit: min(max(configuration.maxMemory / 2, 64 << 20), 1 << 30))
+        options.requestTimeout = .milliseconds(Int64(configuration.requestTimeoutMilliseconds))
+        (options.maxRequests, options.maxRequestBytes) = node.maxOutstanding
+        options.tls = configuration.tls
+        options.provingLoop = context.serverLoop
+        self.node = node
+        self.context = context
+        self.name = port.name
+        self.server = RedisServer(loop: context.loop, options: options, logger: context.logger)
+        self.server.setBackend(self)
+    }
+
+    func cache(of space: GroupID) -> CacheMachine? { self.node.machine(of: space) as? CacheMachine }
+
+    /// Commands count in the statistics only once the node serves: at its start it applies the old log again.
+    private func measure(_ space: GroupID) {
+        if self.node.hasServed { self.cache(of: space)?.statistics = self.server.statistics }
+    }
+}
+
+@available(*, unavailable)
+extension RedisFrontEnd: Sendable {}
+
+extension RedisFrontEnd: RunningService {
+    var servers: [any SpaceServer] { [self] }
+    var clients: (any CoreLoopClients)? { self }
+
+    func handle(_ event: ServiceEvent) {
+        switch event {
+        case .beganServing:
+            for group in self.node.groups { self.measure(group.id) }
+            self.server.askPostponed()
+        case .tick: self.server.supervise()
+        case .second: self.forgetDepartedSubscribers()
+        case .spaceOpened(let group): self.measure(group)
+        case .spaceDropped(let group): self.server.spaceDropped(group)
+        case .stateReplaced(let group, let hasSkipped):
+            self.measure(group)
+            self.server.stateReplaced(in: group, hasSkipped: hasSkipped)
+        }
+    }
+
+    func describe(_ command: [UInt8]) -> [[String]] { [command.withUnsafeBytes { Replay.words(of: $0) }] }
+
+    /// One part after another, so that a space under load is not flooded.
+    func replay(_ writes: QuarantinedWrites, completion: @escaping (Result<ReplayCount, SpaceRefusal>) -> Void) {
+        let replay = Replay(writes.commands, after: writes.after, maxBytes: self.node.maxCommandBytes)
+        var count = ReplayCount(replayed: 0, leftAlone: replay.leftAlone)
+        func send(_ position: Int) {
+            guard position < replay.parts.count else { return completion(.success(count)) }
+            let part = replay.parts[position]
+            self.node.gateway.write(writes.isDryRun ? part.trial : part.transaction, to: writes.group) { answer in
+                guard case .reply(let bytes) = answer else {
+                    let text =
+                        "\(count.replayed) writes are replayed, and the space does not answer: replay it again, none is done twice"
+                    return completion(.failure(SpaceRefusal(.notInTime, text)))
+                }
+                if Replay.tookEffect(bytes) {
+                    count.replayed += part.commands
+                } else {
+                    count.leftAlone += part.commands
+                }
+                send(position + 1)
+            }
+        }
+        send(0)
+    }
+}
+
+extension RedisFrontEnd: SpaceServer {
+    func start(
+        _ gateway: any SpaceGateway, _ spaces: any SpaceDirectory, host: String, port: Int,
+        _ done: @escaping (Result<Int, any Error>) -> Void
+    ) {
+        self.server.listen().assumeIsolated().whenComplete(done)
+    }
+
+    func stop() { self.server.stop() }
+    func outageChanged(_ outage: Outage) { self.server.outage = outage }
+}
+
+extension RedisFrontEnd: CoreLoopClients {
+    func deliver(_ replies: ArraySlice<Reply>, in bytes: UnsafeRawBufferPointer) {
+        for reply in replies {
+            self.deliver(UnsafeRawBufferPointer(rebasing: bytes[reply.offset..<reply.offset + reply.count]), reply)
+        }
+    }
+
+    func flush() { self.server.flush() }
+    func drain() { self.server.endAfterReplies() }
+    func drained(within limit: TimeAmount) -> EventLoopFuture<Void> { self.server.ended(within: limit) }
+
+    /// Hands a reply to its client, in words where no state machine gave any.
+    private func deliver(_ bytes: UnsafeRawBufferPointer, _ reply: Reply) {
+        let text: StaticString
+        switch reply.outcome {
+        case .notice(let group):
+            if let notice = Notice(bytes) { self.server.notice(notice, of: reply.client, in: group) }
+            return
+        case .answered: return self.server.deliver(bytes, to: reply.client)
+        case .copies(let count):
+            var reply = (buffer: ReplyBuffer(), client: reply.client)
+            reply.buffer.integer(Int64(count))
+            return reply.buffer.bytes.withUnsafeBytes { self.server.deliver($0, to: reply.client) }
+        case .notWritten: text = "-NOQUORUM nothing was written: no leader could be reached in time\r\n"
+        case .unknown:
+            text = "-UNKNOWN the write may or may not take effect: its outcome did not arrive in time\r\n"
+        case .noTime:
+            text =
+                "-MISCONF the key may have expired, which no disk can take down: those of a majority of the nodes are full or refuse\r\n"
+        case .notRead:
+            text = "-NOQUORUM nothing was written: no majority of the nodes answered this read in time\r\n"
+        }
+        text.withUTF8Buffer { self.server.deliver(UnsafeRawBufferPointer($0), to: reply.client) }
+    }
+}

@@ -1,0 +1,28 @@
+import Cache
+import Formats
+import Journal
+package import Node
+package import Replication
+
+/// Caches, served over the Redis protocol. Its port also takes administrative commands (`KINTSUGI …`).
+package struct RedisService: Service {
+    package let kind = SpaceKind.cache
+    package let ports: [ServicePort]
+    private let maxClients: Int
+
+    package init(address: (host: String, port: Int), maxClients: Int) {
+        self.ports = [ServicePort("redis", address, for: .clientsAndOperators)]
+        self.maxClients = maxClients
+    }
+
+    package func open(_ context: ServiceContext) -> OpenService {
+        let hashKey = HashKey(context.directory.identity.cluster)
+        return OpenService(
+            makeMachine: { group in
+                let cache = CacheMachine(shardCount: group == .default ? 4096 : 256, hashKey: hashKey)
+                cache.notifies = true
+                return cache
+            },
+            attach: { RedisFrontEnd($0, context, port: self.ports[0], maxClients: self.maxClients) })
+    }
+}

@@ -1,0 +1,76 @@
+package import Chunks
+import Files
+import Formats
+import Journal
+import Listening
+package import Node
+package import Replication
+
+/// Files, served over S3. Their large contents travel between nodes as chunks, on a port of their own.
+package struct FilesService: Service {
+    package let kind = SpaceKind.files
+    package let ports: [ServicePort]
+    private let domain: String?
+    private let memory: Int?
+
+    /// - Parameters:
+    ///   - domain: in lower case. Hosts under it name a bucket.
+    ///   - memory: bytes that contents may take in transit. By default an eighth of the node's limit, within bounds.
+    package init(s3: (host: String, port: Int), chunks: (host: String, port: Int), domain: String?, memory: Int?) {
+        self.ports = [ServicePort("files", chunks, for: .peers), ServicePort("s3", s3, for: .clients)]
+        self.domain = domain
+        self.memory = memory
+    }
+
+    package func open(_ context: ServiceContext) throws -> OpenService {
+        let identity = context.directory.identity
+        let hashKey = HashKey(identity.cluster)
+        let chunks = try self.openChunks(context)
+        var options = S3ServerOptions(
+            node: identity.node.rawValue, run: identity.run, clusterSecret: context.directory.seed.key)
+        options.tls = context.configuration.tls
+        options.domain = self.domain
+        return OpenService(
+            makeMachine: { _ in FilesMachine(hashKey: hashKey) }, contents: chunks,
+            attach: { [options] _ in
+                RunningFiles(
+                    S3Server(
+                        loop: context.loop, serverLoop: context.serverLoop, chunks: chunks, options: options,
+                        logger: context.logger))
+            })
+    }
+
+    private func openChunks(_ context: ServiceContext) throws -> ChunkStore {
+        let (configuration, identity) = (context.configuration, context.directory.identity)
+        let disk = try ChunkDisk(
+            directory: context.directory.chunksPath, key: HashKey(identity.cluster),
+            spared: 4 * configuration.segmentBytes + configuration.maxMemory, oldestSync: context.oldestSync)
+        var options = ChunkStoreOptions(
+            cluster: identity.cluster, member: identity.member, run: identity.run, key: context.directory.seed.key,
+            host: context.advertisedHost,
+            memory: self.memory ?? min(max(configuration.maxMemory / 8, 32 << 20), 512 << 20))
+        options.encryption = configuration.peerEncryption
+        return ChunkStore(
+            options, disk: disk, loop: context.loop, chunkLoop: context.serverLoop, logger: context.logger
+        ) { [report = context.report] rot in
+            switch rot {
+            case .found: report(.found)
+            case .repaired(let copies, let bytes, let what): report(.repaired(copies: copies, bytes: bytes, what: what))
+            }
+        }
+    }
+}
+
+extension ChunkStore: ContentStore {}
+
+private final class RunningFiles: RunningService {
+    private let s3: S3Server
+
+    init(_ s3: S3Server) { self.s3 = s3 }
+
+    var servers: [any SpaceServer] { [self.s3.chunks, self.s3] }
+
+    func administer(_ words: [String], completion: @escaping (Result<[UInt8], SpaceRefusal>) -> Void) {
+        self.s3.administer(words, completion)
+    }
+}
