@@ -231,6 +231,7 @@ struct ClusterTests {
     func demo() throws {
         let outcome = try Program.kintsugi("demo", "--kills", "2", "--json", seconds: 150)
         #expect(outcome.code == 0, "\(outcome.output) \(outcome.errors)")
+        try Golden.expect("demo", outcome)
         let summary = try outcome.json()
         #expect(summary["kept"] as? Bool == true)
         #expect(summary["errors"] as? Int == 0 && summary["missing"] as? Int == 0 && summary["duplicates"] as? Int == 0)

@@ -62,7 +62,9 @@ struct ForgetfulDiskTests {
         #expect(try Program.redisCLI(cluster.port(2), "get", "n").hasPrefix("LOADING"))
         #expect(try Program.kintsugi("resume", "--dir", cluster.path).code == 64)
         #expect(try self.shell("find . -name 'lost-*'", in: cluster) == "", "no disk is set aside")
-        #expect(try Program.kintsugi("resume", "--accept-loss", "--dir", cluster.path).code == 0)
+        let resumed = try Program.kintsugi("resume", "--accept-loss", "--dir", cluster.path, "--json")
+        #expect(resumed.code == 0)
+        try Golden.expect("resume", resumed)
         try until("service") { try Program.redisCLI(cluster.port(1), "get", "n") == "2" }
         try cluster.restart(3)
         #expect(try Program.redisCLI(cluster.port(3), "incr", "n") == "3", "what only node 3 had stays given up")

@@ -135,7 +135,11 @@ struct PrimaryBackupTests {
                     #"INSERT INTO "t" ("id", "v") VALUES (2, 'more');"#,
                 ]
             ])
+        try Golden.expect("quarantine list", self.quarantine("list", in: cluster))
+        try Golden.expect("quarantine show", self.quarantine("show", "q-1", in: cluster))
+        try Golden.expect("quarantine replay", self.quarantine("replay", "q-1", "--dry-run", in: cluster))
         #expect(try self.quarantine("replay", "q-1", in: cluster).json()["replayed"] as? Int == 1)
+        try Golden.expect("quarantine drop", self.quarantine("drop", "q-1", in: cluster))
         for node in 1...3 { #expect(try psql(node, "select v from t").output == "new\nmore\n") }
     }
 

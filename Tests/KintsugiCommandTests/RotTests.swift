@@ -151,6 +151,7 @@ struct RotTests {
         let outcome = try Program.kintsugi(
             "drill", "rot", "--rounds", "4", "--mode", mode, "--json", seconds: 200)
         #expect(outcome.code == 0, "\(outcome.output) \(outcome.errors)")
+        try Golden.expect("drill rot", outcome)
         let summary = try outcome.json()
         #expect(
             summary["healed"] as? Int == 4 && summary["missing"] as? Int == 0 && summary["stale_reads"] as? Int == 0)
