@@ -65,6 +65,7 @@ let package = Package(
         .systemLibrary(name: "CUTF8Proc", providers: [.apt(["libutf8proc-dev"])]),
         layer("SQLText", []),
         layer("PostgresLanguage", ["CPgQuery", "SQLText"]),
+        layer("AdminAPI", []),
         layer("Linearizability", ["Replication"]),
         layer(
             "Simulation",
@@ -88,18 +89,17 @@ let package = Package(
         layer(
             "Node",
             [
-                "ByteText", "CKintsugi", "Catalog", "Formats", "Journal", "Listening", "NodeCore", "Replication", "TLS",
-                "Transport", logging,
+                "AdminAPI", "ByteText", "CKintsugi", "Catalog", "Formats", "Journal", "Listening", "NodeCore",
+                "Replication", "TLS", "Transport", logging,
             ] + nio),
 
         // Services, which plug into the node.
         layer(
             "RedisServer",
             [
-                "Cache", "CKintsugi", "Formats", "Journal", "Listening", "Node", "NodeCore", "Replication", "TLS",
-                logging,
-            ]
-                + nio + collections),
+                "AdminAPI", "Cache", "CKintsugi", "Formats", "Journal", "Listening", "Node", "NodeCore", "Replication",
+                "TLS", logging,
+            ] + nio + collections),
         layer(
             "Chunks",
             ["Files", "Journal", "Formats", "Listening", "Replication", "CKintsugi", "Digests", logging] + nio),
@@ -107,7 +107,7 @@ let package = Package(
             "S3Server",
             [
                 "ByteText", "Chunks", "Files", "Digests", "Formats", "Journal", "Listening", "Node", "Replication",
-                "TLS", logging,
+                "AdminAPI", "TLS", logging,
                 .product(name: "NIOHTTP1", package: "swift-nio"),
             ] + nio),
         .systemLibrary(name: "CSQLite", providers: [.apt(["libsqlite3-dev"])]),
@@ -116,7 +116,7 @@ let package = Package(
             "PostgresServer",
             [
                 "CKintsugi", "CPCRE", "CUTF8Proc", "Database", "Journal", "Pages", "PostgresLanguage", "Replication",
-                "Digests", "Formats", "Node", "SQLText", "TLS", logging,
+                "AdminAPI", "Digests", "Formats", "Node", "SQLText", "TLS", logging,
             ] + nio),
 
         // The command line and the library.
@@ -128,7 +128,7 @@ let package = Package(
             "KintsugiCommand",
             [
                 "Node", "LocalCluster", "Mount", "Cache", "Database", "Bench", "Simulation", "Journal", "Formats",
-                "Catalog", "PostgresServer", "RedisServer", "S3Server",
+                "AdminAPI", "Catalog", "PostgresServer", "RedisServer", "S3Server",
                 "Replication", "Listening", "TLS",
                 "ByteText", "CKintsugi", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
@@ -155,11 +155,12 @@ let package = Package(
         tests(of: "Journal", ["Formats", "Replication", "CKintsugi"]),
         tests(of: "TLS"),
         tests(of: "Transport", ["Digests", "Formats", "Listening", "Replication", logging] + nio),
-        tests(of: "S3Server", ["Chunks", "Files", "Digests", "Fuzzing", "Replication", logging] + nio),
+        tests(of: "S3Server", ["AdminAPI", "Chunks", "Files", "Digests", "Fuzzing", "Replication", logging] + nio),
         tests(of: "RedisServer", ["Cache", "Fuzzing", "Replication", logging] + nio),
         tests(of: "Linearizability", ["Replication", "Cache"]),
         tests(of: "Simulation", ["NodeCore", "Formats", "Cache", "Catalog", "Replication", "Counter"]),
         tests(of: "KintsugiNode", ["Formats", "Replication"]),
+        tests(of: "AdminAPI"),
         tests(of: "Bench"),
         tests(of: "Mount", ["Files", "Fuzzing", "Replication", "CFuse"]),
         tests(of: "KintsugiCommand", ["ByteText", "Formats", "Fuzzing", "LocalCluster", "Node", "Replication"]),

@@ -100,7 +100,7 @@ class Cluster:
     def terms(self):
         with self.connect(1) as client:
             client.sendall(encode("KINTSUGI", "STATUS"))
-            return tuple(re.findall(rb'"era":\d+,"term":\d+', client.recv(1 << 16)))
+            return tuple(re.findall(rb'"(?:era|term)":\d+', client.recv(1 << 16)))
 
     def rules(self, node, rules):
         """Each is dropped."""

@@ -1,69 +1,9 @@
+import AdminAPI
 import ByteText
-import FoundationEssentials
 import Glibc
 import Journal
 import LocalCluster
 import Synchronization
-
-/// What a node says of itself: the reply to `KINTSUGI STATUS`.
-struct NodeStatus: Codable, Sendable, Equatable {
-    struct Group: Codable, Sendable, Equatable {
-        var group: String
-        var role: String
-        var era: UInt32
-        /// Within the era.
-        var term: UInt32
-        var commit: UInt64
-        var applied: UInt64
-
-        var leads: Bool { self.role == "leader" || self.role == "primary" }
-        fileprivate var leadership: UInt64 { UInt64(self.era) << 32 | UInt64(self.term) }
-    }
-
-    struct Peer: Codable, Sendable, Equatable {
-        var id: Int
-        var redis: String
-        var up: Bool
-    }
-
-    struct Certificate: Codable, Sendable, Equatable {
-        /// ISO 8601.
-        var expires: String
-        /// Somebody has to see to it.
-        var is_due: Bool
-    }
-
-    /// The chunks of files that the node lacks.
-    struct Chunks: Codable, Sendable, Equatable {
-        /// Still to be fetched, out of `total`.
-        var missing: Int
-        var total: Int
-        /// No node has them.
-        var lost: Int
-        var disk_full: Bool
-    }
-
-    var id: Int
-    /// up, starting, recovering, sick, down.
-    var state: String
-    var groups: [Group]
-    /// All that the cluster has, also those without a copy here.
-    var spaces: [String]?
-    var peers: [Peer]?
-    /// For clients; nil: they speak plain text.
-    var certificate: Certificate?
-    /// It has reached `max-memory`.
-    var full: Bool?
-    /// Of its machine, beside a majority's; nil: it is right.
-    var clock_ahead_ms: Int64?
-    /// Where other protocols than Redis's are served, by their names.
-    var listeners: [String: String]?
-    var chunks: Chunks?
-    /// The spaces that it cannot serve; nil from an earlier release.
-    var unserved: [String]?
-    /// If it waits because its disk is an older copy: what the operator can do.
-    var rolled_back: String?
-}
 
 /// A cluster as seen from outside: the Redis addresses of its nodes.
 struct ClusterView: Sendable {
@@ -91,7 +31,7 @@ struct ClusterView: Sendable {
                 throw CommandFailure.usage("--connect takes HOST:PORT, or several with commas between.")
             }
             // Whoever answers tells of the others.
-            let answering = addresses.count == 1 ? nil : addresses.first { Self.ask($0, ["PING"], as: Access()) != nil }
+            let answering = addresses.count == 1 ? nil : addresses.first { Self.answers($0, as: Access()) }
             self.addresses = [(0, answering ?? addresses[0])]
             self.access = Access()
         default:
@@ -120,10 +60,7 @@ struct ClusterView: Sendable {
         self.access = cluster.clientAccess
     }
 
-    /// - Returns: nil where nobody answers.
-    static func ask(
-        _ address: HostPort, _ words: [String], as access: Access, patience: Int = Self.patienceMilliseconds
-    ) -> RedisReply? {
+    private static func send(_ words: [String], to address: HostPort, as access: Access, patience: Int) -> RedisReply? {
         do {
             let client = try RedisClient(
                 host: address.host, port: address.port, tls: access.tls, timeoutMilliseconds: patience)
@@ -132,6 +69,17 @@ struct ClusterView: Sendable {
         } catch {
             return error.code == ClientError.tls ? .error("\(Self.distrustful)\(error)") : nil
         }
+    }
+
+    /// - Returns: nil if the node does not answer.
+    static func ask(
+        _ address: HostPort, _ request: AdminRequest, as access: Access, patience: Int = Self.patienceMilliseconds
+    ) -> RedisReply? {
+        Self.send(["KINTSUGI"] + request.words, to: address, as: access, patience: patience)
+    }
+
+    static func answers(_ address: HostPort, as access: Access) -> Bool {
+        Self.send(["PING"], to: address, as: access, patience: Self.patienceMilliseconds) != nil
     }
 
     /// Whether a node's machine says that it does not run. Silence does not tell that.
@@ -150,15 +98,13 @@ struct ClusterView: Sendable {
     private static let distrustful = "TLS "
 
     /// The same question to all, side by side.
-    func askAll(_ words: [String]) -> [RedisReply?] { self.ask(self.addresses.map(\.address), words) }
-
-    private func ask(_ addresses: [HostPort], _ words: [String]) -> [RedisReply?] {
+    private func ask(_ addresses: [HostPort], _ request: AdminRequest) -> [RedisReply?] {
         let replies = Mutex([RedisReply?](repeating: nil, count: addresses.count))
         let threads = addresses.enumerated().map { at, address in
             let thread = JoinableThread()
             let access = self.access
             thread.start(name: "ask") {
-                let reply = Self.ask(address, words, as: access)
+                let reply = Self.ask(address, request, as: access)
                 replies.withLock { $0[at] = reply }
             }
             return thread
@@ -169,12 +115,9 @@ struct ClusterView: Sendable {
 
     /// Asks the nodes one after the other until one answers: each of them passes it on to whom it concerns.
     ///
-    /// - Parameters:
-    ///   - words: a command of `KINTSUGI` and its arguments.
-    ///   - excluded: a node that is not asked, as it is about to go.
-    mutating func askOne(
-        _ command: String, _ words: [String], not excluded: Int? = nil
-    ) throws -> (text: String, node: HostPort) {
+    /// - Parameter excluded: a node that is not asked, as it is about to go.
+    mutating func askOne(_ request: AdminRequest, not excluded: Int? = nil) throws -> (text: String, node: HostPort) {
+        let isListing = request == .space(.list) || request == .node(.list)
         var asked: Set<Int> = []
         var failure = nobodyAnswers
         for isComplete in [false, true] {
@@ -182,21 +125,20 @@ struct ClusterView: Sendable {
             if isComplete { _ = self.statuses() }
             for (node, address) in self.addresses where (node == 0 || node != excluded) && asked.insert(node).inserted {
                 // Who does not answer a PING is not waited for as long as a change may take.
-                guard Self.ask(address, ["PING"], as: self.access) != nil else { continue }
-                let reply = Self.ask(
-                    address, ["KINTSUGI", command] + words, as: self.access, patience: 15_000)
+                guard Self.answers(address, as: self.access) else { continue }
+                let reply = Self.ask(address, request, as: self.access, patience: 15_000)
                 if let refusal = Self.refusal(reply) {
                     self.note(refusal)
                     throw self.silence
                 }
                 if case .error(let text)? = reply {
                     failure = CommandFailure(refusal: text)
-                    if failure.code == 75, words == ["LIST"] { continue }
+                    if failure.code == 75, isListing { continue }
                     throw failure
                 }
                 if let text = reply?.text { return (text, address) }
                 // It ended just now. What changes nothing another node can be asked; the rest may have taken effect.
-                guard words == ["LIST"] else {
+                guard isListing else {
                     throw CommandFailure(
                         code: 75,
                         message:
@@ -211,10 +153,10 @@ struct ClusterView: Sendable {
     mutating func statuses() -> [NodeStatus] {
         var found: [NodeStatus] = []
         func ask(_ asked: [(id: Int, address: HostPort)]) {
-            for (known, reply) in zip(asked, self.ask(asked.map(\.address), ["KINTSUGI", "STATUS"])) {
+            for (known, reply) in zip(asked, self.ask(asked.map(\.address), .status)) {
                 let refusal = Self.refusal(reply)
                 if let refusal { self.note(refusal) }
-                let status = reply?.text.flatMap { try? JSONDecoder().decode(NodeStatus.self, from: Data($0.utf8)) }
+                let status = reply?.decoded(NodeStatus.self)
                 if let status {
                     found.append(status)
                 } else if known.id != 0 {
@@ -274,4 +216,22 @@ struct ClusterView: Sendable {
     static func leader(of group: String, in statuses: [NodeStatus]) -> Int? {
         statuses.first { $0.groups.contains { $0.group == group && $0.leads } }?.id
     }
+}
+
+extension NodeStatus.Group {
+    fileprivate var leadership: UInt64 { UInt64(self.era) << 32 | UInt64(self.term) }
+}
+
+extension RedisReply {
+    /// Nil unless the reply is JSON of that type.
+    func decoded<Value: Decodable>(_ type: Value.Type) -> Value? {
+        self.text.flatMap { AdminJSON.decode(type, from: $0) }
+    }
+}
+
+func decoded<Value: Decodable>(_ type: Value.Type, _ text: String) throws -> Value {
+    guard let value = AdminJSON.decode(type, from: text) else {
+        throw CommandFailure(code: 1, message: "The node's reply does not read.")
+    }
+    return value
 }

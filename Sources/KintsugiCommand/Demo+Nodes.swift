@@ -1,3 +1,4 @@
+import AdminAPI
 import Glibc
 import LocalCluster
 
@@ -16,7 +17,7 @@ extension Demo {
         let spare = try withLocalCluster {
             try self.cluster.join(directory: self.directory, program: program(), options: [], progress: { _ in }) {
                 node throws(LocalClusterError) in
-                try self.ask(["ADD", "\(node.id)=\(node.peer)", "SPARE"], first)
+                try self.ask(.add(node: "\(node.id)=\(node.peer)", isSpare: true), first)
             }
         }
         self.conclude("node \(spare.id) joins as a spare, copies all data, follows", since: clock)
@@ -28,12 +29,12 @@ extension Demo {
         self.progress("node \(leader) is lost for good")
         _ = try withLocalCluster { try self.cluster.signal(leader, SIGKILL) }
         _ = try withLocalCluster { () throws(LocalClusterError) in
-            try self.ask(["REPLACE", "\(leader)", "WITH", "\(spare.id)"], other)
+            try self.ask(.change(.replace(node: leader, with: spare.id), isForced: false, isDryRun: false), other)
         }
         let deadline = monotonicNow() + UInt64(Self.patience * 1e9)
         while monotonicNow() < deadline {
-            let text = try withLocalCluster { () throws(LocalClusterError) in try self.ask(["LIST"], other) }
-            let nodes = try decoded(NodeCommand.Nodes.self, text).nodes
+            let text = try withLocalCluster { () throws(LocalClusterError) in try self.ask(.list, other) }
+            let nodes = try decoded(NodeList.self, text).nodes
             if !nodes.contains(where: { $0.id == leader }), nodes.allSatisfy({ $0.state == "up" }) {
                 try withLocalCluster { try LocalCluster.forget(leader, in: self.directory) }
                 self.cluster.nodes.removeAll { $0.id == leader }
@@ -58,9 +59,8 @@ extension Demo {
                 + fixed(Double(self.stage.longestGap(now: now)) / 1e6, 1).leftPadded(to: 16))
     }
 
-    private func ask(_ words: [String], _ node: LocalNode) throws(LocalClusterError) -> String {
-        let reply = ClusterView.ask(
-            HostPort(node.redis)!, ["KINTSUGI", "NODE"] + words, as: Access(), patience: 15_000)
+    private func ask(_ request: NodeRequest, _ node: LocalNode) throws(LocalClusterError) -> String {
+        let reply = ClusterView.ask(HostPort(node.redis)!, .node(request), as: Access(), patience: 15_000)
         guard let text = reply?.text, case .bulk? = reply else {
             throw LocalClusterError(code: 1, message: "Node \(node.id) says: \(reply.map { "\($0)" } ?? "nothing").")
         }

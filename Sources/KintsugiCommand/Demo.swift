@@ -1,3 +1,4 @@
+import AdminAPI
 import ByteText
 import FoundationEssentials
 import Glibc
@@ -147,7 +148,7 @@ final class Demo {
         let start = monotonicNow()
         try self.bringBack(node.id)
         let deadline = monotonicNow() + UInt64(Self.patience * 1e9)
-        var found: IncidentList.Entry?
+        var found: IncidentInfo?
         while monotonicNow() < deadline {
             let own = self.cluster.incidents().filter { $0.node == node.id && $0.detected >= fault }
             found = own.last { causes.contains($0.cause) }

@@ -1,6 +1,6 @@
+import AdminAPI
 import ArgumentParser
 import ByteText
-import FoundationEssentials
 import Glibc
 import LocalCluster
 
@@ -31,7 +31,7 @@ struct FilesCommand: ParsableCommand {
         func run() throws {
             var copies = try FileCopies(of: self.space, self.target)
             let view = try self.target.view()
-            copies.note(ScrubCommand.ask(view.addresses, ["KINTSUGI", "SCRUB"], view.access))
+            copies.note(ScrubCommand.ask(view.addresses, now: false, view.access))
             print(self.target.json ? encoded(copies) : copies.text)
             if copies.with_copies[0] > 0 { throw ExitCode(1) }
         }
@@ -54,7 +54,7 @@ struct FilesCommand: ParsableCommand {
             var copies = try FileCopies(of: self.space, self.target)
             var view = try self.target.view()
             _ = view.statuses()
-            let before = ScrubCommand.ask(view.addresses, ["KINTSUGI", "SCRUB", "NOW"], view.access)
+            let before = ScrubCommand.ask(view.addresses, now: true, view.access)
             let after = ScrubCommand.follow(view.addresses, before, view.access, isSilent: self.target.json)
             var (missing, since) = (Int.max, monotonicNow())
             while true {
@@ -80,20 +80,8 @@ struct FilesCommand: ParsableCommand {
             commandName: "df", abstract: "Show what the spaces of files hold, and take on a node's disk.")
         @OptionGroup var target: Target
 
-        private struct Reply: Decodable {
-            struct Space: Decodable {
-                var space: String
-                var files: Int
-                var bytes: Int
-                /// Of files that only snapshots have.
-                var snapshot_bytes: Int
-                var disk_bytes: Int
-            }
-            var spaces: [Space]
-        }
-
         func run() throws {
-            try show(["DF"], self.target) { (reply: Reply) in
+            try self.target.show(.files(.usage)) { (reply: FilesUsage) in
                 reply.spaces.isEmpty
                     ? "No spaces of files."
                     : reply.spaces.map {
@@ -107,10 +95,7 @@ struct FilesCommand: ParsableCommand {
 
     /// The cluster's own, which opens all buckets.
     static func rootKey(_ target: Target) throws -> (access: String, secret: String) {
-        let (text, _) = try target.ask("FILES", ["ENV"])
-        guard let reply = try? JSONDecoder().decode(Environment.Reply.self, from: Data(text.utf8)) else {
-            throw CommandFailure(code: 1, message: "The node's reply does not read.")
-        }
+        let reply = try decoded(FilesEnvironment.self, target.ask(.files(.environment)).text)
         return (reply.access_key, reply.secret_key)
     }
 
@@ -120,19 +105,10 @@ struct FilesCommand: ParsableCommand {
             abstract: "Print address and key of the cluster for the shell; this key opens all buckets.")
         @OptionGroup var target: Target
 
-        fileprivate struct Reply: Decodable {
-            var endpoint: String
-            var access_key: String
-            var secret_key: String
-            var region: String
-        }
-
         func run() throws {
-            let (text, address) = try self.target.ask("FILES", ["ENV"])
+            let (text, address) = try self.target.ask(.files(.environment))
             if self.target.json { return print(text) }
-            guard let reply = try? JSONDecoder().decode(Reply.self, from: Data(text.utf8)) else {
-                throw CommandFailure(code: 1, message: "The node's reply does not read.")
-            }
+            let reply = try decoded(FilesEnvironment.self, text)
             // Who listens everywhere is reached where it was asked.
             let endpoint = reply.endpoint.replacing("//0.0.0.0:", with: "//\(address.host):")
             var variables = [
@@ -153,13 +129,6 @@ struct FilesCommand: ParsableCommand {
                 """,
             subcommands: [Create.self, List.self, Drop.self])
 
-        struct Entry: Decodable {
-            var access_key: String
-            var secret_key: String?
-            var space: String
-            var can: String
-        }
-
         struct Create: ParsableCommand {
             static let configuration = CommandConfiguration(abstract: "Make a key. Its secret is shown this once.")
             @Argument(help: "The space.") var space: String
@@ -170,7 +139,8 @@ struct FilesCommand: ParsableCommand {
                 guard ["read", "write"].contains(self.can) else {
                     throw CommandFailure.usage("--can is read or write.")
                 }
-                try show(["KEY", "CREATE", self.space, self.can], self.target) { (key: Entry) in
+                let request = FilesRequest.createKey(space: self.space, mayWrite: self.can == "write")
+                try self.target.show(.files(request)) { (key: AccessKeyInfo) in
                     "access key \(key.access_key)\nsecret key \(key.secret_key ?? "")"
                 }
             }
@@ -180,10 +150,8 @@ struct FilesCommand: ParsableCommand {
             static let configuration = CommandConfiguration(abstract: "Show the keys of all spaces.")
             @OptionGroup var target: Target
 
-            private struct Keys: Decodable { var keys: [Entry] }
-
             func run() throws {
-                try show(["KEY", "LIST"], self.target) { (keys: Keys) in
+                try self.target.show(.files(.listKeys)) { (keys: AccessKeyList) in
                     keys.keys.isEmpty
                         ? "No keys."
                         : keys.keys.map { "\($0.access_key)  \($0.can)  \($0.space)" }.joined(separator: "\n")
@@ -198,58 +166,29 @@ struct FilesCommand: ParsableCommand {
             @OptionGroup var target: Target
 
             func run() throws {
-                try show(["KEY", "DROP", self.key], self.target) { (key: Entry) in "\(key.access_key) is dropped" }
+                try self.target.show(.files(.dropKey(id: self.key))) { (key: AccessKeyInfo) in
+                    "\(key.access_key) is dropped"
+                }
             }
         }
     }
 }
 
-/// What a node says to `KINTSUGI FILES CHECK`, and what the nodes' scrubbers add to it.
-private struct FileCopies: Codable {
-    var space: String
-    var files: Int
-    var bytes: Int
-    /// Of files that only snapshots have.
-    var snapshot_bytes: Int
-    var chunks: Int
-    /// That are wanted of each chunk.
-    var copies: Int
-    /// Chunks that have fewer.
-    var short: Int
-    /// What no node in reach has.
-    var lost: [Part]
-    /// Chunks with no copy, with one, and so on.
-    var with_copies: [Int]
-    var away: [Int]
-    /// For how long some byte of some node has not been checked. Nil where a node has not read all since its start.
-    var oldest_unverified_seconds: UInt64?
-    var damaged: Int?
-    var repaired: Int?
-
-    struct Part: Codable {
-        var file: String
-        /// The newest that has it, where the space itself has not.
-        var snapshot: String?
-        var offset: UInt64
-        var length: UInt64
+extension FileCopies {
+    fileprivate init(of space: String, _ target: Target) throws {
+        self = try decoded(Self.self, target.ask(.files(.check(space: space))).text)
     }
 
-    init(of space: String, _ target: Target) throws {
-        let (text, _) = try target.ask("FILES", ["CHECK", space])
-        guard let reply = try? JSONDecoder().decode(Self.self, from: Data(text.utf8)) else {
-            throw CommandFailure(code: 1, message: "The node's reply does not read.")
-        }
-        self = reply
+    fileprivate var missing: Int {
+        self.with_copies.enumerated().reduce(0) { $0 + (self.copies - $1.offset) * $1.element }
     }
 
-    var missing: Int { self.with_copies.enumerated().reduce(0) { $0 + (self.copies - $1.offset) * $1.element } }
-
-    mutating func note(_ scrubs: [ScrubStatus]) {
+    fileprivate mutating func note(_ scrubs: [ScrubStatus]) {
         let ages = scrubs.filter { $0.state != "down" }.map(\.oldest_unverified_seconds)
         self.oldest_unverified_seconds = ages.contains(nil) ? nil : ages.compactMap { $0 }.max()
     }
 
-    var text: String {
+    fileprivate var text: String {
         let whole = self.with_copies[self.copies]
         var text = "\(self.files) files, \(size(self.bytes)), "
         if self.snapshot_bytes > 0 { text += "\(size(self.snapshot_bytes)) in snapshots alone, " }
@@ -283,13 +222,4 @@ private struct FileCopies: Codable {
         default: "\(seconds / 86_400) days"
         }
     }
-}
-
-func show<Reply: Decodable>(_ words: [String], _ target: Target, _ line: (Reply) -> String) throws {
-    let (text, _) = try target.ask("FILES", words)
-    if target.json { return print(text) }
-    guard let reply = try? JSONDecoder().decode(Reply.self, from: Data(text.utf8)) else {
-        throw CommandFailure(code: 1, message: "The node's reply does not read.")
-    }
-    print(line(reply))
 }

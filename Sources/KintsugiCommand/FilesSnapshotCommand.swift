@@ -1,3 +1,4 @@
+import AdminAPI
 import ArgumentParser
 
 struct FilesSnapshotCommand: ParsableCommand {
@@ -17,22 +18,10 @@ struct FilesSnapshotCommand: ParsableCommand {
     @Flag(help: "Drop it, and what only it holds.") var drop = false
     @OptionGroup var target: Target
 
-    private struct Snapshot: Decodable {
-        var label: String
-        var bucket: String
-        var taken: String
-        var files: Int
-        var bytes: Int
-        /// Of files that nothing else has: what comes free with it.
-        var own_bytes: Int
-    }
-
-    private struct Snapshots: Decodable { var snapshots: [Snapshot] }
-
     func run() throws {
         guard let name = self.name else {
             guard !self.drop else { throw CommandFailure.usage("--drop wants the snapshot's name.") }
-            return try show(["SNAPSHOT", "LIST", self.space], self.target) { (reply: Snapshots) in
+            return try self.target.show(.files(.listSnapshots(space: self.space))) { (reply: FilesSnapshotList) in
                 reply.snapshots.isEmpty
                     ? "No snapshots of \(self.space)."
                     : reply.snapshots.map {
@@ -40,7 +29,9 @@ struct FilesSnapshotCommand: ParsableCommand {
                     }.joined(separator: "\n")
             }
         }
-        try show(["SNAPSHOT", self.drop ? "DROP" : "TAKE", self.space, name], self.target) { (snapshot: Snapshot) in
+        let request: FilesRequest =
+            self.drop ? .dropSnapshot(space: self.space, label: name) : .takeSnapshot(space: self.space, label: name)
+        try self.target.show(.files(request)) { (snapshot: FilesSnapshotInfo) in
             self.drop
                 ? "\(name) is dropped"
                 : "s3://\(snapshot.bucket) has \(snapshot.files) files, \(size(snapshot.bytes)), as they are now"

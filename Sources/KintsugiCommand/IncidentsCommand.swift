@@ -1,34 +1,7 @@
+import AdminAPI
 import ArgumentParser
-import FoundationEssentials
 import Glibc
 import LocalCluster
-
-/// The replies to `KINTSUGI INCIDENTS`, as far as the command line reads them itself.
-struct IncidentList: Decodable, Sendable {
-    struct Entry: Decodable, Sendable {
-        struct Times: Decodable, Sendable {
-            var after: String
-            var before: String
-        }
-        var id: UInt64
-        var kind: String
-        var cause: String
-        var node: Int
-        var run: UInt64
-        var planned: Bool
-        var count: Int
-        var state: String
-        var detected: String
-        var detection_ms: [Double]
-        var repair_ms: Double?
-        var recovery_ms: [Double]?
-        var delay_ms: [String: Double]
-        var recovery_rate: [String: Double?]
-        var bytes_repaired: UInt64?
-        var actions: [String]?
-    }
-    var incidents: [Entry]
-}
 
 struct IncidentsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -49,7 +22,7 @@ struct IncidentsCommand: ParsableCommand {
             if self.target.json {
                 print(text)
             } else {
-                guard let list = try? JSONDecoder().decode(IncidentList.self, from: Data(text.utf8)) else {
+                guard let list = AdminJSON.decode(IncidentList.self, from: text) else {
                     throw CommandFailure(code: 1, message: "The node's reply does not read: \(text.prefix(200))")
                 }
                 if self.watch, isatty(1) != 0 { print("\u{1b}[H\u{1b}[2J", terminator: "") }
@@ -63,7 +36,7 @@ struct IncidentsCommand: ParsableCommand {
     static func fetch(_ view: inout ClusterView) -> String? {
         let leader = ClusterView.leader(of: "system", in: view.statuses())
         for (_, address) in view.addresses.sorted(by: { a, _ in a.id == leader }) {
-            if let text = ClusterView.ask(address, ["KINTSUGI", "INCIDENTS"], as: view.access)?.text {
+            if let text = ClusterView.ask(address, .incidents, as: view.access)?.text {
                 return text
             }
         }
@@ -73,11 +46,11 @@ struct IncidentsCommand: ParsableCommand {
     static let heading =
         "id    detected                  node  cause              T_r ms    T_c ms      R ms  D ms (worst)  P_r 1s / close  state"
 
-    static func table(_ incidents: [IncidentList.Entry]) -> String {
+    static func table(_ incidents: [IncidentInfo]) -> String {
         ([Self.heading] + incidents.map(Self.row)).joined(separator: "\n")
     }
 
-    static func row(_ incident: IncidentList.Entry) -> String {
+    static func row(_ incident: IncidentInfo) -> String {
         func text(_ value: Double?, _ digits: Int = 1) -> String { value.map { fixed($0, digits) } ?? "-" }
         let rates =
             "\(text(incident.recovery_rate["1s"] ?? nil, 2)) / \(text(incident.recovery_rate["close"] ?? nil, 2))"

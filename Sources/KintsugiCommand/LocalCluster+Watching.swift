@@ -1,4 +1,4 @@
-import FoundationEssentials
+import AdminAPI
 import Glibc
 import LocalCluster
 
@@ -17,17 +17,17 @@ extension LocalCluster {
         return nil
     }
 
-    func incidents() -> [IncidentList.Entry] {
+    func incidents() -> [IncidentInfo] {
         var view = ClusterView(self)
         guard let text = IncidentsCommand.fetch(&view) else { return [] }
-        return (try? JSONDecoder().decode(IncidentList.self, from: Data(text.utf8)))?.incidents ?? []
+        return AdminJSON.decode(IncidentList.self, from: text)?.incidents ?? []
     }
 
     /// The node's incident since `instant` that the body wants, once it is closed; nil where that takes longer.
     func awaitClosed(
         _ node: Int, since instant: String, seconds: Double,
-        where isWanted: (IncidentList.Entry) -> Bool = { _ in true }
-    ) -> IncidentList.Entry? {
+        where isWanted: (IncidentInfo) -> Bool = { _ in true }
+    ) -> IncidentInfo? {
         let deadline = monotonicNow() + UInt64(seconds * 1e9)
         while monotonicNow() < deadline {
             let found = self.incidents().last { $0.node == node && $0.detected >= instant && isWanted($0) }

@@ -1,3 +1,4 @@
+import AdminAPI
 import ArgumentParser
 import Glibc
 import LocalCluster
@@ -13,15 +14,15 @@ struct NodeChange: ParsableArguments {
     ///   - node: is not asked, as it may end meanwhile.
     ///   - isDone: told of all nodes.
     func carryOut(
-        _ words: [String], on node: Int, result: String, isDone: ([NodeCommand.Nodes.Node]) -> Bool
+        _ change: NodeRequest.Change, on node: Int, result: String, isDone: ([NodeInfo]) -> Bool
     ) throws {
-        let options = (self.force ? ["FORCE"] : []) + (self.dryRun ? ["DRY-RUN"] : [])
+        let request = NodeRequest.change(change, isForced: self.force, isDryRun: self.dryRun)
         var view = try self.target.view()
         // Those of a directory may all be on their way out: who is to be asked later is known from here on.
         var known = view
         _ = known.statuses()
-        let plan = try view.askOne("NODE", words + options, not: node).text
-        let text = try decoded(NodeCommand.Plan.self, plan).text
+        let plan = try view.askOne(.node(request), not: node).text
+        let text = try decoded(NodePlan.self, plan).text
         if !self.dryRun {
             if !self.target.json { note(text) }
             try self.awaitEnd(node, &known, isDone)
@@ -30,14 +31,14 @@ struct NodeChange: ParsableArguments {
     }
 
     private func awaitEnd(
-        _ node: Int, _ view: inout ClusterView, _ isDone: ([NodeCommand.Nodes.Node]) -> Bool
+        _ node: Int, _ view: inout ClusterView, _ isDone: ([NodeInfo]) -> Bool
     ) throws {
         var told = ""
         for round in 0..<600 {
             // A copy moves only where its space has a leader.
             if round == 30, !self.target.json { StatusCommand.outages(view.statuses()).forEach(note) }
-            let text = try view.askOne("NODE", ["LIST"], not: node).text
-            let nodes = try decoded(NodeCommand.Nodes.self, text).nodes
+            let text = try view.askOne(.node(.list), not: node).text
+            let nodes = try decoded(NodeList.self, text).nodes
             if isDone(nodes) { return }
             let votes = nodes.first { $0.id == node }?.spaces ?? 0
             let progress =
@@ -58,6 +59,19 @@ struct NodeChange: ParsableArguments {
     }
 }
 
+extension NodePlan {
+    fileprivate var text: String {
+        let (before, after) = (self.survives.before, self.survives.after)
+        let megabytes = (self.copy_bytes + 999_999) / 1_000_000
+        return """
+            after this: \(self.nodes) \(self.nodes == 1 ? "node votes" : "nodes vote"); the cluster survives the loss of \
+            \(after) \(after == 1 ? "node" : "nodes"), \(before == after ? "as now" : "now of \(before)"); \
+            \(self.copy_bytes == 0 ? "nothing is copied first" : "\(megabytes) MB are copied first, about \(self.seconds) s")\
+            \(self.warning.map { "; \($0)" } ?? "")
+            """
+    }
+}
+
 extension NodeCommand {
     struct Remove: ParsableCommand {
         static let configuration = CommandConfiguration(
@@ -72,7 +86,7 @@ extension NodeCommand {
 
         func run() throws {
             try self.change.carryOut(
-                ["REMOVE", "\(self.node)"], on: self.node, result: "node \(self.node) is out of the cluster"
+                .remove(node: self.node), on: self.node, result: "node \(self.node) is out of the cluster"
             ) { nodes in !nodes.contains { $0.id == self.node } }
             try self.change.forget(self.node)
         }
@@ -94,7 +108,7 @@ extension NodeCommand {
 
         func run() throws {
             try self.change.carryOut(
-                ["REPLACE", "\(self.node)", "WITH", "\(self.successor)"], on: self.node,
+                .replace(node: self.node, with: self.successor), on: self.node,
                 result: "node \(self.successor) has the place of node \(self.node), which is out of the cluster"
             ) { nodes in !nodes.contains { $0.id == self.node } }
             try self.change.forget(self.node)
@@ -118,7 +132,7 @@ extension NodeCommand {
 
         func run() throws {
             try self.change.carryOut(
-                [self.undo ? "RESUME" : "DRAIN", "\(self.node)"], on: self.node,
+                self.undo ? .undrain(node: self.node) : .drain(node: self.node), on: self.node,
                 result: "node \(self.node) \(self.undo ? "votes again" : "has no vote: it may be stopped")"
             ) { nodes in
                 let state = nodes.first { $0.id == self.node }?.state

@@ -1,6 +1,6 @@
+import AdminAPI
 import ArgumentParser
 import ByteText
-import FoundationEssentials
 import Glibc
 import LocalCluster
 
@@ -19,47 +19,6 @@ struct NodeCommand: ParsableCommand {
             What is wanted stands in the cluster: a command that is interrupted goes on by itself.
             """,
         subcommands: [Add.self, List.self, Replace.self, Drain.self, Remove.self])
-
-    /// The reply to `KINTSUGI NODE LIST`.
-    struct Nodes: Codable {
-        struct Node: Codable {
-            var id: Int
-            var state: String
-            var peer: String
-            var redis: String
-            var spaces: Int
-            var leads: Int
-            /// That its program knows; 0 where it has not been there yet. An older node does not say.
-            var version: Int?
-        }
-        var nodes: [Node]
-        /// That entries of the log have.
-        var version: Int?
-    }
-
-    /// The reply to `KINTSUGI NODE REMOVE`, and to others that take a node's vote.
-    struct Plan: Codable {
-        struct Survives: Codable {
-            var before: Int
-            var after: Int
-        }
-        var survives: Survives
-        var nodes: Int
-        var copy_bytes: Int
-        var seconds: Int
-        var warning: String?
-
-        var text: String {
-            let (before, after) = (self.survives.before, self.survives.after)
-            let megabytes = (self.copy_bytes + 999_999) / 1_000_000
-            return """
-                after this: \(self.nodes) \(self.nodes == 1 ? "node votes" : "nodes vote"); the cluster survives the loss of \
-                \(after) \(after == 1 ? "node" : "nodes"), \(before == after ? "as now" : "now of \(before)"); \
-                \(self.copy_bytes == 0 ? "nothing is copied first" : "\(megabytes) MB are copied first, about \(self.seconds) s")\
-                \(self.warning.map { "; \($0)" } ?? "")
-                """
-        }
-    }
 
     struct Add: ParsableCommand {
         static let configuration = CommandConfiguration(
@@ -89,7 +48,7 @@ struct NodeCommand: ParsableCommand {
             if let out, access(out, F_OK) == 0 {
                 throw CommandFailure(code: 73, message: "\(out) is there already: a join file is not written over.")
             }
-            let file = try self.target.ask("NODE", ["ADD", self.node] + (self.spare ? ["SPARE"] : [])).text
+            let file = try self.target.ask(.node(.add(node: self.node, isSpare: self.spare))).text
             if let out {
                 guard LocalCluster.write(out, Array(file.utf8)) else {
                     throw CommandFailure(
@@ -110,10 +69,10 @@ struct NodeCommand: ParsableCommand {
         @OptionGroup var target: Target
 
         func run() throws {
-            let text = try self.target.ask("NODE", ["LIST"]).text
+            let text = try self.target.ask(.node(.list)).text
             if self.target.json { return print(text) }
             print("node  state       peer                   redis                  spaces  leads")
-            let list = try decoded(Nodes.self, text)
+            let list = try decoded(NodeList.self, text)
             for node in list.nodes {
                 print(
                     "\(node.id)".padded(to: 6) + node.state.padded(to: 12) + node.peer.padded(to: 23)
@@ -130,11 +89,4 @@ struct NodeCommand: ParsableCommand {
             }
         }
     }
-}
-
-func decoded<Value: Decodable>(_ type: Value.Type, _ text: String) throws -> Value {
-    guard let value = try? JSONDecoder().decode(type, from: Data(text.utf8)) else {
-        throw CommandFailure(code: 1, message: "The node's reply does not read.")
-    }
-    return value
 }

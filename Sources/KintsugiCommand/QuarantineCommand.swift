@@ -1,6 +1,6 @@
+import AdminAPI
 import ArgumentParser
 import ByteText
-import FoundationEssentials
 import LocalCluster
 
 struct QuarantineCommand: ParsableCommand {
@@ -16,24 +16,12 @@ struct QuarantineCommand: ParsableCommand {
             """,
         subcommands: [List.self, Show.self, Replay.self, Drop.self])
 
-    private struct Items: Decodable {
-        struct Item: Decodable {
-            var id: String
-            var space: String
-            var incident: String?
-            var writes: Int
-            var bytes: Int
-            var replayed: Bool
-        }
-        var items: [Item]
-    }
-
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Show what is kept, and of which space and incident.")
         @OptionGroup var target: Target
 
         func run() throws {
-            try QuarantineCommand.ask(["LIST"], self.target) { (list: Items) in
+            try QuarantineCommand.ask(.list, self.target) { (list: QuarantineList) in
                 guard !list.items.isEmpty else { return "Nothing was cut off." }
                 let rows = list.items.map { item in
                     item.id.padded(to: 10) + item.space.padded(to: 18) + (item.incident ?? "-").padded(to: 10)
@@ -46,15 +34,6 @@ struct QuarantineCommand: ParsableCommand {
         }
     }
 
-    private struct Writes: Decodable {
-        struct Write: Decodable {
-            var at: String
-            var node: Int
-            var command: [String]
-        }
-        var writes: [Write]
-    }
-
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Show each write, when it was made, and the node whose client made it.")
@@ -62,18 +41,13 @@ struct QuarantineCommand: ParsableCommand {
         @OptionGroup var target: Target
 
         func run() throws {
-            try QuarantineCommand.ask(["SHOW", self.id], self.target) { (item: Writes) in
+            try QuarantineCommand.ask(.show(id: self.id), self.target) { (item: QuarantineContents) in
                 item.writes.map {
                     "\($0.at)  node \($0.node)  \($0.command.joined(separator: " ").escapedForTerminal())"
                 }.joined(
                     separator: "\n")
             }
         }
-    }
-
-    private struct Replayed: Decodable {
-        var replayed: Int
-        var left_alone: Int
     }
 
     struct Replay: ParsableCommand {
@@ -84,15 +58,11 @@ struct QuarantineCommand: ParsableCommand {
         @OptionGroup var target: Target
 
         func run() throws {
-            try QuarantineCommand.ask(["REPLAY", self.id] + (self.dryRun ? ["DRY-RUN"] : []), self.target) {
-                (outcome: Replayed) in
+            try QuarantineCommand.ask(.replay(id: self.id, isDryRun: self.dryRun), self.target) {
+                (outcome: ReplayOutcome) in
                 "\(outcome.replayed) \(self.dryRun ? "would be " : "")done again, \(outcome.left_alone) left alone"
             }
         }
-    }
-
-    private struct Dropped: Decodable {
-        var dropped: String
     }
 
     struct Drop: ParsableCommand {
@@ -101,7 +71,7 @@ struct QuarantineCommand: ParsableCommand {
         @OptionGroup var target: Target
 
         func run() throws {
-            try QuarantineCommand.ask(["DROP", self.id], self.target) { (outcome: Dropped) in
+            try QuarantineCommand.ask(.drop(id: self.id), self.target) { (outcome: QuarantineDrop) in
                 "\(outcome.dropped) is dropped"
             }
         }
@@ -109,23 +79,22 @@ struct QuarantineCommand: ParsableCommand {
 
     /// One node after the other, until one has what is asked for.
     private static func ask<Answer: Decodable>(
-        _ words: [String], _ target: Target, _ text: (Answer) -> String
+        _ request: QuarantineRequest, _ target: Target, _ text: (Answer) -> String
     ) throws {
         var view = try target.view()
         _ = view.statuses()
         var missing: String?
         for (_, address) in view.addresses {
-            guard ClusterView.ask(address, ["PING"], as: view.access) != nil else { continue }
-            let reply = ClusterView.ask(
-                address, ["KINTSUGI", "QUARANTINE"] + words, as: view.access, patience: 60_000)
+            guard ClusterView.answers(address, as: view.access) else { continue }
+            let reply = ClusterView.ask(address, .quarantine(request), as: view.access, patience: 60_000)
             switch reply {
             case .error(let error):
                 let failure = CommandFailure(refusal: error)
                 guard error.hasPrefix("ELSEWHERE ") else { throw failure }
                 missing = failure.message
             case .some(let reply):
-                guard let json = reply.text, let answer = try? JSONDecoder().decode(Answer.self, from: Data(json.utf8))
-                else { throw CommandFailure(code: 1, message: "The node's reply does not read.") }
+                let json = reply.text ?? ""
+                let answer = try decoded(Answer.self, json)
                 return print(target.json ? json : text(answer))
             case nil:
                 throw CommandFailure(

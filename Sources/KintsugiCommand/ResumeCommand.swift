@@ -1,5 +1,5 @@
+import AdminAPI
 import ArgumentParser
-import FoundationEssentials
 import Glibc
 import LocalCluster
 
@@ -17,11 +17,6 @@ struct ResumeCommand: ParsableCommand {
     @Flag(help: "Writes that only the absent voters have are lost.") var acceptLoss = false
     @OptionGroup var target: Target
 
-    private struct Outcome: Codable {
-        var resumes: Bool
-        var aside: [Int]?
-    }
-
     func run() throws {
         guard self.acceptLoss else {
             throw CommandFailure.usage("Writes that only the absent voters have would be lost: say --accept-loss.")
@@ -34,10 +29,9 @@ struct ResumeCommand: ParsableCommand {
         else {
             throw CommandFailure(code: 1, message: "No node waits with an older copy of its disk: nothing was done.")
         }
-        let reply = ClusterView.ask(address, ["KINTSUGI", "RESUME"], as: view.access, patience: 5000)
+        let reply = ClusterView.ask(address, .resume, as: view.access, patience: 5000)
         if case .error(let text)? = reply { throw CommandFailure(refusal: text) }
-        guard let json = reply?.text, let outcome = try? JSONDecoder().decode(Outcome.self, from: Data(json.utf8))
-        else {
+        guard let outcome = reply?.decoded(ResumeOutcome.self) else {
             throw CommandFailure(code: 75, message: "Node \(waiting.id) did not answer in time: see `kintsugi status`.")
         }
         let deadline = monotonicNow() + 30_000_000_000

@@ -1,3 +1,4 @@
+import AdminAPI
 import FoundationEssentials
 import Glibc
 import Journal
@@ -170,13 +171,11 @@ final class RotDrill {
         guard let at = self.cluster.nodes.firstIndex(where: { $0.id == node }),
             let address = HostPort(self.cluster.nodes[at].redis)
         else { return nil }
-        func ask(_ words: String...) -> ScrubStatus? {
-            ClusterView.ask(address, ["KINTSUGI", "SCRUB"] + words, as: Access())?.text.flatMap {
-                try? JSONDecoder().decode(ScrubStatus.self, from: Data($0.utf8))
-            }
+        func ask(now: Bool = false) -> ScrubStatus? {
+            ClusterView.ask(address, .scrub(now: now), as: Access())?.decoded(ScrubStatus.self)
         }
         let deadline = monotonicNow() + UInt64(Self.patience * 1e9)
-        let wanted = ask("NOW")?.wanted_pass ?? 0
+        let wanted = ask(now: true)?.wanted_pass ?? 0
         while monotonicNow() < deadline {
             if let status = ask(), (status.last_pass?.number ?? 0) >= wanted, status.open == 0 { return nil }
             usleep(10_000)
@@ -222,11 +221,8 @@ final class RotDrill {
         return nil
     }
 
-    private func incidents(of node: Int) -> [IncidentList.Entry] {
-        var view = ClusterView(self.cluster)
-        guard let text = IncidentsCommand.fetch(&view) else { return [] }
-        let all = (try? JSONDecoder().decode(IncidentList.self, from: Data(text.utf8)))?.incidents ?? []
-        return all.filter { $0.node == node }
+    private func incidents(of node: Int) -> [IncidentInfo] {
+        self.cluster.incidents().filter { $0.node == node }
     }
 
     // MARK: The account

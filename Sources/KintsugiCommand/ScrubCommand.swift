@@ -1,32 +1,7 @@
+import AdminAPI
 import ArgumentParser
-import FoundationEssentials
 import Glibc
 import LocalCluster
-
-/// What a node says of its scrubber: the reply to `KINTSUGI SCRUB`.
-struct ScrubStatus: Codable, Sendable {
-    struct Pass: Codable, Sendable {
-        var number: UInt64
-        var began: String
-        var ended: String
-        var bytes: UInt64
-    }
-
-    var id: Int
-    /// running, waiting, off; down: it does not answer.
-    var state: String
-    var interval_seconds: UInt64?
-    var pass: UInt64?
-    var wanted_pass: UInt64?
-    var checked_bytes: UInt64?
-    var total_bytes: UInt64?
-    var last_pass: Pass?
-    var oldest_unverified: String?
-    var oldest_unverified_seconds: UInt64?
-    var damaged: Int?
-    var repaired: Int?
-    var open: Int?
-}
 
 struct ScrubCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -56,7 +31,7 @@ struct ScrubCommand: ParsableCommand {
         var view = try self.target.view()
         _ = view.statuses()
         let nodes = try self.chosen(view)
-        var found = Self.ask(nodes, ["KINTSUGI", "SCRUB"] + (self.now ? ["NOW"] : []), view.access)
+        var found = Self.ask(nodes, now: self.now, view.access)
         guard found.contains(where: { $0.state != "down" }) else { throw nobodyAnswers }
         if self.now { found = Self.follow(nodes, found, view.access, isSilent: self.target.json) }
         print(self.target.json ? encoded(Output(nodes: found)) : Self.table(found))
@@ -74,11 +49,11 @@ struct ScrubCommand: ParsableCommand {
     }
 
     static func ask(
-        _ nodes: [(id: Int, address: HostPort)], _ words: [String], _ access: Access
+        _ nodes: [(id: Int, address: HostPort)], now: Bool, _ access: Access
     ) -> [ScrubStatus] {
         nodes.map { id, address in
-            let reply = ClusterView.ask(address, words, as: access)
-            return reply?.text.flatMap { try? JSONDecoder().decode(ScrubStatus.self, from: Data($0.utf8)) }
+            let reply = ClusterView.ask(address, .scrub(now: now), as: access)
+            return reply?.decoded(ScrubStatus.self)
                 ?? ScrubStatus(id: id, state: ClusterView.refusal(reply) != nil ? "refused" : "down")
         }
     }
@@ -91,7 +66,7 @@ struct ScrubCommand: ParsableCommand {
         let wanted = begun.map { $0.wanted_pass ?? 0 }
         var overAt: UInt64?
         while true {
-            let found = Self.ask(nodes, ["KINTSUGI", "SCRUB"], access)
+            let found = Self.ask(nodes, now: false, access)
             let isOver = zip(found, wanted).allSatisfy { status, number in
                 status.state == "down" || (status.last_pass?.number ?? 0) >= number
             }

@@ -1,6 +1,6 @@
+import AdminAPI
 import ArgumentParser
 import ByteText
-import FoundationEssentials
 import Glibc
 import LocalCluster
 import Replication
@@ -22,45 +22,6 @@ struct SpaceCommand: ParsableCommand {
         subcommands: [
             Create.self, Alter.self, List.self, Export.self, Import.self, Recover.self, Drop.self,
         ])
-
-    /// The reply to `KINTSUGI SPACE …`.
-    struct Spaces: Codable {
-        struct Wish: Codable {
-            var strategy: String
-            var copies: Int
-        }
-
-        struct Space: Codable {
-            var name: String
-            var kind: String
-            var number: Int?
-            var strategy: String
-            var copies: Int
-            var min_copies: Int
-            var nodes: [Int]
-            var leader: Int?
-            var keys: Int?
-            var bytes: Int
-            var survives: Int
-            /// Where it is to be; and whether all of these count, and no other node has a copy to give up. Nil from a node with
-            /// an older program.
-            var wanted: [Int]?
-            var settled: Bool?
-            /// Nodes that are away, where nothing else keeps it from being settled.
-            var awaits: [Int]?
-            /// What it is to have, by the last command.
-            var asked: Wish?
-
-            var place: String {
-                func text(_ nodes: [Int]) -> String { nodes.map { "\($0)" }.joined(separator: ", ") }
-                let now = (self.nodes.count == 1 ? "node " : "nodes ") + text(self.nodes)
-                guard self.settled == false, let wanted else { return now }
-                let away = self.awaits.flatMap { $0.isEmpty ? nil : "; away: \(text($0))" } ?? ""
-                return "\(now) (\(wanted == self.nodes ? "not all count" : "to be on \(text(wanted))")\(away))"
-            }
-        }
-        var spaces: [Space]
-    }
 
     struct Create: ParsableCommand {
         static let configuration = CommandConfiguration(
@@ -102,13 +63,10 @@ struct SpaceCommand: ParsableCommand {
         }
 
         func run() throws {
-            var words = ["CREATE", self.name, "KIND", self.kind, "STRATEGY", self.strategy]
-            if let copies { words += ["COPIES", "\(copies)"] }
-            if let minCopies { words += ["MIN-COPIES", "\(minCopies)"] }
-            if let maxLag {
-                words += ["MAX-LAG", try SpaceCommand.maxLag(maxLag)]
-            }
-            try show(words, self.target) { space in
+            let settings = SpaceSettings(
+                strategy: self.strategy, copies: self.copies, minCopies: self.minCopies,
+                maxLag: try self.maxLag.map(SpaceCommand.maxLag))
+            try show(.create(name: self.name, kind: self.kind, settings: settings), self.target) { space in
                 let way = space.number.map { ": SELECT \($0), or redis-cli -n \($0)" } ?? ""
                 let promise = Strategy(name: space.strategy).map { "\n\($0.name): \($0.promise)" } ?? ""
                 return "\(space.name) is there\(way)\(promise)"
@@ -138,23 +96,17 @@ struct SpaceCommand: ParsableCommand {
         @OptionGroup var target: Target
 
         func run() throws {
-            var words = ["ALTER", self.name]
-            if let strategy {
-                guard Strategy(name: strategy) != nil else {
-                    throw CommandFailure.usage("--strategy is consensus, in-sync or primary-backup, not '\(strategy)'.")
-                }
-                words += ["STRATEGY", strategy]
+            if let strategy, Strategy(name: strategy) == nil {
+                throw CommandFailure.usage("--strategy is consensus, in-sync or primary-backup, not '\(strategy)'.")
             }
-            if let copies {
-                try self.check(copies)
-                words += ["COPIES", "\(copies)"]
-            }
-            if let minCopies { words += ["MIN-COPIES", "\(minCopies)"] }
-            if let maxLag { words += ["MAX-LAG", try SpaceCommand.maxLag(maxLag)] }
-            guard words.count > 2 else {
+            if let copies { try self.check(copies) }
+            let settings = SpaceSettings(
+                strategy: self.strategy, copies: self.copies, minCopies: self.minCopies,
+                maxLag: try self.maxLag.map(SpaceCommand.maxLag))
+            guard settings != SpaceSettings() else {
                 throw CommandFailure.usage("Say what to change: --strategy, --copies, --min-copies or --max-lag.")
             }
-            var answer = try ask(words, self.target)
+            var answer = try ask(.alter(name: self.name, settings: settings), self.target)
             // Copies are made at 10 MB a second or more.
             let bytes = self.copies == nil ? 0 : UInt64(answer.spaces.first?.bytes ?? 0)
             let deadline = monotonicNow() + 30_000_000_000 + bytes * 100
@@ -179,20 +131,20 @@ struct SpaceCommand: ParsableCommand {
                             + "Who asks for what it had takes that back.")
                 }
                 usleep(20_000)
-                answer = try ask(["LIST"], self.target)
+                answer = try ask(.list, self.target)
                 answer.spaces.removeAll { $0.name != self.name }
             }
             guard let space = answer.spaces.first else {
                 throw CommandFailure(code: 1, message: "\(self.name) was dropped meanwhile.")
             }
-            guard !self.target.json else { return print(encoded(SpaceCommand.Spaces(spaces: [space]))) }
+            guard !self.target.json else { return print(encoded(SpaceList(spaces: [space]))) }
             print("\(self.name) is changed")
             if space.awaits?.isEmpty == false {
                 note("It is on \(space.place). The rest is done when who is away is back, or removed.")
             }
         }
 
-        private func isDone(_ space: Spaces.Space) -> Bool {
+        private func isDone(_ space: SpaceInfo) -> Bool {
             space.strategy == self.strategy ?? space.strategy
                 && (self.copies == nil
                     || space.copies == self.copies && (space.settled == true || space.awaits?.isEmpty == false))
@@ -216,14 +168,13 @@ struct SpaceCommand: ParsableCommand {
         }
     }
 
-    /// As a node takes it.
-    private static func maxLag(_ text: String) throws(CommandFailure) -> String {
+    private static func maxLag(_ text: String) throws(CommandFailure) -> SpaceSettings.Lag {
         let parts = text.fields(",").map(\.trimmed)
         guard parts.count == 3, let entries = UInt64(parts[0]), let bytes = Quantity.bytes(parts[1]),
             let time = Quantity.milliseconds(parts[2])
         else { throw .usage("--max-lag is ENTRIES,BYTES,TIME, as in 10000,16mb,1s.") }
         if let warning = Quantity.warning(aboutDuration: parts[2], "the time of --max-lag") { note(warning) }
-        return "\(entries),\(bytes),\(time)"
+        return SpaceSettings.Lag(writes: entries, bytes: UInt64(bytes), milliseconds: UInt64(time))
     }
 
     struct List: ParsableCommand {
@@ -231,7 +182,7 @@ struct SpaceCommand: ParsableCommand {
             abstract: "Show all spaces: copies and where, who leads, keys, bytes, what each survives.")
         @OptionGroup var target: Target
 
-        func run() throws { try show(["LIST"], self.target, line: nil) }
+        func run() throws { try show(.list, self.target, line: nil) }
     }
 
     struct Drop: ParsableCommand {
@@ -247,11 +198,11 @@ struct SpaceCommand: ParsableCommand {
                 fflush(nil)
                 guard readLine() == self.name else { throw CommandFailure(code: 1, message: "Nothing is dropped.") }
             }
-            try show(["DROP", self.name], self.target) { "\($0.name) is dropped" }
+            try show(.drop(name: self.name), self.target) { "\($0.name) is dropped" }
         }
     }
 
-    static func table(_ spaces: [Spaces.Space]) -> String {
+    static func table(_ spaces: [SpaceInfo]) -> String {
         let heading =
             "space             kind      number  strategy        copies  leader        keys         bytes  survives  on"
         let rows = spaces.map { space in
@@ -267,38 +218,45 @@ struct SpaceCommand: ParsableCommand {
 }
 
 extension SpaceCommand {
-    static func space(named name: String, _ target: Target) throws -> Spaces.Space? {
-        try ask(["LIST"], target).spaces.first { $0.name == name }
+    static func space(named name: String, _ target: Target) throws -> SpaceInfo? {
+        try ask(.list, target).spaces.first { $0.name == name }
     }
 
     /// The space of this name; a new cache where there is none. Whose wish made it is of no matter:
     ///
     /// 1. Node 1 passes the wish on, and dies. Node 2 knows no such space.
     /// 2. The first wish takes effect, and the second is refused.
-    static func space(making name: String, _ target: Target) throws -> Spaces.Space {
+    static func space(making name: String, _ target: Target) throws -> SpaceInfo {
         var failures: [CommandFailure] = []
         while true {
             if let space = try Self.space(named: name, target) { return space }
             if let failure = failures.last, failure.code != 75 || failures.count == 3 { throw failure }
-            do { _ = try ask(["CREATE", name], target) } catch let failure as CommandFailure {
+            do { _ = try ask(.create(name: name, kind: nil, settings: SpaceSettings()), target) } catch let failure
+                as CommandFailure
+            {
                 failures.append(failure)
             }
         }
     }
 }
 
-private func show(_ words: [String], _ target: Target, line: ((SpaceCommand.Spaces.Space) -> String)?) throws {
-    let (text, spaces) = try ask(words, target)
-    if target.json {
-        print(text)
-    } else if let line, let space = spaces.first {
-        print(line(space))
-    } else {
-        print(SpaceCommand.table(spaces))
+extension SpaceInfo {
+    fileprivate var place: String {
+        func text(_ nodes: [Int]) -> String { nodes.map { "\($0)" }.joined(separator: ", ") }
+        let now = (self.nodes.count == 1 ? "node " : "nodes ") + text(self.nodes)
+        guard self.settled == false, let wanted else { return now }
+        let away = self.awaits.flatMap { $0.isEmpty ? nil : "; away: \(text($0))" } ?? ""
+        return "\(now) (\(wanted == self.nodes ? "not all count" : "to be on \(text(wanted))")\(away))"
     }
 }
 
-private func ask(_ words: [String], _ target: Target) throws -> (text: String, spaces: [SpaceCommand.Spaces.Space]) {
-    let text = try target.ask("SPACE", words).text
-    return (text, try decoded(SpaceCommand.Spaces.self, text).spaces)
+private func show(_ request: SpaceRequest, _ target: Target, line: ((SpaceInfo) -> String)?) throws {
+    try target.show(.space(request)) { (list: SpaceList) in
+        guard let line, let space = list.spaces.first else { return SpaceCommand.table(list.spaces) }
+        return line(space)
+    }
+}
+
+private func ask(_ request: SpaceRequest, _ target: Target) throws -> SpaceList {
+    try decoded(SpaceList.self, target.ask(.space(request)).text)
 }

@@ -1,3 +1,4 @@
+import AdminAPI
 import ArgumentParser
 import Bench
 import Cache
@@ -36,7 +37,7 @@ extension SpaceCommand {
         }
 
         /// From the first node that gives all of it.
-        private func copy(_ addresses: CacheAddresses, _ space: Spaces.Space, to part: String) throws {
+        private func copy(_ addresses: CacheAddresses, _ space: SpaceInfo, to part: String) throws {
             var reasons: [String] = []
             for (node, address) in addresses.all {
                 guard let out = fopen(part, "w") else { throw Self.failure(part) }
@@ -69,7 +70,7 @@ extension SpaceCommand {
     }
 
     /// The space of this name, if it is a cache.
-    static func cache(named name: String, _ target: Target) throws -> Spaces.Space {
+    static func cache(named name: String, _ target: Target) throws -> SpaceInfo {
         guard let space = try Self.space(named: name, target) else {
             throw CommandFailure(code: 1, message: "There is no space '\(name)': see `kintsugi space list`.")
         }
@@ -77,7 +78,7 @@ extension SpaceCommand {
         return space
     }
 
-    static func mustBeCache(_ space: Spaces.Space) throws(CommandFailure) {
+    static func mustBeCache(_ space: SpaceInfo) throws(CommandFailure) {
         switch space.kind {
         case "cache": return
         case "database":

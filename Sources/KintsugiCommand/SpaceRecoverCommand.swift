@@ -1,5 +1,5 @@
+import AdminAPI
 import ArgumentParser
-import FoundationEssentials
 import Glibc
 import LocalCluster
 import Replication
@@ -25,18 +25,6 @@ extension SpaceCommand {
         @Flag(help: "The nodes that do not answer run no more: somebody has seen to it.") var stopped = false
         @OptionGroup var target: Target
 
-        private struct Copy: Decodable {
-            var leads: Bool
-            var term: UInt64
-            var index: UInt64
-            var whole: Bool
-        }
-
-        private struct Outcome: Codable {
-            var aside: [Int]
-            var deleted: [Int]?
-        }
-
         func run() throws {
             guard self.acceptLoss else {
                 throw CommandFailure.usage(
@@ -49,9 +37,8 @@ extension SpaceCommand {
             }
             let compared = try self.compare(view)
             if !self.stopped { try self.refuseBesideMajority(compared, view) }
-            let outcome: Outcome = try self.ask(
-                address, ["RECOVER", self.name, compared.map { "\($0)" }.joined(separator: ",")], view, patience: 15_000
-            )
+            let outcome: SpaceRecovery = try self.ask(
+                address, .recover(name: self.name, compared: compared), view, patience: 15_000)
             let deadline = monotonicNow() + 15_000_000_000
             while try !self.copy(at: address, view).leads {
                 guard monotonicNow() < deadline else {
@@ -72,9 +59,9 @@ extension SpaceCommand {
         /// Refuses where somebody leads, or has more.
         /// - Returns: the nodes that were asked.
         private func compare(_ view: ClusterView) throws -> [Int] {
-            var copies: [(id: Int, copy: Copy)] = []
+            var copies: [(id: Int, copy: SpaceCopy)] = []
             for (id, address) in view.addresses {
-                guard ClusterView.ask(address, ["PING"], as: view.access) != nil else { continue }
+                guard ClusterView.answers(address, as: view.access) else { continue }
                 copies.append((id, try self.copy(at: address, view)))
             }
             guard let own = copies.first(where: { $0.id == self.from })?.copy else {
@@ -116,18 +103,16 @@ extension SpaceCommand {
                     """)
         }
 
-        private func copy(at address: HostPort, _ view: ClusterView) throws -> Copy {
-            try self.ask(address, ["COPY", self.name], view, patience: 2000)
+        private func copy(at address: HostPort, _ view: ClusterView) throws -> SpaceCopy {
+            try self.ask(address, .copy(name: self.name), view, patience: 2000)
         }
 
         private func ask<Answer: Decodable>(
-            _ address: HostPort, _ words: [String], _ view: ClusterView, patience: Int
+            _ address: HostPort, _ request: SpaceRequest, _ view: ClusterView, patience: Int
         ) throws -> Answer {
-            let reply = ClusterView.ask(
-                address, ["KINTSUGI", "SPACE"] + words, as: view.access, patience: patience)
+            let reply = ClusterView.ask(address, .space(request), as: view.access, patience: patience)
             if case .error(let text)? = reply { throw CommandFailure(refusal: text) }
-            guard let json = reply?.text, let answer = try? JSONDecoder().decode(Answer.self, from: Data(json.utf8))
-            else {
+            guard let answer = reply?.decoded(Answer.self) else {
                 throw CommandFailure(code: 75, message: "Node \(address.host):\(address.port) did not answer in time.")
             }
             return answer

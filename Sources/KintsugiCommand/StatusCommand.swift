@@ -1,3 +1,4 @@
+import AdminAPI
 import ArgumentParser
 import FoundationEssentials
 import Glibc
@@ -24,9 +25,15 @@ struct Target: ParsableArguments {
     }
 
     /// See `ClusterView.askOne`.
-    func ask(_ command: String, _ words: [String]) throws -> (text: String, node: HostPort) {
+    func ask(_ request: AdminRequest) throws -> (text: String, node: HostPort) {
         var view = try self.view()
-        return try view.askOne(command, words)
+        return try view.askOne(request)
+    }
+
+    /// Prints the response: as it came with `--json`, otherwise as `text` words it.
+    func show<Response: Decodable>(_ request: AdminRequest, _ text: (Response) -> String) throws {
+        let json = try self.ask(request).text
+        print(self.json ? json : text(try decoded(Response.self, json)))
     }
 }
 
@@ -98,8 +105,7 @@ struct StatusCommand: ParsableCommand {
     }
 
     private static func check(_ statuses: [NodeStatus], at address: HostPort?, _ access: Access) throws {
-        let own = address.flatMap { ClusterView.ask($0, ["KINTSUGI", "STATUS"], as: access)?.text }
-            .flatMap { try? JSONDecoder().decode(NodeStatus.self, from: Data($0.utf8)) }
+        let own = address.flatMap { ClusterView.ask($0, .status, as: access)?.decoded(NodeStatus.self) }
         let (everywhere, here) = (Self.unserved(by: statuses), own?.unserved ?? [])
         guard !everywhere.isEmpty || !here.isEmpty else { return }
         throw CommandFailure(
@@ -229,8 +235,7 @@ struct TransferCommand: ParsableCommand {
                 code: 1, message: "Nobody leads the group '\(self.group)' now, or there is no such group.")
         }
         let address = view.addresses.first { $0.id == before || $0.id == up.id }!.address
-        let words = ["KINTSUGI", "TRANSFER", self.group] + (self.to.map { ["\($0)"] } ?? [])
-        switch ClusterView.ask(address, words, as: view.access) {
+        switch ClusterView.ask(address, .transfer(group: self.group, to: self.to), as: view.access) {
         case .error(let text): throw CommandFailure(code: 1, message: "The node refuses: \(text)")
         case nil: throw nobodyAnswers
         default: break

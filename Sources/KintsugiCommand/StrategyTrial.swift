@@ -1,3 +1,4 @@
+import AdminAPI
 import Bench
 import CKintsugi
 import FoundationEssentials
@@ -50,12 +51,9 @@ final class StrategyTrial {
         CommandFailure(code: 1, message: "\(self.strategy.name): \(words)")
     }
 
-    private func space() throws -> SpaceCommand.Spaces.Space {
+    private func space() throws -> SpaceInfo {
         let address = HostPort(self.cluster.nodes[0].redis)!
-        let reply = ClusterView.ask(address, ["KINTSUGI", "SPACE", "LIST"], as: Access(), patience: 5000)
-        let spaces = reply?.text.flatMap {
-            try? JSONDecoder().decode(SpaceCommand.Spaces.self, from: Data($0.utf8))
-        }
+        let spaces = ClusterView.ask(address, .space(.list), as: Access(), patience: 5000)?.decoded(SpaceList.self)
         guard let space = spaces?.spaces.first(where: { $0.name == "default" }) else {
             throw self.failure("node 1 does not say what spaces there are.")
         }
@@ -94,7 +92,7 @@ final class StrategyTrial {
             thread.start(name: "client") { writer.run() }
             return thread
         }
-        var incidents: [IncidentList.Entry] = []
+        var incidents: [IncidentInfo] = []
         do {
             defer {
                 stage.isOver.store(true, ordering: .relaxed)
@@ -118,7 +116,7 @@ final class StrategyTrial {
     }
 
     /// Until all that was found of it is closed.
-    private func concluded(of node: Int, since: String, mayBeNone: Bool) throws -> [IncidentList.Entry] {
+    private func concluded(of node: Int, since: String, mayBeNone: Bool) throws -> [IncidentInfo] {
         let deadline = monotonicNow() + UInt64(Self.patience * 1e9)
         while monotonicNow() < deadline {
             let found = self.cluster.incidents().filter { $0.node == node && $0.detected >= since }

@@ -9,13 +9,4 @@ extension Runtime {
     func contentsChanged(_ progress: ContentsProgress, of group: GroupID) {
         self.core.contentsChanged(progress, of: group)
     }
-
-    /// For `KINTSUGI STATUS`.
-    var contentsJSON: String {
-        let progress = self.core.contentsProgress
-        return """
-            {"missing":\(progress.missing),"total":\(progress.total),"lost":\(progress.lost),\
-            "disk_full":\(progress.isDiskFull)}
-            """
-    }
 }

@@ -43,6 +43,23 @@ extension Runtime {
         self.change(.move(own.node, address: address)) { _ in }
     }
 
+    /// Answers with why it was not done; nil: it was.
+    func change(_ change: NodeRegister.Change, _ answer: @escaping (SpaceRefusal?) -> Void) {
+        let command = CatalogCommand.changeNodes(change, madeOf: self.core.register.version)
+        self.write(command.encoded(), to: .system) { reply in
+            switch reply {
+            case .reply(let bytes):
+                answer(CatalogCommand.refusal(in: bytes).map { SpaceRefusal(.refused, $0.description) })
+            case .refused(let refusal):
+                answer(SpaceRefusal(.notInTime, "the node does not take it now (\(refusal)): try again"))
+            case .notDone:
+                answer(SpaceRefusal(.notInTime, "nothing was changed: no majority of the nodes could be reached"))
+            case .unknown:
+                answer(SpaceRefusal(.notInTime, "its outcome did not arrive in time: `kintsugi node list` tells"))
+            }
+        }
+    }
+
     /// Nodes with the cluster's key that this one has not heard of: as they joined while it was away.
     func meetStrangers() {
         let strangers = self.heartbeats.takeStrangers().sorted { $0.key < $1.key }

@@ -35,16 +35,4 @@ extension Runtime {
             ? "\(start), or continue without what only it has: `kintsugi resume --accept-loss`"
             : "\(start); if too many are gone for good, `kintsugi recover` makes a new cluster from what is left"
     }
-
-    /// `KINTSUGI RESUME`.
-    func resume() -> Result<[UInt8], AdminError> {
-        guard let status = self.core.rollbackStatus else { return .success(Array("{\"resumes\":false}".utf8)) }
-        guard status.mayContinue else {
-            return .failure(
-                AdminError(.refused, "the nodes that are present are no majority: \(self.rollbackAdvice ?? "")"))
-        }
-        self.core.acceptLoss()
-        let absent = status.absent.map { "\($0)" }.joined(separator: ",")
-        return .success(Array("{\"resumes\":true,\"aside\":[\(absent)]}".utf8))
-    }
 }

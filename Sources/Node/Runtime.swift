@@ -52,6 +52,7 @@ final class Runtime {
     var ports: [ServicePort] = []
     /// What the servers were last told.
     var outage = Outage()
+    var metrics = NodeMetrics()
 
     private var isTurnScheduled = false
     private var isAnotherTurnScheduled = false

@@ -1,3 +1,4 @@
+package import AdminAPI
 package import Journal
 package import Logging
 package import NIOCore
@@ -88,9 +89,9 @@ package protocol RunningService: AnyObject {
     /// For people: the writes in one command of the log, each as its words or statements.
     func describe(_ command: [UInt8]) -> [[String]]
     /// Applies quarantined writes again. Repeating the call applies nothing twice.
-    func replay(_ writes: QuarantinedWrites, completion: @escaping (Result<ReplayCount, SpaceRefusal>) -> Void)
-    /// Carries out the administrative requests that concern this kind of space.
-    func administer(_ words: [String], completion: @escaping (Result<[UInt8], SpaceRefusal>) -> Void)
+    func replay(_ writes: QuarantinedWrites, completion: @escaping (Result<ReplayOutcome, SpaceRefusal>) -> Void)
+    /// Asked only of the service for files.
+    func administer(_ request: FilesRequest, completion: @escaping (Result<AdminResponse, SpaceRefusal>) -> Void)
 }
 
 extension RunningService {
@@ -98,12 +99,15 @@ extension RunningService {
     package func handle(_ event: ServiceEvent) {}
     package func describe(_ command: [UInt8]) -> [[String]] { [] }
 
-    package func replay(_ writes: QuarantinedWrites, completion: @escaping (Result<ReplayCount, SpaceRefusal>) -> Void)
-    {
+    package func replay(
+        _ writes: QuarantinedWrites, completion: @escaping (Result<ReplayOutcome, SpaceRefusal>) -> Void
+    ) {
         completion(.failure(SpaceRefusal(.refused, "writes to this kind of space cannot be replayed")))
     }
 
-    package func administer(_ words: [String], completion: @escaping (Result<[UInt8], SpaceRefusal>) -> Void) {
+    package func administer(
+        _ request: FilesRequest, completion: @escaping (Result<AdminResponse, SpaceRefusal>) -> Void
+    ) {
         completion(.failure(SpaceRefusal(.refused, "this kind of space has no such command")))
     }
 }
@@ -144,17 +148,6 @@ package struct QuarantinedWrites: Sendable {
     /// Identifies these writes, also in another cluster that imports the space.
     package var batch: String
     package var isDryRun: Bool
-}
-
-package struct ReplayCount: Sendable {
-    package var replayed: Int
-    /// Skipped, because their keys or rows were written since.
-    package var leftAlone: Int
-
-    package init(replayed: Int, leftAlone: Int) {
-        self.replayed = replayed
-        self.leftAlone = leftAlone
-    }
 }
 
 /// Keeps the contents of spaces beside the log.

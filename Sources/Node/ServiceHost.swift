@@ -43,9 +43,7 @@ package struct ServiceHost {
 
     package func scheduleTurn() { self.node.scheduleTurn() }
 
-    package func administer(_ words: [String], completion: @escaping (Result<[UInt8], AdminError>) -> Void) {
-        self.node.administer(words, completion)
-    }
+    package var admin: AdminService { AdminService(node: self.node) }
 
     // MARK: State
 
@@ -66,6 +64,7 @@ package struct ServiceHost {
     package var usedMemory: Int { self.node.core.usedMemory(with: .default) }
     package var peakMemory: Int { self.node.core.peakMemory }
     package var isDiskWell: Bool { self.node.core.disk.isWell }
+    package var metrics: NodeMetrics { self.node.metrics }
     /// Lines of the form `name:value`.
     package var scrubLines: [String] { self.node.scrubLines }
 

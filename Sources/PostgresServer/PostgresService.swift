@@ -1,3 +1,4 @@
+import AdminAPI
 import Formats
 import Journal
 package import Node
@@ -38,9 +39,9 @@ private final class RunningDatabases: RunningService {
 
     func describe(_ command: [UInt8]) -> [[String]] { PostgresSpaces.transactions(in: command) }
 
-    func replay(_ writes: QuarantinedWrites, completion: @escaping (Result<ReplayCount, SpaceRefusal>) -> Void) {
+    func replay(_ writes: QuarantinedWrites, completion: @escaping (Result<ReplayOutcome, SpaceRefusal>) -> Void) {
         self.spaces.replay(writes.commands, as: writes.batch, in: writes.space, isDry: writes.isDryRun) { outcome in
-            completion(outcome.map { ReplayCount(replayed: $0.done, leftAlone: $0.left) })
+            completion(outcome.map { ReplayOutcome(replayed: $0.done, left_alone: $0.left) })
         }
     }
 }

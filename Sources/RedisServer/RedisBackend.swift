@@ -18,7 +18,7 @@ package protocol RedisBackend: AnyObject {
     /// `WAIT`: delivered as an integer reply when `replicas` other nodes hold this connection's writes, or in time.
     func wait(replicas: Int, timeoutMilliseconds: UInt64, from connection: ConnectionID, in space: GroupID)
 
-    /// `KINTSUGI …`: arguments without the name; delivered as one reply.
+    /// `KINTSUGI …`: arguments without the name; delivered as one reply. The connection has no other request under way.
     func administer(_ arguments: [[UInt8]], from connection: ConnectionID)
 
     /// `SYNC`: hands all of a space, as it is at one instant no earlier than this, to the connection's `RedisCopy`, as a file of
@@ -102,6 +102,8 @@ package struct RedisNodeDescription: Sendable {
     package var isDiskWell: Bool
     /// Lines of INFO's section on scrubbing.
     package var scrub: [String]
+    /// Lines of INFO's section on events.
+    package var events: [String]
     /// Other nodes: id, Redis host and port, whether they answer, their acknowledged index (0 where unknown).
     package var peers: [(node: UInt32, host: String, port: Int, isUp: Bool, matchIndex: UInt64)]
 
@@ -110,6 +112,7 @@ package struct RedisNodeDescription: Sendable {
         appliedIndex: UInt64, run: UInt64, cluster: String, incarnation: String,
         databases: [(database: Int, keys: Int, expiring: Int)], scripts: Int = 0,
         usedMemory: Int, peakMemory: Int, maxMemory: Int, isDiskWell: Bool = true, scrub: [String] = [],
+        events: [String] = [],
         peers: [(node: UInt32, host: String, port: Int, isUp: Bool, matchIndex: UInt64)]
     ) {
         self.node = node
@@ -129,6 +132,7 @@ package struct RedisNodeDescription: Sendable {
         self.maxMemory = maxMemory
         self.isDiskWell = isDiskWell
         self.scrub = scrub
+        self.events = events
         self.peers = peers
     }
 }

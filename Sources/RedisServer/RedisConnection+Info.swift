@@ -40,6 +40,7 @@ extension RedisConnection {
                 "commit_index:\(node.commitIndex)", "applied_index:\(node.appliedIndex)",
             ])
         section("Scrub", node.scrub)
+        section("Events", node.events, always: false)
         section("CPU", Self.processorLines)
         section("Commandstats", self.commandLines, always: false)
         section("Latencystats", self.latencyLines, always: false)

@@ -191,10 +191,25 @@ extension RedisConnection {
         if self.output.readableBytes > Self.flushBytes { self.flush() }
     }
 
+    /// Its reply does not pass through the core's order of this client's replies, so it runs alone: after the earlier requests,
+    /// and before the later ones.
     func administer(_ arguments: [[UInt8]]) {
         guard let backend = self.server.backend else { return self.answer { $0.error("ERR the node is stopping") } }
         guard !self.hasGivenUp else { return self.answer { $0.error(Self.tooLate) } }
-        self.owe(.command)
-        backend.administer(arguments, from: self.id)
+        self.isBlocked = true
+        self.owe(.administration)
+        if self.owed.count == 1 {
+            backend.administer(arguments, from: self.id)
+        } else {
+            self.waitingAdministration = arguments
+        }
+    }
+
+    /// Called while a turn's replies are delivered, when the node takes no administration: so it starts after that turn.
+    func startWaitingAdministration() {
+        guard case .operation(.administration, _, _, _)? = self.owed.first, let arguments = self.waitingAdministration
+        else { return }
+        self.waitingAdministration = nil
+        self.server.loop.assumeIsolated().execute { self.server.backend?.administer(arguments, from: self.id) }
     }
 }

@@ -21,7 +21,7 @@ extension RedisConnection {
         // Fast: each time that a pipeline waits for the window may cost a sync.
         self.reach = min(self.reach + 7, Self.maxOwed)
         switch purpose {
-        case .command, .blocking, .trial:
+        case .command, .blocking, .trial, .administration:
             if isSilent { break }
             if reply.first == 0x2d, self.burst == 1, reply.starts(with: Self.nothingDone) {
                 // The one word on which common clients try again by themselves. They send their whole pipeline again, so it
@@ -59,6 +59,7 @@ extension RedisConnection {
             case .close: return self.finish()
             }
         }
+        if self.waitingAdministration != nil { self.startWaitingAdministration() }
         if self.isPaused, self.waitsForElements {
             // What was asked before is answered: from now on its end is to be seen.
             self.isPaused = false

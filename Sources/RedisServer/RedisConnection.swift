@@ -34,6 +34,8 @@ final class RedisConnection: ChannelInboundHandler {
         case selection(Int64)
         /// Of a script, by its hash, before it enters the log: see `submitScript`.
         case trial(Int)
+        /// `KINTSUGI …`: see `administer`.
+        case administration
     }
 
     let id: ConnectionID
@@ -61,6 +63,8 @@ final class RedisConnection: ChannelInboundHandler {
     private(set) var hasGivenUp = false
     /// What comes next depends on the reply to a WATCH, or to an EXEC with local commands, that is still on its way.
     var isBlocked = false
+    /// Arguments of `KINTSUGI` that wait for the replies to earlier requests.
+    var waitingAdministration: [[UInt8]]?
     /// Replies that may be owed at once, and the bytes that one has on average of late: see `window`.
     var reach = 32
     var meanReply = 0

@@ -45,18 +45,6 @@ extension RedisFrontEnd: RedisBackend {
 
     func turn() { self.node.scheduleTurn() }
 
-    func administer(_ arguments: [[UInt8]], from connection: ConnectionID) {
-        self.node.administer(arguments.map { String(decoding: $0, as: UTF8.self) }) { outcome in
-            var reply = ReplyBuffer()
-            switch outcome {
-            case .success(let json): reply.bulk(json)
-            case .failure(let error): reply.error("\(error.kind.rawValue) \(error.message)")
-            }
-            reply.bytes.withUnsafeBytes { self.server.deliver($0, to: connection) }
-            self.node.scheduleTurn()
-        }
-    }
-
     private static func submission(_ refusal: Refusal) -> Submission {
         switch refusal {
         case .busy, .malformed: .busy
@@ -83,6 +71,7 @@ extension RedisFrontEnd: RedisBackend {
             databases: cache.databaseSizes, scripts: cache.scriptCount, usedMemory: used,
             peakMemory: max(used, self.node.peakMemory),
             maxMemory: configuration.maxMemory, isDiskWell: self.node.isDiskWell, scrub: self.node.scrubLines,
+            events: self.node.metrics.counters.map { "\($0.name):\($0.value)" },
             peers: self.node.peers.map { peer in
                 let address = self.node.redisAddress(of: peer.node)
                 return (peer.node.rawValue, address?.host ?? "", address?.port ?? 0, peer.isUp, peer.matchIndex)

@@ -1,3 +1,4 @@
+import AdminAPI
 import Cache
 import Journal
 import NIOCore
@@ -69,9 +70,9 @@ extension RedisFrontEnd: RunningService {
     func describe(_ command: [UInt8]) -> [[String]] { [command.withUnsafeBytes { Replay.words(of: $0) }] }
 
     /// One part after another, so that a space under load is not flooded.
-    func replay(_ writes: QuarantinedWrites, completion: @escaping (Result<ReplayCount, SpaceRefusal>) -> Void) {
+    func replay(_ writes: QuarantinedWrites, completion: @escaping (Result<ReplayOutcome, SpaceRefusal>) -> Void) {
         let replay = Replay(writes.commands, after: writes.after, maxBytes: self.node.maxCommandBytes)
-        var count = ReplayCount(replayed: 0, leftAlone: replay.leftAlone)
+        var count = ReplayOutcome(replayed: 0, left_alone: replay.leftAlone)
         func send(_ position: Int) {
             guard position < replay.parts.count else { return completion(.success(count)) }
             let part = replay.parts[position]
@@ -84,7 +85,7 @@ extension RedisFrontEnd: RunningService {
                 if Replay.tookEffect(bytes) {
                     count.replayed += part.commands
                 } else {
-                    count.leftAlone += part.commands
+                    count.left_alone += part.commands
                 }
                 send(position + 1)
             }

@@ -1,3 +1,4 @@
+import AdminAPI
 package import Chunks
 import Files
 import Formats
@@ -70,7 +71,7 @@ private final class RunningFiles: RunningService {
 
     var servers: [any SpaceServer] { [self.s3.chunks, self.s3] }
 
-    func administer(_ words: [String], completion: @escaping (Result<[UInt8], SpaceRefusal>) -> Void) {
-        self.s3.administer(words, completion)
+    func administer(_ request: FilesRequest, completion: @escaping (Result<AdminResponse, SpaceRefusal>) -> Void) {
+        self.s3.administer(request, completion)
     }
 }

@@ -1,27 +1,27 @@
+import AdminAPI
 import Chunks
 import Files
 import Replication
 
-/// `KINTSUGI FILES SNAPSHOT …`.
+/// The administration of snapshots of files.
 extension S3Server {
-    static func snapshots(of name: String, _ node: FilesClient) async throws -> [UInt8] {
+    static func snapshots(of name: String, _ node: FilesClient) async throws -> FilesSnapshotList {
         let space = try await Self.space(name, node)
         guard case .snapshots(let snapshots) = try await node.ask(.snapshots(label: ""), in: space.group) else {
             throw S3Error.internalError
         }
         let kept = try await Self.kept(in: space, node)
-        let rows = snapshots.map { Self.json($0, of: name, ownBytes: kept.alone[$0.number] ?? 0) }
-        return Array(
-            "{\"space\":\"\(name)\",\"kept_bytes\":\(kept.bytes),\"snapshots\":[\(rows.joined(separator: ","))]}".utf8)
+        let rows = snapshots.map { Self.info($0, of: name, ownBytes: kept.alone[$0.number] ?? 0) }
+        return FilesSnapshotList(space: name, kept_bytes: Int(clamping: kept.bytes), snapshots: rows)
     }
 
-    static func takeSnapshot(of name: String, _ label: String, _ node: FilesClient) async throws -> [UInt8] {
+    static func takeSnapshot(of name: String, _ label: String, _ node: FilesClient) async throws -> FilesSnapshotInfo {
         let space = try await Self.space(name, node)
         do {
             guard case .snapshots(let taken) = try await node.send(.snapshot(label: label), to: space.group) else {
                 throw S3Error.internalError
             }
-            return Array(Self.json(taken[0], of: name, ownBytes: 0).utf8)
+            return Self.info(taken[0], of: name, ownBytes: 0)
         } catch FilesFailure.refused(.malformed) {
             throw SpaceRefusal(.refused, "a snapshot's name has 1 to 100 of A-Z a-z 0-9 . - _")
         } catch FilesFailure.refused(.snapshotExists) {
@@ -32,12 +32,12 @@ extension S3Server {
         }
     }
 
-    static func dropSnapshot(of name: String, _ label: String, _ node: FilesClient) async throws -> [UInt8] {
+    static func dropSnapshot(of name: String, _ label: String, _ node: FilesClient) async throws -> FilesSnapshotInfo {
         let space = try await Self.space(name, node)
         do {
             guard case .snapshots(let dropped) = try await node.send(.dropSnapshot(label: label), to: space.group)
             else { throw S3Error.internalError }
-            return Array(Self.json(dropped[0], of: name, ownBytes: 0).utf8)
+            return Self.info(dropped[0], of: name, ownBytes: 0)
         } catch FilesFailure.refused(.noSuchSnapshot) {
             throw SpaceRefusal(.refused, "there is no snapshot '\(label)' of '\(name)'")
         }
@@ -58,10 +58,10 @@ extension S3Server {
         return (bytes, alone)
     }
 
-    private static func json(_ snapshot: SnapshotDescription, of space: String, ownBytes: UInt64) -> String {
-        """
-        {"label":"\(snapshot.label)","bucket":"\(space)_\(snapshot.label)","taken":"\(Timestamp(snapshot.taken).iso)",\
-        "files":\(snapshot.files),"bytes":\(snapshot.bytes),"own_bytes":\(ownBytes)}
-        """
+    private static func info(_ snapshot: SnapshotDescription, of space: String, ownBytes: UInt64) -> FilesSnapshotInfo {
+        FilesSnapshotInfo(
+            label: snapshot.label, bucket: "\(space)_\(snapshot.label)", taken: Timestamp(snapshot.taken).iso,
+            files: Int(clamping: snapshot.files), bytes: Int(clamping: snapshot.bytes),
+            own_bytes: Int(clamping: ownBytes))
     }
 }

@@ -1,3 +1,4 @@
+import AdminAPI
 import Chunks
 import Digests
 import Files
@@ -131,11 +132,12 @@ struct S3Client {
 
     /// `KINTSUGI FILES …`: the reply, or why there is none.
     func administer(_ words: String...) async throws -> String {
+        guard case .files(let request) = try AdminRequest(words: ["FILES"] + words) else { return "" }
         let reply = self.server.eventLoop.makePromise(of: String.self)
         self.server.eventLoop.execute {
-            self.server.value.administer(words) { outcome in
+            self.server.value.administer(request) { outcome in
                 switch outcome {
-                case .success(let bytes): reply.succeed(String(decoding: bytes, as: UTF8.self))
+                case .success(let response): reply.succeed(String(decoding: response.body, as: UTF8.self))
                 case .failure(let refusal): reply.succeed("\(refusal)")
                 }
             }

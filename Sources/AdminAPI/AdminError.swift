@@ -1,9 +1,7 @@
-package import Replication
-
 /// Why an administrative request was not carried out.
-package struct AdminError: Error, Equatable, Sendable {
+package struct AdminError: Error, Codable, Equatable, Sendable {
     /// The raw value is the first word of the error in the Redis protocol.
-    package enum Kind: String, Sendable {
+    package enum Kind: String, Codable, Sendable {
         case refused = "ERR"
         /// It may still take effect.
         case timedOut = "TIMEOUT"
@@ -13,6 +11,7 @@ package struct AdminError: Error, Equatable, Sendable {
     }
 
     package var kind: Kind
+    /// In lower case, without a full stop.
     package var message: String
 
     package init(_ kind: Kind, _ message: String) {
@@ -20,9 +19,8 @@ package struct AdminError: Error, Equatable, Sendable {
         self.message = message
     }
 
-    package init(_ refusal: SpaceRefusal) {
-        self.init(refusal.kind == .refused ? .refused : .timedOut, refusal.description)
-    }
+    package static func refused(_ message: String) -> AdminError { AdminError(.refused, message) }
+    package static func timedOut(_ message: String) -> AdminError { AdminError(.timedOut, message) }
 }
 
-typealias AdminCompletion = (Result<[UInt8], AdminError>) -> Void
+package typealias AdminCompletion = (Result<AdminResponse, AdminError>) -> Void

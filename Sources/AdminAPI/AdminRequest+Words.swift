@@ -1,0 +1,213 @@
+/// Requests as the arguments of `KINTSUGI` in the Redis protocol. Keywords may be in any case.
+extension AdminRequest {
+    package init(words: [String]) throws(AdminError) {
+        let rest = Array(words.dropFirst())
+        switch (words.first?.uppercased(), rest.count) {
+        case ("STATUS", 0): self = .status
+        case ("INCIDENTS", 0): self = .incidents
+        case ("SCRUB", 0): self = .scrub(now: false)
+        case ("SCRUB", 1) where rest[0].uppercased() == "NOW": self = .scrub(now: true)
+        case ("RESUME", 0): self = .resume
+        case ("TRANSFER", 1): self = .transfer(group: rest[0], to: nil)
+        case ("TRANSFER", 2):
+            guard let node = Int(rest[1]) else { throw .refused("no node has the number '\(rest[1])'") }
+            self = .transfer(group: rest[0], to: node)
+        case ("SPACE", _): self = .space(try SpaceRequest(words: rest))
+        case ("NODE", _): self = .node(try NodeRequest(words: rest))
+        case ("QUARANTINE", _): self = .quarantine(try QuarantineRequest(words: rest))
+        case ("FILES", _): self = .files(try FilesRequest(words: rest))
+        default:
+            throw .refused(
+                "usage: KINTSUGI STATUS | INCIDENTS | FILES … | NODE … | QUARANTINE … | RESUME | SCRUB [NOW] | SPACE … | TRANSFER group [node]"
+            )
+        }
+    }
+
+    package var words: [String] {
+        switch self {
+        case .status: ["STATUS"]
+        case .incidents: ["INCIDENTS"]
+        case .scrub(let now): now ? ["SCRUB", "NOW"] : ["SCRUB"]
+        case .resume: ["RESUME"]
+        case .transfer(let group, nil): ["TRANSFER", group]
+        case .transfer(let group, let node?): ["TRANSFER", group, "\(node)"]
+        case .space(let request): ["SPACE"] + request.words
+        case .node(let request): ["NODE"] + request.words
+        case .quarantine(let request): ["QUARANTINE"] + request.words
+        case .files(let request): ["FILES"] + request.words
+        }
+    }
+}
+
+extension SpaceRequest {
+    package static let usage = AdminError.refused(
+        "usage: KINTSUGI SPACE LIST | DROP name | COPY name | RECOVER name nodes | ALTER name [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds] | CREATE name [KIND k] [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds]"
+    )
+
+    fileprivate init(words: [String]) throws(AdminError) {
+        switch (words.first?.uppercased(), words.count) {
+        case ("LIST", 1): self = .list
+        case ("DROP", 2): self = .drop(name: words[1])
+        case ("COPY", 2): self = .copy(name: words[1])
+        case ("RECOVER", 3):
+            self = .recover(name: words[1], compared: words[2].split(separator: ",").compactMap { Int($0) })
+        case ("CREATE", 2...):
+            let (kind, settings) = try Self.options(words.dropFirst(2))
+            self = .create(name: words[1], kind: kind, settings: settings)
+        case ("ALTER", 4...):
+            let (kind, settings) = try Self.options(words.dropFirst(2))
+            guard kind == nil else { throw Self.usage }
+            self = .alter(name: words[1], settings: settings)
+        default: throw Self.usage
+        }
+    }
+
+    private static func options(_ words: ArraySlice<String>) throws(AdminError) -> (kind: String?, SpaceSettings) {
+        var (rest, kind, settings) = (words, String?.none, SpaceSettings())
+        while let option = rest.popFirst()?.uppercased() {
+            guard let value = rest.popFirst() else { throw Self.usage }
+            switch (option, Int(value)) {
+            case ("KIND", _): kind = value
+            case ("STRATEGY", _): settings.strategy = value
+            case ("COPIES", let copies?): settings.copies = copies
+            case ("MIN-COPIES", let copies?): settings.minCopies = copies
+            case ("MAX-LAG", _):
+                let parts = value.split(separator: ",").compactMap { UInt64($0) }
+                guard parts.count == 3 else { throw Self.usage }
+                settings.maxLag = SpaceSettings.Lag(writes: parts[0], bytes: parts[1], milliseconds: parts[2])
+            default: throw Self.usage
+            }
+        }
+        return (kind, settings)
+    }
+
+    fileprivate var words: [String] {
+        switch self {
+        case .list: ["LIST"]
+        case .drop(let name): ["DROP", name]
+        case .copy(let name): ["COPY", name]
+        case .recover(let name, let compared): ["RECOVER", name, compared.map { "\($0)" }.joined(separator: ",")]
+        case .create(let name, nil, let settings): ["CREATE", name] + settings.words
+        case .create(let name, let kind?, let settings): ["CREATE", name, "KIND", kind] + settings.words
+        case .alter(let name, let settings): ["ALTER", name] + settings.words
+        }
+    }
+}
+
+extension SpaceSettings {
+    fileprivate var words: [String] {
+        var words: [String] = []
+        if let strategy { words += ["STRATEGY", strategy] }
+        if let copies { words += ["COPIES", "\(copies)"] }
+        if let minCopies { words += ["MIN-COPIES", "\(minCopies)"] }
+        if let maxLag { words += ["MAX-LAG", "\(maxLag.writes),\(maxLag.bytes),\(maxLag.milliseconds)"] }
+        return words
+    }
+}
+
+extension NodeRequest {
+    fileprivate init(words: [String]) throws(AdminError) {
+        var words = words
+        var options: Set<String> = []
+        while words.count > 1, let last = words.last?.uppercased(), ["FORCE", "DRY-RUN", "SPARE"].contains(last) {
+            options.insert(last)
+            words.removeLast()
+        }
+        let isSpare = options.remove("SPARE") != nil
+        // There is no node 0, and the refusal lists those that there are.
+        let node = words.dropFirst().first.flatMap { Int($0) } ?? 0
+        let (isForced, isDryRun) = (options.contains("FORCE"), options.contains("DRY-RUN"))
+        func change(_ change: Change) -> NodeRequest { .change(change, isForced: isForced, isDryRun: isDryRun) }
+        switch (words.first?.uppercased(), words.count) {
+        case ("LIST", 1) where options.isEmpty && !isSpare: self = .list
+        case ("ADD", 2) where options.isEmpty: self = .add(node: words[1], isSpare: isSpare)
+        case ("REMOVE", 2) where !isSpare: self = change(.remove(node: node))
+        case ("DRAIN", 2) where !isSpare: self = change(.drain(node: node))
+        case ("RESUME", 2) where !isSpare: self = change(.undrain(node: node))
+        case ("REPLACE", 4) where words[2].uppercased() == "WITH" && !isSpare:
+            self = change(.replace(node: node, with: Int(words[3]) ?? 0))
+        default:
+            throw .refused(
+                "usage: KINTSUGI NODE LIST | ADD n=host:port [SPARE] | REMOVE n | REPLACE n WITH m | DRAIN n | RESUME n; the last four with [FORCE] [DRY-RUN]"
+            )
+        }
+    }
+
+    fileprivate var words: [String] {
+        switch self {
+        case .list: return ["LIST"]
+        case .add(let node, let isSpare): return isSpare ? ["ADD", node, "SPARE"] : ["ADD", node]
+        case .change(let change, let isForced, let isDryRun):
+            var words: [String] =
+                switch change {
+                case .remove(let node): ["REMOVE", "\(node)"]
+                case .replace(let node, let successor): ["REPLACE", "\(node)", "WITH", "\(successor)"]
+                case .drain(let node): ["DRAIN", "\(node)"]
+                case .undrain(let node): ["RESUME", "\(node)"]
+                }
+            if isForced { words.append("FORCE") }
+            if isDryRun { words.append("DRY-RUN") }
+            return words
+        }
+    }
+}
+
+extension QuarantineRequest {
+    package static let usage = AdminError.refused(
+        "usage: KINTSUGI QUARANTINE LIST | SHOW id | REPLAY id [DRY-RUN] | DROP id, with an id as in q-12")
+
+    fileprivate init(words: [String]) throws(AdminError) {
+        switch (words.first?.uppercased(), words.count) {
+        case ("LIST", 1): self = .list
+        case ("SHOW", 2): self = .show(id: words[1])
+        case ("REPLAY", 2): self = .replay(id: words[1], isDryRun: false)
+        case ("REPLAY", 3) where words[2].uppercased() == "DRY-RUN": self = .replay(id: words[1], isDryRun: true)
+        case ("DROP", 2): self = .drop(id: words[1])
+        default: throw Self.usage
+        }
+    }
+
+    fileprivate var words: [String] {
+        switch self {
+        case .list: ["LIST"]
+        case .show(let id): ["SHOW", id]
+        case .replay(let id, let isDryRun): isDryRun ? ["REPLAY", id, "DRY-RUN"] : ["REPLAY", id]
+        case .drop(let id): ["DROP", id]
+        }
+    }
+}
+
+extension FilesRequest {
+    fileprivate init(words: [String]) throws(AdminError) {
+        switch (words.first?.uppercased(), words.dropFirst().first?.uppercased(), words.count) {
+        case ("ENV", _, 1): self = .environment
+        case ("DF", _, 1): self = .usage
+        case ("CHECK", _, 2): self = .check(space: words[1])
+        case ("KEY", "LIST", 2): self = .listKeys
+        case ("KEY", "CREATE", 4) where ["read", "write"].contains(words[3]):
+            self = .createKey(space: words[2], mayWrite: words[3] == "write")
+        case ("KEY", "DROP", 3): self = .dropKey(id: words[2])
+        case ("SNAPSHOT", "LIST", 3): self = .listSnapshots(space: words[2])
+        case ("SNAPSHOT", "TAKE", 4): self = .takeSnapshot(space: words[2], label: words[3])
+        case ("SNAPSHOT", "DROP", 4): self = .dropSnapshot(space: words[2], label: words[3])
+        default:
+            throw .refused(
+                "usage: KINTSUGI FILES ENV | DF | CHECK space | KEY LIST | KEY CREATE space read|write | KEY DROP key | SNAPSHOT LIST space | SNAPSHOT TAKE|DROP space name"
+            )
+        }
+    }
+
+    fileprivate var words: [String] {
+        switch self {
+        case .environment: ["ENV"]
+        case .usage: ["DF"]
+        case .check(let space): ["CHECK", space]
+        case .listKeys: ["KEY", "LIST"]
+        case .createKey(let space, let mayWrite): ["KEY", "CREATE", space, mayWrite ? "write" : "read"]
+        case .dropKey(let id): ["KEY", "DROP", id]
+        case .listSnapshots(let space): ["SNAPSHOT", "LIST", space]
+        case .takeSnapshot(let space, let label): ["SNAPSHOT", "TAKE", space, label]
+        case .dropSnapshot(let space, let label): ["SNAPSHOT", "DROP", space, label]
+        }
+    }
+}

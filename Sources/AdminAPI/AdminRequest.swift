@@ -1,0 +1,91 @@
+/// What an operator can ask of a node. The node checks the values, so every front end refuses the same requests.
+package enum AdminRequest: Codable, Equatable, Sendable {
+    case status
+    case incidents
+    /// `now`: also start a pass.
+    case scrub(now: Bool)
+    /// Continue with disks that were restored from older copies, without the absent voters.
+    case resume
+    /// `to` is nil if the leader is to choose.
+    case transfer(group: String, to: Int?)
+    case space(SpaceRequest)
+    case node(NodeRequest)
+    case quarantine(QuarantineRequest)
+    case files(FilesRequest)
+}
+
+package enum SpaceRequest: Codable, Equatable, Sendable {
+    case list
+    /// `kind` is cache, database or files; nil means cache.
+    case create(name: String, kind: String?, settings: SpaceSettings)
+    case alter(name: String, settings: SpaceSettings)
+    case drop(name: String)
+    /// How far the asked node's copy has come.
+    case copy(name: String)
+    /// Continue with the asked node's copy, which the caller has compared with those of `compared`.
+    case recover(name: String, compared: [Int])
+}
+
+/// Nil leaves a setting as it is, or at its default.
+package struct SpaceSettings: Codable, Equatable, Sendable {
+    package struct Lag: Codable, Equatable, Sendable {
+        package var writes: UInt64
+        package var bytes: UInt64
+        package var milliseconds: UInt64
+
+        package init(writes: UInt64, bytes: UInt64, milliseconds: UInt64) {
+            self.writes = writes
+            self.bytes = bytes
+            self.milliseconds = milliseconds
+        }
+    }
+
+    /// consensus, in-sync or primary-backup.
+    package var strategy: String?
+    package var copies: Int?
+    package var minCopies: Int?
+    package var maxLag: Lag?
+
+    package init(strategy: String? = nil, copies: Int? = nil, minCopies: Int? = nil, maxLag: Lag? = nil) {
+        self.strategy = strategy
+        self.copies = copies
+        self.minCopies = minCopies
+        self.maxLag = maxLag
+    }
+}
+
+package enum NodeRequest: Codable, Equatable, Sendable {
+    /// Changes who votes.
+    package enum Change: Codable, Equatable, Sendable {
+        case remove(node: Int)
+        case replace(node: Int, with: Int)
+        case drain(node: Int)
+        case undrain(node: Int)
+    }
+
+    case list
+    /// `node` is `N=HOST:PORT`.
+    case add(node: String, isSpare: Bool)
+    /// `isForced`: proceed even if fault tolerance drops.
+    case change(Change, isForced: Bool, isDryRun: Bool)
+}
+
+/// An `id` has the form `q-12`.
+package enum QuarantineRequest: Codable, Equatable, Sendable {
+    case list
+    case show(id: String)
+    case replay(id: String, isDryRun: Bool)
+    case drop(id: String)
+}
+
+package enum FilesRequest: Codable, Equatable, Sendable {
+    case environment
+    case usage
+    case check(space: String)
+    case listKeys
+    case createKey(space: String, mayWrite: Bool)
+    case dropKey(id: String)
+    case listSnapshots(space: String)
+    case takeSnapshot(space: String, label: String)
+    case dropSnapshot(space: String, label: String)
+}

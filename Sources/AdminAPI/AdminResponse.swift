@@ -1,0 +1,70 @@
+/// The answer to an `AdminRequest`. A client knows what it asked, and decodes that type with `AdminJSON.decode`.
+package enum AdminResponse: Equatable, Sendable {
+    case status(NodeStatus)
+    case scrub(ScrubStatus)
+    case resumed(ResumeOutcome)
+    case transfer(TransferOutcome)
+    case spaces(SpaceList)
+    case spaceCopy(SpaceCopy)
+    case spaceRecovered(SpaceRecovery)
+    case nodes(NodeList)
+    case nodePlan(NodePlan)
+    /// The file that a new node starts from. It is text, not JSON, and holds the cluster's key.
+    case joinFile(String)
+    /// An `IncidentList`, encoded by the catalog.
+    case incidents(json: [UInt8])
+    /// A `QuarantineList`, encoded by the catalog.
+    case quarantine(json: [UInt8])
+    case quarantineContents(QuarantineContents)
+    case replayed(ReplayOutcome)
+    case quarantineDropped(QuarantineDrop)
+    case filesEnvironment(FilesEnvironment)
+    case filesUsage(FilesUsage)
+    case fileCopies(FileCopies)
+    case accessKeys(AccessKeyList)
+    case accessKey(AccessKeyInfo)
+    case snapshots(FilesSnapshotList)
+    case snapshot(FilesSnapshotInfo)
+
+    /// What a client receives.
+    package var body: [UInt8] {
+        switch self {
+        case .status(let value): AdminJSON.encode(value)
+        case .scrub(let value): AdminJSON.encode(value)
+        case .resumed(let value): AdminJSON.encode(value)
+        case .transfer(let value): AdminJSON.encode(value)
+        case .spaces(let value): AdminJSON.encode(value)
+        case .spaceCopy(let value): AdminJSON.encode(value)
+        case .spaceRecovered(let value): AdminJSON.encode(value)
+        case .nodes(let value): AdminJSON.encode(value)
+        case .nodePlan(let value): AdminJSON.encode(value)
+        case .joinFile(let text): Array(text.utf8)
+        case .incidents(let json), .quarantine(let json): json
+        case .quarantineContents(let value): AdminJSON.encode(value)
+        case .replayed(let value): AdminJSON.encode(value)
+        case .quarantineDropped(let value): AdminJSON.encode(value)
+        case .filesEnvironment(let value): AdminJSON.encode(value)
+        case .filesUsage(let value): AdminJSON.encode(value)
+        case .fileCopies(let value): AdminJSON.encode(value)
+        case .accessKeys(let value): AdminJSON.encode(value)
+        case .accessKey(let value): AdminJSON.encode(value)
+        case .snapshots(let value): AdminJSON.encode(value)
+        case .snapshot(let value): AdminJSON.encode(value)
+        }
+    }
+
+    /// Whether `body` may take long enough to delay other clients, and so belongs off the core loop.
+    package var isSlowToEncode: Bool {
+        switch self {
+        case .status(let status): status.groups.count + (status.spaces?.count ?? 0) > Self.maxQuickRows
+        case .spaces(let list): list.spaces.count > Self.maxQuickRows
+        case .nodes(let list): list.nodes.count > Self.maxQuickRows
+        case .quarantineContents, .filesUsage, .fileCopies, .accessKeys, .snapshots: true
+        case .scrub, .resumed, .transfer, .spaceCopy, .spaceRecovered, .nodePlan, .joinFile, .incidents, .quarantine,
+            .replayed, .quarantineDropped, .filesEnvironment, .accessKey, .snapshot:
+            false
+        }
+    }
+
+    private static let maxQuickRows = 16
+}

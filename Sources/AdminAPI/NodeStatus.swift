@@ -1,0 +1,140 @@
+/// What a node reports about itself. Optional fields are missing from earlier releases, and for a node that does not answer.
+package struct NodeStatus: Codable, Equatable, Sendable {
+    package struct Group: Codable, Equatable, Sendable {
+        package var group: String
+        /// leader, follower, candidate, learner, primary, in-sync or backup.
+        package var role: String
+        package var era: UInt32
+        /// Within the era.
+        package var term: UInt32
+        package var commit: UInt64
+        package var applied: UInt64
+
+        package init(group: String, role: String, era: UInt32, term: UInt32, commit: UInt64, applied: UInt64) {
+            self.group = group
+            self.role = role
+            self.era = era
+            self.term = term
+            self.commit = commit
+            self.applied = applied
+        }
+
+        package var leads: Bool { self.role == "leader" || self.role == "primary" }
+    }
+
+    package struct Peer: Codable, Equatable, Sendable {
+        package var id: Int
+        /// Empty if unknown.
+        package var redis: String
+        package var up: Bool
+        /// Nil if there is no connection.
+        @Nullable package var encrypted: Bool?
+
+        package init(id: Int, redis: String, up: Bool, encrypted: Bool? = nil) {
+            self.id = id
+            self.redis = redis
+            self.up = up
+            self.encrypted = encrypted
+        }
+    }
+
+    package struct Certificate: Codable, Equatable, Sendable {
+        /// ISO 8601.
+        package var expires: String
+        /// It needs to be renewed.
+        package var is_due: Bool
+
+        package init(expires: String, is_due: Bool) {
+            self.expires = expires
+            self.is_due = is_due
+        }
+    }
+
+    /// The chunks of files that the node lacks.
+    package struct Chunks: Codable, Equatable, Sendable {
+        /// Still to be fetched, out of `total`.
+        package var missing: Int
+        package var total: Int
+        /// No node has them.
+        package var lost: Int
+        package var disk_full: Bool
+
+        package init(missing: Int, total: Int, lost: Int, disk_full: Bool) {
+            self.missing = missing
+            self.total = total
+            self.lost = lost
+            self.disk_full = disk_full
+        }
+    }
+
+    package var id: Int
+    /// up, starting, recovering, sick or cut-off. The command line adds down and refused.
+    package var state: String
+    /// well, or the disk's fault.
+    package var disk: String?
+    package var run: UInt64?
+    package var groups: [Group]
+    /// All of the cluster's, including those without a copy here.
+    package var spaces: [String]?
+    package var peers: [Peer]?
+    /// For clients; nil if they speak plain text.
+    @Nullable package var certificate: Certificate?
+    /// It has reached `max-memory`.
+    package var full: Bool?
+    /// Compared with a majority's clocks; nil if its clock is right.
+    @Nullable package var clock_ahead_ms: Int64?
+    /// The addresses of its ports besides Redis's, by name.
+    package var listeners: [String: String]?
+    package var chunks: Chunks?
+    /// The spaces that it cannot serve.
+    package var unserved: [String]?
+    /// If it waits because its disk is an older copy: what the operator can do.
+    @Nullable package var rolled_back: String?
+
+    package init(
+        id: Int, state: String, disk: String? = nil, run: UInt64? = nil, groups: [Group], spaces: [String]? = nil,
+        peers: [Peer]? = nil, certificate: Certificate? = nil, full: Bool? = nil, clock_ahead_ms: Int64? = nil,
+        listeners: [String: String]? = nil, chunks: Chunks? = nil, unserved: [String]? = nil, rolled_back: String? = nil
+    ) {
+        self.id = id
+        self.state = state
+        self.disk = disk
+        self.run = run
+        self.groups = groups
+        self.spaces = spaces
+        self.peers = peers
+        self.certificate = certificate
+        self.full = full
+        self.clock_ahead_ms = clock_ahead_ms
+        self.listeners = listeners
+        self.chunks = chunks
+        self.unserved = unserved
+        self.rolled_back = rolled_back
+    }
+}
+
+/// A transfer of leadership that has been requested.
+package struct TransferOutcome: Codable, Equatable, Sendable {
+    package var group: String
+    package var from: Int
+    /// Nil if the leader chooses.
+    @Nullable package var to: Int?
+
+    package init(group: String, from: Int, to: Int? = nil) {
+        self.group = group
+        self.from = from
+        self.to = to
+    }
+}
+
+package struct ResumeOutcome: Codable, Equatable, Sendable {
+    /// False if the node was not waiting.
+    package var resumes: Bool
+    /// Nodes whose disks are set aside when they return.
+    package var aside: [Int]?
+
+    package init(resumes: Bool, aside: [Int]? = nil) {
+        self.resumes = resumes
+        self.aside = aside
+    }
+}

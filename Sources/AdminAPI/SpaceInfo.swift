@@ -1,0 +1,93 @@
+package struct SpaceList: Codable, Equatable, Sendable {
+    package var spaces: [SpaceInfo]
+
+    package init(spaces: [SpaceInfo]) { self.spaces = spaces }
+}
+
+/// Optional fields that cannot be null are missing from earlier releases.
+package struct SpaceInfo: Codable, Equatable, Sendable {
+    package struct Desired: Codable, Equatable, Sendable {
+        package var strategy: String
+        package var copies: Int
+
+        package init(strategy: String, copies: Int) {
+            self.strategy = strategy
+            self.copies = copies
+        }
+    }
+
+    package var name: String
+    package var kind: String
+    /// By which Redis clients select a cache.
+    @Nullable package var number: Int?
+    package var strategy: String
+    package var copies: Int
+    package var min_copies: Int
+    /// The nodes that have a copy now.
+    package var nodes: [Int]
+    /// The nodes that are to have one.
+    package var wanted: [Int]?
+    @Nullable package var leader: Int?
+    /// Of a cache.
+    @Nullable package var keys: Int?
+    package var bytes: Int
+    /// How many more nodes it can lose and still take writes.
+    package var survives: Int
+    /// All wanted copies are complete, and no other node has one to delete.
+    package var settled: Bool?
+    /// Nodes that are away, if nothing else keeps it from being settled.
+    package var awaits: [Int]?
+    /// What the last command asked for.
+    package var asked: Desired?
+
+    package init(
+        name: String, kind: String, number: Int? = nil, strategy: String, copies: Int, min_copies: Int, nodes: [Int],
+        wanted: [Int]? = nil, leader: Int? = nil, keys: Int? = nil, bytes: Int, survives: Int, settled: Bool? = nil,
+        awaits: [Int]? = nil, asked: Desired? = nil
+    ) {
+        self.name = name
+        self.kind = kind
+        self.number = number
+        self.strategy = strategy
+        self.copies = copies
+        self.min_copies = min_copies
+        self.nodes = nodes
+        self.wanted = wanted
+        self.leader = leader
+        self.keys = keys
+        self.bytes = bytes
+        self.survives = survives
+        self.settled = settled
+        self.awaits = awaits
+        self.asked = asked
+    }
+}
+
+/// How far one node's copy of a space has come.
+package struct SpaceCopy: Codable, Equatable, Sendable {
+    package var leads: Bool
+    package var term: UInt64
+    package var index: UInt64
+    /// It is neither corrupt nor still being loaded.
+    package var whole: Bool
+
+    package init(leads: Bool, term: UInt64, index: UInt64, whole: Bool) {
+        self.leads = leads
+        self.term = term
+        self.index = index
+        self.whole = whole
+    }
+}
+
+/// What happens to absent nodes after a space has continued with an older copy.
+package struct SpaceRecovery: Codable, Equatable, Sendable {
+    /// Their disks are set aside when they return.
+    package var aside: [Int]
+    /// They delete only their copy of this space.
+    package var deleted: [Int]?
+
+    package init(aside: [Int], deleted: [Int]? = nil) {
+        self.aside = aside
+        self.deleted = deleted
+    }
+}

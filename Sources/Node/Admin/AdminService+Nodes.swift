@@ -1,0 +1,144 @@
+import AdminAPI
+import Catalog
+import Formats
+import Journal
+import NIOCore
+import NodeCore
+import Replication
+
+/// Nodes are listed, added, removed and drained. The desired state is in the catalog, so a change continues by itself.
+extension AdminService {
+    func handle(_ request: NodeRequest, _ completion: @escaping AdminCompletion) {
+        switch request {
+        case .list: completion(.success(.nodes(self.nodeList())))
+        case .add(let node, let isSpare): self.add(node, as: isSpare ? .spare : .member, completion)
+        case .change(let change, let isForced, let isDryRun):
+            self.consider(NodeRegister.Change(change), isForced: isForced, isDry: isDryRun, completion)
+        }
+    }
+
+    private func nodeList() -> NodeList {
+        let peers = self.core.peerStatus
+        let up = peers.filter(\.isUp).map(\.node)
+        let spaces = self.core.spaces.count { $0.placement == nil }
+        let rows = self.core.roles.map { node, votes, follows, leads in
+            let isUp = node.node == self.node.identity.node || up.contains(node.node)
+            let state =
+                switch node.part {
+                case .leaving: "draining"
+                case .drained where votes > 0: "draining"
+                case .member where votes == 0, .spare where follows < spaces: "joining"
+                case _ where !isUp: "down"
+                case _ where !self.core.hasContents(node.node): "recovering"
+                case .drained: "drained"
+                case .spare: "spare"
+                case .member: node.node == self.node.identity.node ? self.state : "up"
+                }
+            let peer = self.node.nodes.nodes.first { $0.node == node.node }.map { "\($0.host):\($0.port)" } ?? ""
+            let version =
+                node.node == self.node.identity.node
+                ? WireCodec.highestVersion : peers.first { $0.node == node.node }?.version ?? 0
+            return NodeInfo(
+                id: node.node.number, state: state, peer: peer, redis: self.redisAddress(of: node.node), spaces: votes,
+                leads: leads, version: Int(version))
+        }
+        return NodeList(nodes: rows, version: Int(self.core.agreedVersion))
+    }
+
+    // MARK: Adding
+
+    /// Answers with the file that the new node starts from. The same again gives the same file again: the first may be lost.
+    private func add(_ text: String, as part: NodeRegister.Part, _ reply: @escaping AdminCompletion) {
+        func refuse(_ reason: String) { reply(.failure(.refused(reason))) }
+        let parts = text.split(separator: "=", maxSplits: 1).map(String.init)
+        guard parts.count == 2, let number = UInt32(parts[0]), (1...65535).contains(number),
+            let colon = parts[1].lastIndex(of: ":"), colon > parts[1].startIndex,
+            let port = Int(parts[1][parts[1].index(after: colon)...]), (1...65535).contains(port),
+            !parts[1].contains(where: \.isWhitespace)
+        else { return refuse("'\(text)' is not N=HOST:PORT, as in 4=10.0.0.4:7104") }
+        func address(_ node: ClusterSeed.Node) -> String { "\(node.host):\(node.port)" }
+        if let known = self.node.nodes.nodes.first(where: { $0.node.rawValue == number }) {
+            guard !self.core.register.isLeaving(known.node) else {
+                return refuse("node \(number) is being removed: add it again when it is gone")
+            }
+            guard address(known) == parts[1] else {
+                return refuse("node \(number) is in the cluster already, at \(address(known)): choose another number")
+            }
+            return reply(.success(self.joinFile()))
+        }
+        if let other = self.node.nodes.nodes.first(where: { address($0) == parts[1] }) {
+            return refuse("\(parts[1]) is the address of node \(other.node): each node has one of its own")
+        }
+        let incarnation = Incarnation(high: .random(in: 0...UInt64.max), low: .random(in: 0...UInt64.max))
+        let member = MemberID(node: NodeID(number), incarnation: incarnation)
+        self.node.change(.add(member, address: parts[1], as: part)) { failure in
+            reply(failure.map { .failure(AdminError($0)) } ?? .success(self.joinFile()))
+        }
+    }
+
+    private func joinFile() -> AdminResponse {
+        var file = self.node.nodes
+        if self.core.register.version > 0 { file.follow(self.core.register) }
+        return .joinFile(file.text)
+    }
+
+    // MARK: Taking out and putting aside
+
+    /// Makes a change that takes a node's vote, where enough stay; or says what it would come to.
+    private func consider(
+        _ change: NodeRegister.Change, isForced: Bool, isDry: Bool, _ reply: @escaping AdminCompletion
+    ) {
+        func refuse(_ reason: String) { reply(.failure(.refused(reason))) }
+        let plan: NodeChangePlan
+        do throws(SpaceRefusal) { plan = try self.core.plan(change) } catch {
+            return reply(.failure(AdminError(error)))
+        }
+        if let overfilling = plan.overfilling, !isForced, !isDry {
+            return refuse("\(overfilling): add a node first, or say --force")
+        }
+        guard plan.after >= plan.before || isForced || isDry else {
+            return refuse(
+                "after this \(plan.nodes) nodes vote, and the cluster survives the loss of \(plan.after), not of \(plan.before) as now: add a node first, or say --force"
+            )
+        }
+        let response = AdminResponse.nodePlan(
+            NodePlan(
+                survives: NodePlan.Survives(before: plan.before, after: plan.after), nodes: plan.nodes,
+                copy_bytes: plan.copyBytes, seconds: plan.seconds, warning: plan.overfilling))
+        // Said again where it is under way already, so that an interrupted command can be given again.
+        guard !isDry, !plan.isUnderWay else { return reply(.success(response)) }
+        let carryOut = {
+            self.node.change(change) { failure in reply(failure.map { .failure(AdminError($0)) } ?? .success(response))
+            }
+        }
+        // One that is there stays until others have what it has.
+        guard let given = plan.givenUp, !isForced else { return carryOut() }
+        self.countLostFiles { lost in
+            guard lost == 0 else {
+                return refuse(
+                    "\(lost.map { "\($0) pieces of files are" } ?? "nobody can say whether pieces of files are") on node \(given) alone, which does not answer: start it first, or say --force to give them up"
+                )
+            }
+            carryOut()
+        }
+    }
+
+    private func countLostFiles(_ answer: @escaping (Int?) -> Void) {
+        guard let contents = self.node.contents else { return answer(0) }
+        let loop = self.node.loop
+        let bound = NIOLoopBound(answer, eventLoop: loop)
+        contents.countLost { lost in loop.execute { bound.value(lost) } }
+    }
+}
+
+extension NodeRegister.Change {
+    fileprivate init(_ change: NodeRequest.Change) {
+        switch change {
+        case .remove(let node): self = .remove(NodeID(requested: node))
+        case .replace(let node, let successor):
+            self = .replace(NodeID(requested: node), by: NodeID(requested: successor))
+        case .drain(let node): self = .drain(NodeID(requested: node), true)
+        case .undrain(let node): self = .drain(NodeID(requested: node), false)
+        }
+    }
+}

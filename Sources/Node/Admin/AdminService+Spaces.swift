@@ -1,0 +1,123 @@
+import AdminAPI
+import Catalog
+import NodeCore
+import Replication
+
+extension AdminService {
+    func handle(_ request: SpaceRequest, _ completion: @escaping AdminCompletion) {
+        func reply(_ outcome: Result<Space, SpaceRefusal>) {
+            completion(outcome.map { self.list([$0]) }.mapError { AdminError($0) })
+        }
+        switch request {
+        case .list: self.list(completion)
+        case .drop(let name): self.node.change(.drop(name: name), reply)
+        case .copy(let name): completion(self.copy(of: name))
+        case .recover(let name, let compared):
+            self.recover(name, compared: compared.compactMap { UInt32(exactly: $0).map { NodeID($0) } }, completion)
+        case .alter(let name, let settings):
+            guard let change = SpaceTable.Change(name, settings) else {
+                return completion(.failure(SpaceRequest.usage))
+            }
+            if let refusal = self.core.refusal(of: change) { return completion(.failure(.refused(refusal))) }
+            self.node.change(.alter(change), reply)
+        case .create(let name, let kind, let settings):
+            guard let chosen = SpaceTable.Change(name, settings),
+                let kind = SpaceKind.allCases.first(where: { "\($0)" == kind ?? "cache" })
+            else { return completion(.failure(SpaceRequest.usage)) }
+            var wish = self.node.wish(name, kind)
+            wish.strategy = chosen.strategy ?? wish.strategy
+            wish.copies = chosen.copies ?? wish.copies
+            wish.minCopies = chosen.minCopies ?? wish.minCopies
+            wish.maxLag = chosen.maxLag ?? wish.maxLag
+            self.node.create(wish, reply)
+        }
+    }
+
+    /// Includes every change that any node has acknowledged. Without a majority, a node that has served lists what it knows.
+    private func list(_ completion: @escaping AdminCompletion) {
+        func answer(isCurrent: Bool) {
+            guard isCurrent || self.node.hasServed else {
+                return completion(.failure(.timedOut("the node is starting, and has no catalog yet")))
+            }
+            completion(.success(self.list(self.core.spaces)))
+        }
+        if self.core.reachesMajority { self.node.catchUp(answer) } else { answer(isCurrent: false) }
+    }
+
+    private func list(_ spaces: [Space]) -> AdminResponse { .spaces(SpaceList(spaces: spaces.map(self.info))) }
+
+    private func info(_ space: Space) -> SpaceInfo {
+        let status = self.core.status(of: space)
+        let nodes = space.placement?.wanted ?? self.core.nodes.map(\.node)
+        let record = self.core.copies(of: space.group.id)
+        let copies = space.placement?.wanted.count ?? record?.wanted ?? nodes.count
+        let needed = record?.needed ?? space.needed(of: copies)
+        // A copy that is still being made does not count.
+        let missing = nodes.count { node in
+            !self.core.isUp(node)
+                || space.placement?.members.voters.contains { $0.node == node && !self.core.isAway($0) } == false
+        }
+        // A primary is confirmed by a majority of the cluster.
+        let ofCluster = self.core.nodes.count { self.core.isUp($0.node) } - self.core.nodes.count / 2 - 1
+        let survives = min(copies - needed - missing, status.strategy.isAppointed ? ofCluster : .max)
+        let unsettled = space.placement?.unsettled ?? []
+        let awaited = unsettled.contains(where: self.core.isUp) ? [] : unsettled
+        let holders = space.placement?.holders ?? nodes
+        let asked = SpaceInfo.Desired(
+            strategy: space.strategy.name, copies: space.placement == nil ? copies : Int(space.copies))
+        return SpaceInfo(
+            name: space.name, kind: "\(space.kind)", number: space.number.map { Int($0) },
+            strategy: status.strategy.name, copies: copies, min_copies: needed, nodes: holders.map(\.number),
+            wanted: nodes.map(\.number), leader: status.leader?.number,
+            keys: space.kind == .cache ? status.size?.keys : nil, bytes: status.size?.bytes ?? 0,
+            survives: max(0, survives), settled: space.placement?.isSettled ?? true, awaits: awaited.map(\.number),
+            asked: asked)
+    }
+
+    private func copy(of name: String) -> Result<AdminResponse, AdminError> {
+        guard let space = self.core.spaces.first(where: { $0.name == name }),
+            let copy = self.core.copy(of: space.group.id)
+        else { return .failure(.refused("there is no space '\(name)'")) }
+        return .success(
+            .spaceCopy(SpaceCopy(leads: copy.leads, term: copy.term, index: copy.index, whole: copy.isWhole)))
+    }
+
+    private func recover(_ name: String, compared: [NodeID], _ completion: @escaping AdminCompletion) {
+        guard let space = self.core.spaces.first(where: { $0.name == name }) else {
+            return completion(.failure(.refused("there is no space '\(name)'")))
+        }
+        let recovery: Recovery
+        do throws(CatalogRefusal) { recovery = try self.core.recovery(of: space, compared: compared) } catch {
+            return completion(.failure(.refused(error.description)))
+        }
+        self.node.write(CatalogCommand.recover(recovery).encoded(), to: .system) { outcome in
+            guard case .reply(let bytes) = outcome else {
+                return completion(.failure(.timedOut("nobody takes it now: try again")))
+            }
+            if let refusal = CatalogCommand.refusal(in: bytes) {
+                return completion(.failure(.refused(refusal.description)))
+            }
+            let away = recovery.lost.map(\.node).filter { !self.core.isUp($0) }.map(\.number)
+            let (aside, deleted) = recovery.keepsDisks ? ([], away) : (away, [])
+            completion(.success(.spaceRecovered(SpaceRecovery(aside: aside, deleted: deleted))))
+        }
+    }
+}
+
+extension SpaceTable.Change {
+    /// Returns nil if a setting is out of range.
+    fileprivate init?(_ name: String, _ settings: SpaceSettings) {
+        let counts = [settings.copies, settings.minCopies].compactMap { $0 }
+        let strategy = settings.strategy.flatMap { Strategy(name: $0) }
+        guard counts.allSatisfy({ (1...255).contains($0) }), settings.strategy == nil || strategy != nil,
+            (settings.maxLag?.milliseconds ?? 0) < 1 << 40
+        else { return nil }
+        self.init(name: name)
+        self.strategy = strategy
+        self.copies = settings.copies.map { UInt8($0) }
+        self.minCopies = settings.minCopies.map { UInt8($0) }
+        self.maxLag = settings.maxLag.map {
+            MaxLag(writes: $0.writes, bytes: $0.bytes, time: .milliseconds($0.milliseconds))
+        }
+    }
+}

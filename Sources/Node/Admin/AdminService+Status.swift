@@ -1,0 +1,97 @@
+import AdminAPI
+import Catalog
+import Formats
+import Journal
+import NodeCore
+import Replication
+import TLS
+import Transport
+
+extension AdminService {
+    func status() -> NodeStatus {
+        let (node, spaces, contents) = (self.node, self.core.spaces, self.core.contentsProgress)
+        let names = Dictionary(spaces.map { ($0.group.id, $0.name) }) { first, _ in first }
+        let groups = self.core.groupStatus.map { group in
+            NodeStatus.Group(
+                group: names[group.id] ?? "\(group.id)", role: group.roleName, era: group.term.era,
+                term: group.term.numberInEra, commit: group.commit, applied: group.applied)
+        }
+        let peers = self.core.peerStatus.map { peer in
+            NodeStatus.Peer(
+                id: peer.node.number, redis: self.redisAddress(of: peer.node), up: peer.isUp,
+                encrypted: node.transport.isEncrypted(peer.node))
+        }
+        let certificate = node.configuration.tls?.expiry.map { expiry in
+            NodeStatus.Certificate(
+                expires: expiry.text, is_due: expiry.isDue(at: Int(Clock.wall.nanoseconds / 1_000_000_000)))
+        }
+        var listeners: [String: String] = [:]
+        for port in node.ports where port.audience != .clientsAndOperators {
+            listeners[port.name] = "\(port.host):\(port.port)"
+        }
+        let disk = (contents.isDiskFull ? .full : self.core.disk.fault)?.text ?? "well"
+        let chunks = NodeStatus.Chunks(
+            missing: contents.missing, total: contents.total, lost: contents.lost, disk_full: contents.isDiskFull)
+        let unserved = node.hasServed ? self.core.unservedSpaces : spaces
+        return NodeStatus(
+            id: node.identity.node.number, state: self.state, disk: disk, run: node.identity.run, groups: groups,
+            spaces: spaces.map(\.name), peers: peers, certificate: certificate,
+            full: self.core.usedMemory(with: .system) >= node.configuration.maxMemory,
+            clock_ahead_ms: self.core.clockAhead.map { $0 / 1_000_000 }, listeners: listeners, chunks: chunks,
+            unserved: unserved.map(\.name), rolled_back: node.rollbackAdvice)
+    }
+
+    /// This node's, in a word.
+    var state: String {
+        if self.core.disk.fault != nil || self.core.contentsProgress.isDiskFull { return "sick" }
+        if self.node.hasServed, !self.core.reachesMajority || self.core.outage.isCutOff { return "cut-off" }
+        if self.core.groupStatus.contains(where: \.isRecovering) { return "recovering" }
+        return self.node.hasServed && self.core.isReadyForOthers ? "up" : "starting"
+    }
+
+    /// Empty if unknown.
+    func redisAddress(of node: NodeID) -> String {
+        self.node.redisAddress(of: node).map { "\($0.host):\($0.port)" } ?? ""
+    }
+
+    /// - Parameter now: starts a pass.
+    func scrub(now startsPass: Bool) -> ScrubStatus {
+        let wanted = startsPass ? self.node.scrubber.begin() : nil
+        let progress = self.node.scrubber.progress
+        let counts = self.core.rotCounts
+        let (now, wall) = (Clock.now, Clock.wall)
+        func age(_ time: UInt64) -> UInt64 { now - min(now, Instant(nanoseconds: time)) }
+        func date(_ time: UInt64) -> String {
+            timestamp(WallTime(nanoseconds: wall.nanoseconds - min(wall.nanoseconds, age(time))))
+        }
+        let state = progress.running != nil ? "running" : progress.interval > 0 ? "waiting" : "off"
+        let shown = progress.running ?? progress.last
+        let last = progress.last.map {
+            ScrubStatus.Pass(
+                number: $0.number, began: date($0.began), ended: date($0.ended ?? $0.began),
+                bytes: UInt64(clamping: $0.totalBytes))
+        }
+        let (checked, total) = (shown?.checkedBytes ?? 0, shown?.totalBytes ?? 0)
+        return ScrubStatus(
+            id: self.node.identity.node.number, state: state, interval_seconds: progress.interval / 1_000_000_000,
+            pass: progress.running?.number, wanted_pass: wanted ?? progress.wanted,
+            checked_bytes: UInt64(clamping: checked), total_bytes: UInt64(clamping: total), last_pass: last,
+            oldest_unverified: progress.oldestUnverified.map(date),
+            oldest_unverified_seconds: progress.oldestUnverified.map { age($0) / 1_000_000_000 },
+            damaged: counts.found, repaired: counts.repaired, open: counts.open)
+    }
+}
+
+extension GroupStatus {
+    fileprivate var roleName: String {
+        switch (self.strategy, self.role) {
+        case (_, .learner): "learner"
+        case (.consensus, .leader): "leader"
+        case (.consensus, .follower): "follower"
+        case (_, .preCandidate), (_, .candidate): "candidate"
+        case (.inSync, .leader), (.primaryBackup, .leader): "primary"
+        case (.inSync, .follower): "in-sync"
+        case (.primaryBackup, .follower): "backup"
+        }
+    }
+}

@@ -1,0 +1,58 @@
+import Formats
+import Journal
+import NodeCore
+import Replication
+
+extension Runtime {
+    /// Tells the services of an event, or ends the node because of it. Most events are only logged.
+    func react(to event: NodeEvent) {
+        switch event {
+        case .suspected(let node, _): for server in self.servers { server.misses(node) }
+        case .catalogChanged: for server in self.servers { server.spacesChanged() }
+        case .contentsDue: self.contents?.spacesChanged()
+        case .outageChanged: self.followOutage()
+        case .groupOpened(let group):
+            self.requireServices()
+            self.tellServices(.spaceOpened(group))
+        case .groupClosed(let group): self.tellServices(.spaceDropped(group))
+        case .stateReplaced(let group, let hasSkipped): self.tellServices(.stateReplaced(group, hasSkipped: hasSkipped))
+        case .checkpointDone: self.trim.isDue = true
+        case .restorationEnded: self.snapshots.perform { [directory = self.directory] in directory.endRestoration() }
+
+        // The node starts again in this process.
+        case .diskRestored(let restoration, let run): self.end(.restored(restoration, after: run))
+        case .diskLost(_, let run): self.end(.anew(after: run))
+        case .runBehind(let run): self.end(.continued(after: run))
+
+        // The node ends.
+        case .left: self.leave()
+        case .removed: self.end(self.removal)
+        case .superseded:
+            self.end(
+                .failed(
+                    ServerError(
+                        code: 75,
+                        message:
+                            "Another process runs as node \(self.configuration.node) since this one was frozen or cut off: this one ends, and leaves \(self.directory.path) as it is. Start it again only where the other one is to go."
+                    )))
+        case .stateTooLarge(let group, let bytes):
+            self.end(
+                ServerError(
+                    code: 1,
+                    message: """
+                        The state of \(group) takes more than \(bytes >> 20) MiB, and this process would be killed for want \
+                        of memory: it ends before that. Nothing is lost. Give the machine, its container or its service \
+                        more memory; or, where there is swap, start with a larger --max-memory.
+                        """))
+        case .programTooOld(let version):
+            self.end(
+                ServerError(
+                    code: 73,
+                    message: """
+                        The cluster has gone on to version \(version) of its log, and this program knows version \
+                        \(WireCodec.highestVersion): start the node with the program that the others have. Nothing is lost.
+                        """))
+        default: break
+        }
+    }
+}

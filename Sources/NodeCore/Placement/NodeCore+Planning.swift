@@ -1,0 +1,155 @@
+package import Catalog
+package import Replication
+
+/// The effect of a change of the nodes.
+package struct NodeChangePlan: Sendable {
+    /// How many nodes the cluster can lose and still take writes.
+    package var before: Int
+    package var after: Int
+    /// How many vote afterwards.
+    package var nodes: Int
+    /// Copied before any vote is taken.
+    package var copyBytes = 0
+    package var isUnderWay = false
+    /// A node that leaves and does not answer: what only it has is lost.
+    package var givenUp: NodeID?
+    /// A clause about a node that would get more than it has memory for.
+    package var overfilling: String?
+
+    /// About 50 MB a second beside what clients do, and a moment to begin.
+    package var seconds: Int { 1 + self.copyBytes / 50_000_000 }
+}
+
+/// Decides whether an operator's change of nodes or spaces may begin, and where a new space goes.
+extension NodeCore {
+    /// Refuses what cannot be carried out, or would end the service.
+    package func plan(_ change: NodeRegister.Change) throws(SpaceRefusal) -> NodeChangePlan {
+        func refusal(_ reason: String) -> SpaceRefusal { SpaceRefusal(.refused, reason) }
+        let register = self.register
+        let isUp = self.isUp
+        func known(_ node: NodeID) throws(SpaceRefusal) -> NodeRegister.Node {
+            if let known = register[node] { return known }
+            let numbers = register.nodes.map { "\($0.node)" }.joined(separator: ", ")
+            throw refusal("there is no node \(node): the nodes are \(numbers)")
+        }
+        let node: NodeRegister.Node
+        var successor: NodeRegister.Node?
+        var (leaves, isUnderWay) = (true, false)
+        switch change {
+        case .remove(let number):
+            node = try known(number)
+            isUnderWay = node.part == .leaving(to: nil)
+        case .replace(let number, let other):
+            node = try known(number)
+            successor = try known(other)
+            isUnderWay = node.part == .leaving(to: other)
+            guard isUp(other) else { throw refusal("node \(other) does not answer: start it first") }
+        case .drain(let number, let isDrained):
+            node = try known(number)
+            leaves = false
+            if isDrained { isUnderWay = node.part == .drained } else { successor = node }
+        case .add, .move, .forget: fatalError("no change that takes a vote")
+        }
+        guard !leaves || node.node != self.configuration.me.node else {
+            throw refusal("node \(node.node) cannot remove itself: ask another one")
+        }
+        let voters = self.nodes.map(\.node).filter { register.version == 0 || register.wants($0) }
+        var rest = voters.filter { $0 != node.node }
+        if let successor, !rest.contains(successor.node) { rest.append(successor.node) }
+        let down = rest.filter { !isUp($0) }
+        guard (rest.count - down.count) * 2 > rest.count else {
+            let names = down.map { "\($0)" }.joined(separator: ", ")
+            throw refusal(
+                "without node \(node.node) no majority would be left, as node \(names) does not answer: start it first")
+        }
+        var plan = NodeChangePlan(
+            before: self.survives(voters.count), after: self.survives(rest.count), nodes: rest.count)
+        plan.isUnderWay = isUnderWay
+        if leaves, !isUp(node.node) { plan.givenUp = node.node }
+        for space in self.spaces {
+            let status = self.status(of: space)
+            guard let placement = space.placement else {
+                if let successor, !status.members.names(successor.node) { plan.copyBytes += status.size?.bytes ?? 0 }
+                continue
+            }
+            guard placement.wants(node.node), successor != node else { continue }
+            let up = status.members.voters.count { isUp($0.node) }
+            guard up * 2 > status.members.voters.count || status.strategy.isAppointed && up > 0 else {
+                throw refusal(
+                    "'\(space.name)' cannot move, as too few of its copies are there: start their nodes, or see `kintsugi space recover` and `drop`"
+                )
+            }
+            if !rest.allSatisfy(placement.holders.contains) { plan.copyBytes += status.size?.bytes ?? 0 }
+        }
+        var next = register
+        if (try? next.apply(change, madeOf: next.version)) != nil {
+            plan.overfilling = self.overfilling(by: self.moves(of: self.spaces, by: next))
+        }
+        return plan
+    }
+
+    private func overfilling(by moves: Moves) -> String? {
+        moves.overfilled.map { node, bytes in
+            "node \(node) would hold \(bytes / 1_000_000) MB, past its max-memory, and writes would stop in all its spaces"
+        }
+    }
+
+    /// Says how many copies a new space has, and which nodes may keep them.
+    package func place(_ wish: inout SpaceTable.Wish) throws(SpaceRefusal) {
+        let nodes = wish.members.count
+        if let refusal = self.refusal(ofCopies: wish.copies == 0 ? nodes : Int(wish.copies), under: wish.strategy) {
+            throw SpaceRefusal(.refused, refusal)
+        }
+        wish.isPlaced = wish.kind == .cache && self.mayPlaceSpaces
+        if wish.copies == 0 { wish.copies = wish.isPlaced ? max(3, wish.minCopies) : UInt8(nodes) }
+        guard wish.isPlaced || wish.copies == nodes else {
+            throw SpaceRefusal(
+                .refused,
+                wish.kind == .cache
+                    ? "until all nodes have been there with this program a space is on every node: see `kintsugi node list`"
+                    : "databases and files are on every node so far: copies can only be \(nodes)")
+        }
+        guard wish.isPlaced else { return }
+        // Those that are away only where there are no others.
+        let up = wish.members.filter { self.isUp($0.node) }
+        wish.members = up + wish.members.filter { !up.contains($0) }.prefix(max(0, Int(wish.copies) - up.count))
+    }
+
+    private func refusal(ofCopies copies: Int, under strategy: Strategy) -> String? {
+        let nodes = self.nodes.count
+        if copies > nodes { return "\(copies) copies need as many nodes, and there are \(nodes): add one first" }
+        guard strategy.isAppointed, copies < 2 else { return nil }
+        return
+            "\(strategy.name) keeps each write on two nodes or more, and \(nodes == 1 ? "there is one" : "one copy is asked for")"
+    }
+
+    /// Why a change cannot begin now, as far as this node knows; who asks for the present strategy takes a wish back.
+    package func refusal(of change: SpaceTable.Change) -> String? {
+        guard let space = self.spaces.first(where: { $0.name == change.name }) else { return nil }
+        if change.copies != nil, space.placement == nil {
+            return
+                "'\(space.name)' is on every node, and stays so: a cache's keys get into a new one by `space export` and `import`"
+        }
+        let isOther = change.strategy.map { $0 != self.status(of: space).strategy } ?? false
+        let copies = change.copies.map(Int.init) ?? space.placement?.wanted.count ?? self.nodes.count
+        if isOther || change.copies != nil,
+            let refusal = self.refusal(ofCopies: copies, under: change.strategy ?? space.strategy)
+        {
+            return refusal
+        }
+        if change.copies != nil, self.status(of: space).leader == nil {
+            return "nobody within reach leads '\(space.name)', so no copy can be made: see `kintsugi status`"
+        }
+        if let copies = change.copies, copies > space.copies {
+            var spaces = self.spaces
+            spaces[spaces.firstIndex(of: space)!].copies = copies
+            if let overfilling = self.overfilling(by: self.moves(of: spaces, by: self.register)) {
+                return "\(overfilling): add a node first"
+            }
+        }
+        guard isOther else { return nil }
+        return self.missingCopy(of: space.group.id).map {
+            "node \($0) is away: the strategy of '\(space.name)' changes when all its copies are there"
+        }
+    }
+}

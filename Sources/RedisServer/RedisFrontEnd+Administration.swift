@@ -1,0 +1,31 @@
+import AdminAPI
+import Cache
+import NIOCore
+import Node
+
+/// `KINTSUGI …`. A response is a bulk string, and an error begins with its kind.
+extension RedisFrontEnd {
+    func administer(_ arguments: [[UInt8]], from connection: ConnectionID) {
+        let request: AdminRequest
+        do { request = try AdminRequest(words: arguments.map { String(decoding: $0, as: UTF8.self) }) } catch {
+            return self.send(.failure(error), to: connection)
+        }
+        self.node.admin.handle(request, as: .defaultUser) { outcome in
+            guard case .success(let response) = outcome, response.isSlowToEncode else {
+                return self.send(outcome.map(\.body), to: connection)
+            }
+            self.context.serverLoop.submit { response.body }.hop(to: self.context.loop).assumeIsolated()
+                .whenSuccess { self.send(.success($0), to: connection) }
+        }
+    }
+
+    private func send(_ outcome: Result<[UInt8], AdminError>, to connection: ConnectionID) {
+        var reply = ReplyBuffer()
+        switch outcome {
+        case .success(let body): reply.bulk(body)
+        case .failure(let error): reply.error("\(error.kind.rawValue) \(error.message)")
+        }
+        reply.bytes.withUnsafeBytes { self.server.deliver($0, to: connection) }
+        self.node.scheduleTurn()
+    }
+}
