@@ -80,29 +80,32 @@ let package = Package(
         layer("Digests", ["COpenSSL"]),
         layer("TLS", ["COpenSSL"]),
         layer("Listening", ["TLS"] + nio),
-        layer("Journal", ["Formats", "PageStore", "Replication", "CKintsugi"]),
+        layer("Platform", ["CKintsugi", "Replication"]),
+        layer("Client", ["AdminAPI", "ByteText", "Digests", "Platform", "TLS"]),
+        layer("Journal", ["Formats", "PageStore", "Platform", "Replication", "CKintsugi"]),
         layer(
             "Transport",
             [
-                "Formats", "Journal", "Listening", "Replication", "CKintsugi", "Digests", logging,
+                "Formats", "Listening", "Platform", "Replication", "CKintsugi", "Digests", logging,
             ] + nio),
         layer(
             "Node",
             [
                 "AdminAPI", "ByteText", "CKintsugi", "Catalog", "Formats", "Journal", "Listening", "NodeCore",
-                "Replication", "TLS", "Transport", logging,
+                "Platform", "Replication", "TLS", "Transport", logging,
             ] + nio),
 
         // Services, which plug into the node.
         layer(
             "RedisServer",
             [
-                "AdminAPI", "Cache", "CKintsugi", "Formats", "Journal", "Listening", "Node", "NodeCore", "Replication",
-                "TLS", logging,
+                "AdminAPI", "Cache", "CKintsugi", "Formats", "Journal", "Listening", "Node", "NodeCore", "Platform",
+                "Replication", "TLS", logging,
             ] + nio + collections),
         layer(
             "Chunks",
-            ["Files", "Journal", "Formats", "Listening", "Replication", "CKintsugi", "Digests", logging] + nio),
+            ["Files", "Journal", "Formats", "Listening", "Platform", "Replication", "CKintsugi", "Digests", logging]
+                + nio),
         layer(
             "S3Server",
             [
@@ -116,19 +119,19 @@ let package = Package(
             "PostgresServer",
             [
                 "CKintsugi", "CPCRE", "CUTF8Proc", "Database", "Journal", "Pages", "PostgresLanguage", "Replication",
-                "AdminAPI", "Digests", "Formats", "Node", "SQLText", "TLS", logging,
+                "AdminAPI", "Digests", "Formats", "Node", "Platform", "SQLText", "TLS", logging,
             ] + nio),
 
         // The command line and the library.
-        layer("LocalCluster", ["ByteText", "CKintsugi", "Digests", "TLS"]),
+        layer("LocalCluster", ["ByteText", "CKintsugi", "Client", "TLS"]),
         .target(name: "CFuse"),
-        layer("Mount", ["Files", "Replication", "CFuse", "Digests", "Journal", "LocalCluster"]),
-        layer("Bench", ["CKintsugi", "TLS", .product(name: "Histogram", package: "hdrhistogram-swift")]),
+        layer("Mount", ["Files", "Replication", "CFuse", "Client", "Platform"]),
+        layer("Bench", ["CKintsugi", "Platform", "TLS", .product(name: "Histogram", package: "hdrhistogram-swift")]),
         layer(
             "KintsugiCommand",
             [
                 "Node", "LocalCluster", "Mount", "Cache", "Database", "Bench", "Simulation", "Journal", "Formats",
-                "AdminAPI", "Catalog", "PostgresServer", "RedisServer", "S3Server",
+                "AdminAPI", "Catalog", "Client", "Platform", "PostgresServer", "RedisServer", "S3Server",
                 "Replication", "Listening", "TLS",
                 "ByteText", "CKintsugi", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
@@ -148,11 +151,11 @@ let package = Package(
         tests(
             of: "Database",
             [
-                "Digests", "Formats", "PageStore", "Pages", "PostgresServer", "Journal", "Replication", "SQLText",
+                "Digests", "Formats", "PageStore", "Pages", "PostgresServer", "Platform", "Replication", "SQLText",
                 logging,
             ] + nio),
         tests(of: "PostgresLanguage"),
-        tests(of: "Journal", ["Formats", "Replication", "CKintsugi"]),
+        tests(of: "Journal", ["Formats", "Platform", "Replication", "CKintsugi"]),
         tests(of: "TLS"),
         tests(of: "Transport", ["Digests", "Formats", "Listening", "Replication", logging] + nio),
         tests(of: "S3Server", ["AdminAPI", "Chunks", "Files", "Digests", "Fuzzing", "Replication", logging] + nio),
@@ -163,7 +166,7 @@ let package = Package(
         tests(of: "AdminAPI"),
         tests(of: "Bench"),
         tests(of: "Mount", ["Files", "Fuzzing", "Replication", "CFuse"]),
-        tests(of: "KintsugiCommand", ["ByteText", "Formats", "Fuzzing", "LocalCluster", "Node", "Replication"]),
+        tests(of: "KintsugiCommand", ["ByteText", "Client", "Formats", "Fuzzing", "Replication"]),
     ],
     swiftLanguageModes: [.v6]
 )

@@ -1,5 +1,6 @@
 import Glibc
 import Histogram
+import Platform
 import Synchronization
 
 /// A load generator for any server that speaks RESP2.
@@ -229,31 +230,24 @@ final class LoadThread: Sendable {
     }
 
     private let work: Work
-    private let thread: pthread_t
+    private let thread = JoinableThread()
 
     init(_ job: LoadJob, counts: LoadCounts) {
         let work = Work(job, counts)
         self.work = work
-        var thread = pthread_t()
-        let code = pthread_create(
-            &thread, nil,
-            { argument in
-                let work = Unmanaged<Work>.fromOpaque(argument!).takeRetainedValue()
-                do throws(BenchError) {
-                    let outcome = try LoadOutcome.of(work.job, counts: work.counts, progress: { _ in })
-                    work.result.withLock { $0 = .success(outcome) }
-                } catch {
-                    work.result.withLock { $0 = .failure(error) }
-                    work.counts.stop.store(true, ordering: .relaxed)
-                }
-                return nil
-            }, Unmanaged.passRetained(work).toOpaque())
-        if code != 0 { fatalError("pthread_create: \(String(cString: strerror(code)))") }
-        self.thread = thread
+        self.thread.start(name: "load") {
+            do throws(BenchError) {
+                let outcome = try LoadOutcome.of(work.job, counts: work.counts, progress: { _ in })
+                work.result.withLock { $0 = .success(outcome) }
+            } catch {
+                work.result.withLock { $0 = .failure(error) }
+                work.counts.stop.store(true, ordering: .relaxed)
+            }
+        }
     }
 
     func join() -> Result<LoadOutcome, BenchError> {
-        pthread_join(self.thread, nil)
+        self.thread.join()
         return self.work.result.withLock { $0 } ?? .failure(.system("A thread ended early."))
     }
 }

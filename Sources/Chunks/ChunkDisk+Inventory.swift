@@ -1,6 +1,7 @@
 package import Files
 import Glibc
 import Journal
+import Platform
 package import Replication
 import Synchronization
 

@@ -1,5 +1,6 @@
 package import Files
 import Journal
+import Platform
 package import Replication
 import Synchronization
 

@@ -3,6 +3,7 @@ package import Files
 import Formats
 import Glibc
 import Journal
+import Platform
 package import Replication
 import Synchronization
 

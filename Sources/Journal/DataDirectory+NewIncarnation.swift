@@ -1,5 +1,6 @@
 import Formats
 import Glibc
+import Platform
 package import Replication
 
 /// A disk that counts as lost: it is empty, an older copy of itself, or damaged so that what the node promised on it is

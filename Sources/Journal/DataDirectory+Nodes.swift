@@ -1,4 +1,5 @@
 package import Formats
+import Platform
 import Replication
 
 /// `cluster.nodes.a` and `.b`: the cluster's nodes as this one last knew them, in the form of a seed. A node has to reach the

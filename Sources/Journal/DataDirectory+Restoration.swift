@@ -1,5 +1,6 @@
 package import Formats
 import Glibc
+import Platform
 package import Replication
 
 /// The file of a disk that went back with a majority of the others, and is accepted again (`Restoration`).

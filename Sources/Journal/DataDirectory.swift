@@ -1,6 +1,7 @@
 import CKintsugi
 package import Formats
 import Glibc
+import Platform
 package import Replication
 
 /// Why a directory is not taken, in one sentence that says what to do.

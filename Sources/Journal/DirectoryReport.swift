@@ -1,6 +1,7 @@
 import CKintsugi
 import Formats
 import Glibc
+import Platform
 import Replication
 
 /// What stands in a stopped node's data directory, what is wrong with it, and what the next start makes of it, in plain

@@ -1,5 +1,6 @@
 public import Formats
 import Glibc
+package import Platform
 import Replication
 public import Synchronization
 

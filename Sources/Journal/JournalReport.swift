@@ -1,5 +1,6 @@
 package import Formats
 import Glibc
+import Platform
 package import Replication
 
 /// What stands in a stopped node's data directory, and what will become of it at the next start: the library behind

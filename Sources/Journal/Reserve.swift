@@ -1,5 +1,6 @@
 import Formats
 import Glibc
+import Platform
 
 /// The reserve: a segment file that is made before it is needed and belongs to no segment. When the disk is full it takes
 /// a segment's name, which needs no space, and what a node must be able to write even then goes into it.

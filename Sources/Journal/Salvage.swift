@@ -2,6 +2,7 @@ import CKintsugi
 package import Formats
 import Glibc
 import PageStore
+import Platform
 package import Replication
 
 /// What a stopped node's disk has, of a cluster whose majority is gone for good. Reading it changes nothing.

@@ -2,6 +2,7 @@ import CKintsugi
 package import Formats
 import Glibc
 package import PageStore
+import Platform
 package import Replication
 import Synchronization
 

@@ -1,5 +1,6 @@
 import Formats
 import Glibc
+import Platform
 import Replication
 
 /// The segment files of a directory, opened as they are used.

@@ -1,5 +1,6 @@
 import Formats
 import Glibc
+import Platform
 package import Replication
 
 /// Reads snapshot files (`SnapshotFormat`) without holding one in memory.

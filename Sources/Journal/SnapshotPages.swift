@@ -2,6 +2,7 @@ import CKintsugi
 import Formats
 import Glibc
 import PageStore
+import Platform
 import Replication
 
 /// The snapshots' directory, for the pages that lie in it.

@@ -1,5 +1,6 @@
 import Formats
 import Glibc
+import Platform
 package import Replication
 
 /// The files of `quarantine/`: entries that a change of primary cut off.

@@ -1,6 +1,7 @@
 import Formats
 import Glibc
 import PageStore
+import Platform
 import Replication
 
 /// Snapshots that are read back into a state, a few blocks ahead of it.

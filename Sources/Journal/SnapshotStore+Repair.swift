@@ -1,6 +1,7 @@
 import Formats
 import Glibc
 import PageStore
+import Platform
 import Replication
 
 /// Rebuilding of snapshot files that are bad in places, and bytes for peers that do so. On the store's thread.

@@ -1,6 +1,7 @@
 import Formats
 import Glibc
 import PageStore
+import Platform
 import Replication
 
 /// Snapshots on their way to a peer, and from one: the file's bytes, and then the pages that it names. On the store's thread.

@@ -2,6 +2,7 @@ import CKintsugi
 package import Formats
 import Glibc
 package import PageStore
+package import Platform
 package import Replication
 import Synchronization
 

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Bench
+import Client
 import Glibc
 import LocalCluster
 

@@ -2,9 +2,11 @@ import AdminAPI
 import ArgumentParser
 import ByteText
 import Catalog
+import Client
 import Formats
 import Glibc
 import LocalCluster
+import Platform
 import Replication
 
 struct ClusterCommand: ParsableCommand {
@@ -215,8 +217,4 @@ private func show(_ cluster: LocalCluster, asJSON: Bool) {
 }
 
 /// Now, ISO 8601 with milliseconds.
-func timeNow() -> String {
-    var time = timespec()
-    clock_gettime(CLOCK_REALTIME, &time)
-    return timestamp(WallTime(nanoseconds: UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)))
-}
+func timeNow() -> String { timestamp(WallTime(nanoseconds: realTime())) }

@@ -1,8 +1,8 @@
 import AdminAPI
 import ArgumentParser
+import Client
 import Database
 import Glibc
-import LocalCluster
 import SQLText
 
 struct DatabaseCommand: ParsableCommand {

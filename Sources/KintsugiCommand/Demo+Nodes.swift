@@ -1,6 +1,8 @@
 import AdminAPI
+import Client
 import Glibc
 import LocalCluster
+import Platform
 
 /// A node joins, and takes the place of one that is lost for good.
 extension Demo {

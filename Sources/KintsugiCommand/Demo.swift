@@ -1,9 +1,11 @@
 import AdminAPI
 import ByteText
+import Client
 import FoundationEssentials
 import Glibc
 import Journal
 import LocalCluster
+import Platform
 import Synchronization
 
 /// Runs clients on a local cluster, breaks it, and accounts for what happened.

@@ -83,9 +83,3 @@ struct DemoCommand: ParsableCommand {
         }
     }
 }
-
-func monotonicNow() -> UInt64 {
-    var time = timespec()
-    clock_gettime(CLOCK_MONOTONIC, &time)
-    return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
-}

@@ -1,4 +1,5 @@
-import LocalCluster
+import Client
+import Platform
 import Synchronization
 
 /// What the demo's threads share.

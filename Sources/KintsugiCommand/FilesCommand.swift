@@ -1,8 +1,10 @@
 import AdminAPI
 import ArgumentParser
 import ByteText
+import Client
 import Glibc
 import LocalCluster
+import Platform
 
 struct FilesCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,7 +1,7 @@
 import AdminAPI
 import ArgumentParser
+import Client
 import Glibc
-import LocalCluster
 
 struct IncidentsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -18,7 +18,7 @@ struct IncidentsCommand: ParsableCommand {
     func run() throws {
         var view = try self.target.view()
         repeat {
-            guard let text = Self.fetch(&view) else { throw view.silence }
+            guard let text = view.incidentsJSON() else { throw view.silence }
             if self.target.json {
                 print(text)
             } else {
@@ -30,17 +30,6 @@ struct IncidentsCommand: ParsableCommand {
             }
             if self.watch { sleep(1) }
         } while self.watch
-    }
-
-    /// From the node that leads the system group, which has the newest; else from any.
-    static func fetch(_ view: inout ClusterView) -> String? {
-        let leader = ClusterView.leader(of: "system", in: view.statuses())
-        for (_, address) in view.addresses.sorted(by: { a, _ in a.id == leader }) {
-            if let text = ClusterView.ask(address, .incidents, as: view.access)?.text {
-                return text
-            }
-        }
-        return nil
     }
 
     static let heading =

@@ -1,5 +1,6 @@
 import ArgumentParser
 import ByteText
+import Client
 import Formats
 import Glibc
 import LocalCluster

@@ -1,6 +1,8 @@
 import AdminAPI
+import Client
 import Glibc
 import LocalCluster
+import Platform
 
 extension LocalCluster {
     /// Who leads the default space, as soon as somebody does and all nodes are up; nil where that takes longer.
@@ -19,7 +21,7 @@ extension LocalCluster {
 
     func incidents() -> [IncidentInfo] {
         var view = ClusterView(self)
-        guard let text = IncidentsCommand.fetch(&view) else { return [] }
+        guard let text = view.incidentsJSON() else { return [] }
         return AdminJSON.decode(IncidentList.self, from: text)?.incidents ?? []
     }
 

@@ -1,12 +1,14 @@
 import AdminAPI
 import ArgumentParser
 import CKintsugi
+import Client
 import Dispatch
 import FoundationEssentials
 import Glibc
 import Journal
 import LocalCluster
 import Mount
+import Platform
 
 struct MountCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

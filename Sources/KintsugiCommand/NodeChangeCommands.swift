@@ -1,5 +1,6 @@
 import AdminAPI
 import ArgumentParser
+import Client
 import Glibc
 import LocalCluster
 

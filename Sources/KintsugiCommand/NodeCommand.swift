@@ -1,6 +1,7 @@
 import AdminAPI
 import ArgumentParser
 import ByteText
+import Client
 import Glibc
 import LocalCluster
 

@@ -1,5 +1,6 @@
 import Glibc
 import Journal
+import Platform
 
 /// How far a long command is, on one line of a terminal; nothing elsewhere.
 struct Progress {

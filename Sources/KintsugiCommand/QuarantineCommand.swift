@@ -1,7 +1,7 @@
 import AdminAPI
 import ArgumentParser
 import ByteText
-import LocalCluster
+import Client
 
 struct QuarantineCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

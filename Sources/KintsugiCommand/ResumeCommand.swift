@@ -1,7 +1,9 @@
 import AdminAPI
 import ArgumentParser
+import Client
 import Glibc
 import LocalCluster
+import Platform
 
 struct ResumeCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

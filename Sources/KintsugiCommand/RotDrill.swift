@@ -1,8 +1,10 @@
 import AdminAPI
+import Client
 import FoundationEssentials
 import Glibc
 import Journal
 import LocalCluster
+import Platform
 import Synchronization
 
 /// Lets a node's files rot while it is stopped, starts it under load, and looks whether it heals and what was lost.

@@ -2,6 +2,7 @@ import Formats
 import FoundationEssentials
 import Glibc
 import Journal
+import Platform
 import Replication
 
 /// Damage that a drill does to a stopped node's files, drawn from a seed.

@@ -1,7 +1,8 @@
 import AdminAPI
 import ArgumentParser
+import Client
 import Glibc
-import LocalCluster
+import Platform
 
 struct ScrubCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

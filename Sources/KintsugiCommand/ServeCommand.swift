@@ -1,6 +1,7 @@
 import ArgumentParser
 import ByteText
 import CKintsugi
+import Client
 import Dispatch
 import Formats
 import Glibc

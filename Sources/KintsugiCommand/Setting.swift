@@ -1,4 +1,5 @@
 import ByteText
+import Client
 import Listening
 
 /// Every setting of `kintsugi serve`. This table drives the flags, the names in the environment, the keys of the
@@ -219,22 +220,5 @@ enum Setting: String, CaseIterable, Sendable {
             nodes[node] = sides[1]
         }
         return nodes
-    }
-}
-
-/// `HOST:PORT`; the host may be an IPv6 address in brackets.
-struct HostPort: Equatable, Sendable {
-    var host: String
-    var port: Int
-
-    init?(_ text: String) {
-        guard let (host, digits) = text.cut(atLast: ":"), let port = Int(digits), (0...65535).contains(port) else {
-            return nil
-        }
-        self.host = host.removing(prefix: "[")?.removing(suffix: "]") ?? host
-        guard !self.host.isEmpty, !host.hasControlCharacters,
-            !host.unicodeScalars.contains(where: \.properties.isWhitespace)
-        else { return nil }
-        self.port = port
     }
 }

@@ -1,8 +1,9 @@
 import AdminAPI
 import ArgumentParser
 import ByteText
+import Client
 import Glibc
-import LocalCluster
+import Platform
 import Replication
 
 struct SpaceCommand: ParsableCommand {

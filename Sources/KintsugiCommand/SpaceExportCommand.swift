@@ -2,8 +2,8 @@ import AdminAPI
 import ArgumentParser
 import Bench
 import Cache
+import Client
 import Glibc
-import LocalCluster
 
 extension SpaceCommand {
     struct Export: ParsableCommand {

@@ -1,9 +1,10 @@
 import AdminAPI
 import ArgumentParser
 import Cache
+import Client
 import Glibc
 import Journal
-import LocalCluster
+import Platform
 
 extension SpaceCommand {
     struct Import: ParsableCommand {

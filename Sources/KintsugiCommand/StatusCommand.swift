@@ -1,55 +1,8 @@
 import AdminAPI
 import ArgumentParser
+import Client
 import FoundationEssentials
 import Glibc
-import LocalCluster
-
-struct Target: ParsableArguments {
-    @Option(help: ArgumentHelp("Directory of a local cluster.", valueName: "dir")) var dir: String?
-    @Option(help: ArgumentHelp("Redis address of any node.", valueName: "host:port")) var connect: String?
-    @Option(help: ArgumentHelp("A file that holds the clients' password.", valueName: "file")) var passwordFile: String?
-    @OptionGroup var trust: TrustOptions
-    @Flag(help: "Print one JSON object.") var json = false
-
-    func view() throws -> ClusterView {
-        var view = try ClusterView(dir: self.dir, connect: self.connect)
-        let named = self.passwordFile ?? ProcessInfo.processInfo.environment[Setting.passwordFile.environmentName]
-        if let passwordFile = named {
-            guard let text = LocalCluster.read(passwordFile) else {
-                throw CommandFailure.configuration("The password file \(passwordFile) cannot be read.")
-            }
-            view.access.password = Access.password(inFile: text)
-        }
-        if let tls = try self.trust.chosen() { view.access.tls = tls }
-        return view
-    }
-
-    /// See `ClusterView.askOne`.
-    func ask(_ request: AdminRequest) throws -> (text: String, node: HostPort) {
-        var view = try self.view()
-        return try view.askOne(request)
-    }
-
-    /// Prints the response: as it came with `--json`, otherwise as `text` words it.
-    func show<Response: Decodable>(_ request: AdminRequest, _ text: (Response) -> String) throws {
-        let json = try self.ask(request).text
-        print(self.json ? json : text(try decoded(Response.self, json)))
-    }
-}
-
-extension ClusterView {
-    /// Why nothing was learnt.
-    var silence: CommandFailure {
-        if let distrust { return CommandFailure(code: 69, message: "The nodes are not reached: \(distrust).") }
-        return self.wantsPassword
-            ? CommandFailure(
-                code: 69, message: "The nodes want a password, or another one: give it with --password-file FILE.")
-            : nobodyAnswers
-    }
-}
-
-let nobodyAnswers = CommandFailure(
-    code: 69, message: "No node answers. Check the address, or start the cluster: kintsugi cluster start --dir DIR")
 
 struct StatusCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,10 +1,12 @@
 import AdminAPI
 import Bench
 import CKintsugi
+import Client
 import FoundationEssentials
 import Glibc
 import Journal
 import LocalCluster
+import Platform
 import Replication
 import Synchronization
 

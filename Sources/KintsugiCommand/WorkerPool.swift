@@ -1,6 +1,7 @@
 import CKintsugi
 import FoundationEssentials
 import Glibc
+import Platform
 import Simulation
 
 /// Child processes that run simulations, each one at a time; those that die are replaced.

@@ -1,5 +1,6 @@
 import ByteText
 import CKintsugi
+import Client
 import FoundationEssentials
 import Glibc
 

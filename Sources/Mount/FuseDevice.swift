@@ -1,6 +1,6 @@
 import CFuse
 import Glibc
-import Journal
+import Platform
 
 /// The kernel's side of a mount: requests are read from `/dev/fuse` by some threads, each of which answers what it has read before it
 /// reads the next.

@@ -1,7 +1,6 @@
-import Digests
+package import Client
 package import Files
 import Glibc
-package import LocalCluster
 import Synchronization
 
 /// Where a space is reached, and with which of S3's keys.
@@ -233,30 +232,14 @@ package final class NodeStore: MountStore {
             try socket.send(Array("\(self.head(for: node))\(bytes.count + contents.count)\r\n\r\n".utf8) + bytes)
             if !contents.isEmpty { try socket.send(contents) }
             socket.limit(Int(timeout * 1000))
-            let status = try socket.line().split(separator: " ")
-            var (count, isKept) = (0, true)
-            var date = ""
-            while true {
-                let line = try socket.line()
-                if line.isEmpty { break }
-                let field = line.split(separator: ":", maxSplits: 1)
-                guard field.count == 2 else { continue }
-                let value = field[1].drop { $0 == " " }
-                switch field[0].lowercased() {
-                case "content-length": count = Int(value) ?? 0
-                case "connection": isKept = value.lowercased() != "close"
-                case "date": date = String(value)
-                default: break
-                }
-            }
-            guard status.count >= 2, let code = Int(status[1]), (0...Self.maxAnswer).contains(count) else {
+            guard let response = try HTTPResponse.read(from: socket, maxBytes: Self.maxAnswer) else {
                 return .unknown("\(name): the answer does not read")
             }
-            let body = try socket.bytes(count)
+            let (code, body) = (response.status, response.body)
             let idle = IdleSocket(socket: socket, since: Self.now)
-            if isKept { self.state.withLock { $0.idle[node, default: []].append(idle) } }
+            if response.isKeptAlive { self.state.withLock { $0.idle[node, default: []].append(idle) } }
             if code == 403, String(decoding: body, as: UTF8.self).contains("RequestTimeTooSkewed"),
-                self.setClock(of: node, date)
+                let second = response.serverTime, self.setClock(of: node, to: second)
             {
                 return .notTaken("\(name): its clock is not this machine's")
             }
@@ -268,8 +251,7 @@ package final class NodeStore: MountStore {
     /// Whose clock is wrong is not known here: a request is signed by that of the node that is to take it.
     ///
     /// - Returns: false where that was done already.
-    private func setClock(of node: NodeStoreOptions.Address, _ date: String) -> Bool {
-        guard let second = Self.second(ofHTTP: date) else { return false }
+    private func setClock(of node: NodeStoreOptions.Address, to second: Int) -> Bool {
         let ahead = second - Self.wallSecond
         // Days of far-off years do not fit a signature.
         guard ahead.magnitude < 1 << 32 else { return false }
@@ -279,19 +261,6 @@ package final class NodeStore: MountStore {
             state.heads[node] = nil
             return true
         }
-    }
-
-    /// Of `Thu, 24 Dec 2026 20:41:32 GMT`.
-    private static func second(ofHTTP date: String) -> Int? {
-        let words = date.split { " ,:".contains($0) }
-        guard words.count == 8 else { return nil }
-        let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
-        let numbers = [words[1], words[3], words[4], words[5], words[6]].compactMap { Int32($0) }
-        guard numbers.count == 5, let month = months.firstIndex(of: String(words[2])) else { return nil }
-        var parts = tm()
-        (parts.tm_mday, parts.tm_mon, parts.tm_year) = (numbers[0], Int32(month), numbers[1] &- 1900)
-        (parts.tm_hour, parts.tm_min, parts.tm_sec) = (numbers[2], numbers[3], numbers[4])
-        return timegm(&parts)
     }
 
     private static var wallSecond: Int {
@@ -337,48 +306,11 @@ package final class NodeStore: MountStore {
         let now = Self.wallSecond
         let (known, ahead) = self.state.withLock { ($0.heads[node], $0.ahead[node] ?? 0) }
         if let known, known.second == now { return known.text }
-        let text = Self.signed(self.options, host: "\(node.host):\(node.port)", at: now + ahead)
+        let text = S3Signer(accessKey: self.options.accessKey, secretKey: self.options.secretKey).head(
+            "POST", path: "/\(self.options.space)", subresource: "mount", host: "\(node.host):\(node.port)",
+            at: now + ahead)
         self.state.withLock { $0.heads[node] = (now, text) }
         return text
-    }
-
-    /// AWS Signature Version 4.
-    private static func signed(_ options: NodeStoreOptions, host: String, at second: Int) -> String {
-        var second = second
-        var parts = tm()
-        gmtime_r(&second, &parts)
-        func digits(_ number: Int32, _ count: Int) -> String {
-            String(repeating: "0", count: max(0, count - "\(number)".count)) + "\(number)"
-        }
-        let day = digits(parts.tm_year + 1900, 4) + digits(parts.tm_mon + 1, 2) + digits(parts.tm_mday, 2)
-        let date = "\(day)T\(digits(parts.tm_hour, 2))\(digits(parts.tm_min, 2))\(digits(parts.tm_sec, 2))Z"
-        let scope = "\(day)/us-east-1/s3/aws4_request"
-        let names = "host;x-amz-content-sha256;x-amz-date"
-        let canonical = """
-            POST
-            /\(options.space)
-            mount=
-            host:\(host)
-            x-amz-content-sha256:UNSIGNED-PAYLOAD
-            x-amz-date:\(date)
-
-            \(names)
-            UNSIGNED-PAYLOAD
-            """
-        let digest = Hexadecimal.encode(SHA256.digest(of: Array(canonical.utf8)))
-        var key = Array("AWS4\(options.secretKey)".utf8)
-        for part in scope.split(separator: "/") { key = HMACSHA256.code(of: Array(part.utf8), key: key) }
-        let signature = Hexadecimal.encode(
-            HMACSHA256.code(of: Array("AWS4-HMAC-SHA256\n\(date)\n\(scope)\n\(digest)".utf8), key: key))
-        return """
-            POST /\(options.space)?mount HTTP/1.1\r
-            host: \(host)\r
-            x-amz-date: \(date)\r
-            x-amz-content-sha256: UNSIGNED-PAYLOAD\r
-            authorization: AWS4-HMAC-SHA256 Credential=\(options.accessKey)/\(scope), SignedHeaders=\(names), \
-            Signature=\(signature)\r
-            content-length:\u{20}
-            """
     }
 }
 

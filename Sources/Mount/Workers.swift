@@ -1,6 +1,6 @@
 import CKintsugi
 import Glibc
-import Journal
+import Platform
 import Replication
 
 /// Threads for what may go on while a program does something else: bytes on their way to the cluster, and those that will be wanted
@@ -85,29 +85,9 @@ final class Pending<Value: Sendable>: @unchecked Sendable {
     }
 }
 
-private final class ThreadBody {
-    let name: String
-    let run: () -> Void
-    init(_ name: String, _ run: @escaping () -> Void) {
-        self.name = name
-        self.run = run
-    }
-}
-
 /// A thread that nobody waits for.
 private func startDetached(name: String, _ run: @escaping @Sendable () -> Void) {
-    var attributes = pthread_attr_t()
-    pthread_attr_init(&attributes)
-    defer { pthread_attr_destroy(&attributes) }
-    pthread_attr_setdetachstate(&attributes, Int32(PTHREAD_CREATE_DETACHED))
-    var thread = pthread_t()
-    let result = pthread_create(
-        &thread, &attributes,
-        {
-            let body = Unmanaged<ThreadBody>.fromOpaque($0!).takeRetainedValue()
-            kintsugi_name_thread(body.name)
-            body.run()
-            return nil
-        }, Unmanaged.passRetained(ThreadBody(name, run)).toOpaque())
-    guard result == 0 else { fatalError("no thread can be started: \(String(cString: strerror(result)))") }
+    let thread = JoinableThread()
+    thread.start(name: name, run)
+    thread.detach()
 }

@@ -2,6 +2,7 @@ import Formats
 import Journal
 import NIOCore
 import NodeCore
+import Platform
 import Synchronization
 
 /// Brings the answers of the disk's threads to the core loop.

@@ -1,5 +1,5 @@
 import Glibc
-import Journal
+import Platform
 import Synchronization
 
 /// Writes lines from a thread of its own, so that nobody who logs waits for whoever reads:

@@ -1,21 +1,19 @@
 import Formats
 import Glibc
-import Journal
 import Logging
-import Synchronization
+import Platform
 
 /// The file `peer.runs`, in two copies: what this node remembers of the others' runs. A thread of its own writes it, as a
 /// node waits for it before its first vote, and no snapshot's work may stand before that.
-final class PeerRunsFile: Sendable {
-    private let directory: String
-    private let work = Mutex<(write: (bytes: [UInt8], version: UInt64)?, isClosing: Bool)>((nil, false))
-    private let signal = Signal()
-    private let thread = JoinableThread()
-
-    /// - Parameter completion: called on the file's thread, with what went wrong, if anything did.
-    init(directory: String, completion: @escaping @Sendable (UInt64, FileError?) -> Void) {
-        self.directory = directory
-        self.thread.start(name: "peer.runs") { [self] in self.run(completion) }
+enum PeerRunsFile {
+    /// Replaces both copies, durably, one after the other.
+    static func writer(directory: String, completion: @escaping @Sendable (UInt64, FileError?) -> Void) -> LatestWriter
+    {
+        LatestWriter(
+            name: "peer.runs",
+            write: { bytes, _ throws(FileError) in
+                for path in Self.copies(directory) { try Files.replace(path, with: bytes, directory: directory) }
+            }, completion: completion)
     }
 
     private static func copies(_ directory: String) -> [String] { ["a", "b"].map { directory + "/peer.runs." + $0 } }
@@ -34,38 +32,5 @@ final class PeerRunsFile: Sendable {
                 metadata: ["file": "\(there[copy])", "reason": "\(reason)"])
         }
         return found ?? PeerRuns()
-    }
-
-    /// Replaces both copies, durably, one after the other.
-    func replace(with bytes: [UInt8], version: UInt64) {
-        self.work.withLock { $0.write = (bytes, version) }
-        self.signal.raise()
-    }
-
-    func close() {
-        self.work.withLock { $0.isClosing = true }
-        self.signal.raise()
-        self.thread.join()
-    }
-
-    private func run(_ completion: (UInt64, FileError?) -> Void) {
-        while true {
-            self.signal.wait()
-            let (write, isClosing) = self.work.withLock { work in
-                defer { work.write = nil }
-                return work
-            }
-            if let write {
-                do throws(FileError) {
-                    for path in Self.copies(self.directory) {
-                        try Files.replace(path, with: write.bytes, directory: self.directory)
-                    }
-                    completion(write.version, nil)
-                } catch {
-                    completion(write.version, error)
-                }
-            }
-            if isClosing { return }
-        }
     }
 }

@@ -3,6 +3,7 @@ import Formats
 import Journal
 import NIOCore
 import NodeCore
+import Platform
 import Replication
 import Transport
 
@@ -28,9 +29,9 @@ extension Runtime {
         self.clients?.flush()
         if repliesGoFirst { self.sendMessages() }
         for action in self.core.effects.snapshots { self.perform(action) }
-        if let (bytes, version) = self.core.effects.peerRuns { self.runs.replace(with: bytes, version: version) }
+        if let (bytes, version) = self.core.effects.peerRuns { self.runs.submit(bytes, version: version) }
         if let (bytes, number) = self.core.effects.openIncidents {
-            self.incidents.replace(with: bytes, number: number)
+            self.incidents.submit(bytes, version: number)
         }
         for (group, index, kept) in self.core.effects.obsoleteSnapshots {
             self.snapshots.remove(group, below: index, keeping: kept)

@@ -3,6 +3,7 @@ import Journal
 import Logging
 import NIOCore
 import NodeCore
+import Platform
 import Replication
 import Synchronization
 import Transport

@@ -4,6 +4,7 @@ import Journal
 import Logging
 import NIOCore
 import NodeCore
+import Platform
 import Replication
 import Transport
 
@@ -26,11 +27,11 @@ final class Runtime {
     let heartbeats: Heartbeats
     let logger: Logger
     let transport: PeerTransport
-    let runs: PeerRunsFile
+    let runs: LatestWriter
     let scrubber: Scrubber
     let directory: DataDirectory
     let inbox: Inbox
-    let incidents: OpenIncidentsFile
+    let incidents: LatestWriter
     private let isJournalDamaged: Bool
     private let unreadableTails: [Rot]
     /// Redis addresses that the peers told of themselves.

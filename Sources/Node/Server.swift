@@ -5,6 +5,7 @@ import Logging
 import NIOCore
 import NIOPosix
 import NodeCore
+import Platform
 package import Replication
 import Synchronization
 import Transport
@@ -181,7 +182,7 @@ package final class Server: Sendable {
         ) { inbox.snapshot($0) }
         defer { snapshots.close() }
         let peerRuns = PeerRunsFile.read(directory: directory.path, logger: logger)
-        let runs = PeerRunsFile(directory: directory.path) { inbox.peerRuns($0, $1) }
+        let runs = PeerRunsFile.writer(directory: directory.path) { inbox.peerRuns($0, $1) }
         defer { runs.close() }
         let context = ServiceContext(
             configuration: configuration, directory: directory,
@@ -197,8 +198,8 @@ package final class Server: Sendable {
             contents: contents, doubt: snapshots.doubt, extents: { journal.extents }, found: { inbox.rot($0) })
         defer { scrubber.close() }
         let openIncidents = OpenIncidentsFile.read(directory: directory.path)
-        let incidents = OpenIncidentsFile(directory: directory.path) { inbox.openIncidents($0, $1) }
-        defer { incidents.close() }
+        let incidents = OpenIncidentsFile.writer(directory: directory.path) { inbox.openIncidents($0, $1) }
+        defer { incidents.close(timeout: .seconds(1)) }
         let heartbeats: Heartbeats
         do {
             heartbeats = try Heartbeats(
@@ -370,14 +371,14 @@ struct StartParts: Sendable {
     var heartbeats: Heartbeats
     var groups: [GroupID: RecoveredGroup]
     var logger: Logger
-    var runs: PeerRunsFile
+    var runs: LatestWriter
     var peerRuns: PeerRuns
     var scrubber: Scrubber
     var directory: DataDirectory
     var inbox: Inbox
     /// What the journal holds.
     var journalBytes: Int
-    var incidents: OpenIncidentsFile
+    var incidents: LatestWriter
     var openIncidents: OpenIncidents
     var isJournalDamaged: Bool
     var services: [(kind: SpaceKind, service: OpenService)]

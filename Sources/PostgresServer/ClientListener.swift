@@ -1,7 +1,7 @@
 import CKintsugi
 import Glibc
-import Journal
 import NIOCore
+import Platform
 
 /// The listening socket, with a thread that accepts clients and notices whose connection ends while their own threads work.
 final class ClientListener: Sendable {

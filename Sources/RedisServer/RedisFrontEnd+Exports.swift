@@ -5,6 +5,7 @@ import Logging
 import NIOCore
 import Node
 import NodeCore
+import Platform
 import Replication
 
 /// `SYNC`: a whole cache as one file of Redis's.

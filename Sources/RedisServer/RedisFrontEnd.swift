@@ -4,6 +4,7 @@ import Journal
 import NIOCore
 import Node
 import NodeCore
+import Platform
 import Replication
 
 /// Connects a `RedisServer` to its node. Everything happens on the core loop.

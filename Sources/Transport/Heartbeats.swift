@@ -2,8 +2,8 @@ import CKintsugi
 import Digests
 package import Formats
 import Glibc
-import Journal
 package import NIOCore
+import Platform
 package import Replication
 import Synchronization
 

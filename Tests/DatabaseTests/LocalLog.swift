@@ -1,6 +1,6 @@
 import Database
-import Journal
 import Pages
+import Platform
 import Replication
 import Synchronization
 

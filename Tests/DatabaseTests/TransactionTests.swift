@@ -1,6 +1,6 @@
 import Glibc
-import Journal
 import Pages
+import Platform
 import Replication
 import Synchronization
 import Testing

@@ -2,6 +2,7 @@ import CKintsugi
 import Formats
 import Glibc
 import Journal
+import Platform
 import Replication
 import Testing
 

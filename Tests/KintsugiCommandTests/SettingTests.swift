@@ -1,7 +1,7 @@
 import ByteText
+import Client
 import Formats
 import Fuzzing
-import LocalCluster
 import Replication
 import Testing
 

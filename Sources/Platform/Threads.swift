@@ -65,14 +65,18 @@ package final class JoinableThread: @unchecked Sendable {
     /// goes with the process.
     /// - Returns: whether it has ended.
     package func join(within patience: Nanoseconds) -> Bool {
-        guard let handle = self.handle else { return true }
+        guard self.handle != nil else { return true }
         guard self.ended.wait(atMost: patience) else {
-            self.handle = nil
-            pthread_detach(handle)
+            self.detach()
             return false
         }
         self.join()
         return true
+    }
+
+    /// Instead of `join`: nobody will wait for the thread.
+    package func detach() {
+        if let handle = self.handle.take() { pthread_detach(handle) }
     }
 
     package func join() {

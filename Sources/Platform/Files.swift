@@ -35,7 +35,9 @@ package enum Files {
         }
     }
 
-    static func write(_ fd: Int32, _ bytes: UnsafeRawBufferPointer, at offset: Int, path: String) throws(FileError) {
+    package static func write(_ fd: Int32, _ bytes: UnsafeRawBufferPointer, at offset: Int, path: String)
+        throws(FileError)
+    {
         var done = 0
         while done < bytes.count {
             let count = pwrite(fd, bytes.baseAddress! + done, bytes.count - done, off_t(offset + done))
@@ -61,7 +63,7 @@ package enum Files {
     }
 
     /// Sends a stretch to the disk, and waits for the one before.
-    static func writeBack(_ fd: Int32, from offset: Int, count: Int, path: String) throws(FileError) {
+    package static func writeBack(_ fd: Int32, from offset: Int, count: Int, path: String) throws(FileError) {
         let code = kintsugi_write_back(fd, offset, count, count)
         guard code == 0 else { throw FileError(call: "sync_file_range", path: path, code: code) }
     }
@@ -155,7 +157,7 @@ package enum Files {
     /// What is in a directory, and in those within it, that this process may not read and write.
     ///
     /// - Parameter isLookedAt: by its name, of what is in the directory itself.
-    static func forbidden(in path: String, _ isLookedAt: (String) -> Bool) throws(FileError) -> [String] {
+    package static func forbidden(in path: String, _ isLookedAt: (String) -> Bool) throws(FileError) -> [String] {
         var found: [String] = []
         for name in try Self.names(in: path) where isLookedAt(name) {
             let file = path + "/" + name
@@ -188,11 +190,4 @@ package enum Files {
         guard errno == 0 else { throw FileError(call: "readdir", path: path, code: errno) }
         return names.sorted()
     }
-}
-
-/// CLOCK_BOOTTIME, in nanoseconds.
-func bootTime() -> UInt64 {
-    var time = timespec()
-    clock_gettime(CLOCK_BOOTTIME, &time)
-    return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
 }

@@ -1,63 +1,23 @@
-import AdminAPI
-import ByteText
-import Glibc
-import Journal
-import LocalCluster
+package import AdminAPI
+import Platform
 import Synchronization
 
 /// A cluster as seen from outside: the Redis addresses of its nodes.
-struct ClusterView: Sendable {
+package struct ClusterView: Sendable {
     /// By node number; 0 where it is not known yet.
-    var addresses: [(id: Int, address: HostPort)]
-    var access: Access
+    package var addresses: [(id: Int, address: HostPort)]
+    package var access: Access
     /// A node answered that it wants a password, or another one.
-    private(set) var wantsPassword = false
+    package private(set) var wantsPassword = false
     /// Why a node and this program do not trust each other.
-    private(set) var distrust: String?
+    package private(set) var distrust: String?
 
     /// How long one node is waited for.
-    static let patienceMilliseconds = 300
+    package static let patienceMilliseconds = 300
 
-    init(dir: String?, connect: String?) throws {
-        switch (dir, connect) {
-        case (let dir?, nil) where LocalCluster.isNodeDirectory(dir):
-            self.addresses = [(0, try Self.address(ofNodeIn: dir))]
-            self.access = Access(nodeDirectory: dir)
-        case (let dir?, nil):
-            self = ClusterView(try withLocalCluster { try LocalCluster.load(dir) })
-        case (nil, let connect?):
-            let addresses = connect.fields(",").compactMap { HostPort($0.trimmed) }
-            guard !addresses.isEmpty, addresses.count == connect.fields(",").count else {
-                throw CommandFailure.usage("--connect takes HOST:PORT, or several with commas between.")
-            }
-            // Whoever answers tells of the others.
-            let answering = addresses.count == 1 ? nil : addresses.first { Self.answers($0, as: Access()) }
-            self.addresses = [(0, answering ?? addresses[0])]
-            self.access = Access()
-        default:
-            throw CommandFailure.usage(
-                "Say which cluster: --dir DIR of a local one, or --connect HOST:PORT of any node.")
-        }
-    }
-
-    /// Where the node of a data directory last served. Never a guess: another cluster may have the default port.
-    private static func address(ofNodeIn directory: String) throws(CommandFailure) -> HostPort {
-        let kept = KeptSettings.read(directory)
-        let fallback = kept[.node].flatMap { UInt16($0) }.map { ServeCommand.defaultRedisAddress(ofNode: Int($0)) }
-        guard var address = (kept[.redisListen] ?? fallback).flatMap(HostPort.init), address.port != 0 else {
-            throw CommandFailure(
-                code: 69,
-                message:
-                    "The node of \(directory) has not served at a fixed address, or its settings cannot be read: use --connect HOST:PORT."
-            )
-        }
-        address.host = ["0.0.0.0": "127.0.0.1", "::": "::1"][address.host] ?? address.host
-        return address
-    }
-
-    init(_ cluster: LocalCluster) {
-        self.addresses = cluster.nodes.map { ($0.id, HostPort($0.redis)!) }
-        self.access = cluster.clientAccess
+    package init(addresses: [(id: Int, address: HostPort)], access: Access) {
+        self.addresses = addresses
+        self.access = access
     }
 
     private static func send(_ words: [String], to address: HostPort, as access: Access, patience: Int) -> RedisReply? {
@@ -72,18 +32,18 @@ struct ClusterView: Sendable {
     }
 
     /// - Returns: nil if the node does not answer.
-    static func ask(
+    package static func ask(
         _ address: HostPort, _ request: AdminRequest, as access: Access, patience: Int = Self.patienceMilliseconds
     ) -> RedisReply? {
         Self.send(["KINTSUGI"] + request.words, to: address, as: access, patience: patience)
     }
 
-    static func answers(_ address: HostPort, as access: Access) -> Bool {
+    package static func answers(_ address: HostPort, as access: Access) -> Bool {
         Self.send(["PING"], to: address, as: access, patience: Self.patienceMilliseconds) != nil
     }
 
     /// Whether a node's machine says that it does not run. Silence does not tell that.
-    func hasEnded(_ node: Int) -> Bool {
+    package func hasEnded(_ node: Int) -> Bool {
         guard let address = self.addresses.first(where: { $0.id == node })?.address, address.port != 0 else {
             return false
         }
@@ -113,44 +73,8 @@ struct ClusterView: Sendable {
         return replies.withLock { $0 }
     }
 
-    /// Asks the nodes one after the other until one answers: each of them passes it on to whom it concerns.
-    ///
-    /// - Parameter excluded: a node that is not asked, as it is about to go.
-    mutating func askOne(_ request: AdminRequest, not excluded: Int? = nil) throws -> (text: String, node: HostPort) {
-        let isListing = request == .space(.list) || request == .node(.list)
-        var asked: Set<Int> = []
-        var failure = nobodyAnswers
-        for isComplete in [false, true] {
-            // All nodes of a directory may have been replaced by such that are elsewhere.
-            if isComplete { _ = self.statuses() }
-            for (node, address) in self.addresses where (node == 0 || node != excluded) && asked.insert(node).inserted {
-                // Who does not answer a PING is not waited for as long as a change may take.
-                guard Self.answers(address, as: self.access) else { continue }
-                let reply = Self.ask(address, request, as: self.access, patience: 15_000)
-                if let refusal = Self.refusal(reply) {
-                    self.note(refusal)
-                    throw self.silence
-                }
-                if case .error(let text)? = reply {
-                    failure = CommandFailure(refusal: text)
-                    if failure.code == 75, isListing { continue }
-                    throw failure
-                }
-                if let text = reply?.text { return (text, address) }
-                // It ended just now. What changes nothing another node can be asked; the rest may have taken effect.
-                guard isListing else {
-                    throw CommandFailure(
-                        code: 75,
-                        message:
-                            "Node \(address.host):\(address.port) did not answer in time. It may be done all the same.")
-                }
-            }
-        }
-        throw failure
-    }
-
     /// Each known node's status, by number. One that does not answer is `down`, one with another password `refused`.
-    mutating func statuses() -> [NodeStatus] {
+    package mutating func statuses() -> [NodeStatus] {
         var found: [NodeStatus] = []
         func ask(_ asked: [(id: Int, address: HostPort)]) {
             for (known, reply) in zip(asked, self.ask(asked.map(\.address), .status)) {
@@ -177,19 +101,28 @@ struct ClusterView: Sendable {
         return Self.withOneLeader(found)
     }
 
-    enum Refusal {
+    /// An `IncidentList` from the node that leads the system group, which has the newest; otherwise from any node.
+    package mutating func incidentsJSON() -> String? {
+        let leader = Self.leader(of: "system", in: self.statuses())
+        for (_, address) in self.addresses.sorted(by: { a, _ in a.id == leader }) {
+            if let text = Self.ask(address, .incidents, as: self.access)?.text { return text }
+        }
+        return nil
+    }
+
+    package enum Refusal {
         case password
         case distrust(String)
     }
 
-    private mutating func note(_ refusal: Refusal) {
+    package mutating func note(_ refusal: Refusal) {
         switch refusal {
         case .password: self.wantsPassword = true
         case .distrust(let text): self.distrust = text
         }
     }
 
-    static func refusal(_ reply: RedisReply?) -> Refusal? {
+    package static func refusal(_ reply: RedisReply?) -> Refusal? {
         guard case .error(let text)? = reply else { return nil }
         if text.hasPrefix("NOAUTH") { return .password }
         if text.hasPrefix(Self.distrustful) { return .distrust(String(text.dropFirst(Self.distrustful.count))) }
@@ -213,7 +146,7 @@ struct ClusterView: Sendable {
         return statuses
     }
 
-    static func leader(of group: String, in statuses: [NodeStatus]) -> Int? {
+    package static func leader(of group: String, in statuses: [NodeStatus]) -> Int? {
         statuses.first { $0.groups.contains { $0.group == group && $0.leads } }?.id
     }
 }
@@ -224,14 +157,7 @@ extension NodeStatus.Group {
 
 extension RedisReply {
     /// Nil unless the reply is JSON of that type.
-    func decoded<Value: Decodable>(_ type: Value.Type) -> Value? {
+    package func decoded<Value: Decodable>(_ type: Value.Type) -> Value? {
         self.text.flatMap { AdminJSON.decode(type, from: $0) }
     }
-}
-
-func decoded<Value: Decodable>(_ type: Value.Type, _ text: String) throws -> Value {
-    guard let value = AdminJSON.decode(type, from: text) else {
-        throw CommandFailure(code: 1, message: "The node's reply does not read.")
-    }
-    return value
 }

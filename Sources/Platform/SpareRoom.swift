@@ -8,7 +8,7 @@ import Glibc
 /// 1. A log file fills the disk. The node goes on; then the machine restarts.
 /// 2. Without this it could not even note its new run, and nobody would read anything until a person has made room.
 package enum SpareRoom {
-    static let name = "spare-room"
+    package static let name = "spare-room"
     /// For small files.
     private static let slack = 1 << 20
 
@@ -19,7 +19,7 @@ package enum SpareRoom {
     private static func share(_ segmentBytes: Int) -> Int { Self.small(segmentBytes) + Self.slack }
 
     /// Bytes of the segment that a start begins, where the disk has no room for a whole one.
-    static func smallSegment(in directory: String, segmentBytes: Int) -> Int? {
+    package static func smallSegment(in directory: String, segmentBytes: Int) -> Int? {
         guard let free = Files.space(around: directory)?.free, free < segmentBytes + Self.slack else { return nil }
         return Self.small(segmentBytes)
     }
@@ -32,7 +32,7 @@ package enum SpareRoom {
     }
 
     /// - Returns: whether there was any left.
-    static func giveBack(_ bytes: Int, in directory: String) -> Bool {
+    package static func giveBack(_ bytes: Int, in directory: String) -> Bool {
         guard let file = try? Files.open(directory + "/" + Self.name, O_RDWR) else { return false }
         defer { close(file) }
         let size = Files.size(file)

@@ -6,7 +6,7 @@ import Glibc
 /// check as nothing.
 package final class DirectReader {
     /// Bytes read at once.
-    static let stretch = 256 << 10
+    package static let stretch = 256 << 10
     private static let alignment = 4096
 
     private let descriptor: Int32
@@ -16,7 +16,7 @@ package final class DirectReader {
     private var filled = 0
     /// Called with the bytes of each stretch that was read; what it throws ends the reading.
     private let pace: (Int) throws -> Void
-    let path: String
+    package let path: String
 
     package init(_ path: String, pace: @escaping (Int) throws -> Void) throws {
         var isDirect: Int32 = 0
@@ -33,10 +33,10 @@ package final class DirectReader {
         self.buffer.deallocate()
     }
 
-    var size: Int { Files.size(self.descriptor) }
+    package var size: Int { Files.size(self.descriptor) }
 
     /// Tells one file from another that took its name.
-    var inode: UInt64 {
+    package var inode: UInt64 {
         var status = stat()
         return fstat(self.descriptor, &status) == 0 ? UInt64(status.st_ino) : 0
     }

@@ -1,41 +1,18 @@
 import ByteText
+package import Client
 import Glibc
-package import TLS
+import TLS
 
-/// What clients need to get in: a password, and how they know the nodes.
-package struct Access: Sendable {
-    package var password: String?
-    /// Nil: plain text.
-    package var tls: ClientTLS?
-
-    package init(password: String? = nil, tls: ClientTLS? = nil) {
-        self.password = password
-        self.tls = tls
-    }
-
-    /// The first line that has anything, without blanks at its end.
-    package static func password(inFile text: String) -> String? {
-        text.lines.map { String(decoding: Array($0.utf8).trimmedEnd, as: UTF8.self) }.first { !$0.isEmpty }
-    }
-
+extension Access {
     /// As the node of a data directory last served.
     package init(nodeDirectory: String) {
         self = LocalCluster.clientAccess(to: [LocalNode(id: 0, pid: 0, dir: nodeDirectory, redis: "", peer: "")])
     }
 }
 
-/// How clients know the nodes that they talk to, and prove themselves.
-package struct ClientTLS: Sendable {
-    package var context: TLSContext
-    /// A certificate has to be for the host that is dialled. Not where the nodes' own certificates are known.
-    package var checksHost: Bool
-    /// For programs of others: a PEM file.
-    package var authority: String
-
-    package init(context: TLSContext, checksHost: Bool, authority: String) {
-        self.context = context
-        self.checksHost = checksHost
-        self.authority = authority
+extension ClusterView {
+    package init(_ cluster: LocalCluster) {
+        self.init(addresses: cluster.nodes.map { ($0.id, HostPort($0.redis)!) }, access: cluster.clientAccess)
     }
 }
 

@@ -1,0 +1,132 @@
+import AdminAPI
+import ArgumentParser
+import ByteText
+import Client
+import FoundationEssentials
+import LocalCluster
+
+/// The cluster that a command is about.
+struct Target: ParsableArguments {
+    @Option(help: ArgumentHelp("Directory of a local cluster.", valueName: "dir")) var dir: String?
+    @Option(help: ArgumentHelp("Redis address of any node.", valueName: "host:port")) var connect: String?
+    @Option(help: ArgumentHelp("A file that holds the clients' password.", valueName: "file")) var passwordFile: String?
+    @OptionGroup var trust: TrustOptions
+    @Flag(help: "Print one JSON object.") var json = false
+
+    func view() throws -> ClusterView {
+        var view = try ClusterView(dir: self.dir, connect: self.connect)
+        let named = self.passwordFile ?? ProcessInfo.processInfo.environment[Setting.passwordFile.environmentName]
+        if let passwordFile = named {
+            guard let text = LocalCluster.read(passwordFile) else {
+                throw CommandFailure.configuration("The password file \(passwordFile) cannot be read.")
+            }
+            view.access.password = Access.password(inFile: text)
+        }
+        if let tls = try self.trust.chosen() { view.access.tls = tls }
+        return view
+    }
+
+    /// See `ClusterView.askOne`.
+    func ask(_ request: AdminRequest) throws -> (text: String, node: HostPort) {
+        var view = try self.view()
+        return try view.askOne(request)
+    }
+
+    /// Prints the response: as it came with `--json`, otherwise as `text` words it.
+    func show<Response: Decodable>(_ request: AdminRequest, _ text: (Response) -> String) throws {
+        let json = try self.ask(request).text
+        print(self.json ? json : text(try decoded(Response.self, json)))
+    }
+}
+
+extension ClusterView {
+    init(dir: String?, connect: String?) throws {
+        switch (dir, connect) {
+        case (let dir?, nil) where LocalCluster.isNodeDirectory(dir):
+            self.init(addresses: [(0, try Self.address(ofNodeIn: dir))], access: Access(nodeDirectory: dir))
+        case (let dir?, nil):
+            self.init(try withLocalCluster { try LocalCluster.load(dir) })
+        case (nil, let connect?):
+            let addresses = connect.fields(",").compactMap { HostPort($0.trimmed) }
+            guard !addresses.isEmpty, addresses.count == connect.fields(",").count else {
+                throw CommandFailure.usage("--connect takes HOST:PORT, or several with commas between.")
+            }
+            // Whoever answers tells of the others.
+            let answering = addresses.count == 1 ? nil : addresses.first { Self.answers($0, as: Access()) }
+            self.init(addresses: [(0, answering ?? addresses[0])], access: Access())
+        default:
+            throw CommandFailure.usage(
+                "Say which cluster: --dir DIR of a local one, or --connect HOST:PORT of any node.")
+        }
+    }
+
+    /// Where the node of a data directory last served. Never a guess: another cluster may have the default port.
+    private static func address(ofNodeIn directory: String) throws(CommandFailure) -> HostPort {
+        let kept = KeptSettings.read(directory)
+        let fallback = kept[.node].flatMap { UInt16($0) }.map { ServeCommand.defaultRedisAddress(ofNode: Int($0)) }
+        guard var address = (kept[.redisListen] ?? fallback).flatMap(HostPort.init), address.port != 0 else {
+            throw CommandFailure(
+                code: 69,
+                message:
+                    "The node of \(directory) has not served at a fixed address, or its settings cannot be read: use --connect HOST:PORT."
+            )
+        }
+        address.host = ["0.0.0.0": "127.0.0.1", "::": "::1"][address.host] ?? address.host
+        return address
+    }
+
+    /// Asks the nodes one after the other until one answers: each of them passes it on to whom it concerns.
+    ///
+    /// - Parameter excluded: a node that is not asked, as it is about to go.
+    mutating func askOne(_ request: AdminRequest, not excluded: Int? = nil) throws -> (text: String, node: HostPort) {
+        let isListing = request == .space(.list) || request == .node(.list)
+        var asked: Set<Int> = []
+        var failure = nobodyAnswers
+        for isComplete in [false, true] {
+            // All nodes of a directory may have been replaced by such that are elsewhere.
+            if isComplete { _ = self.statuses() }
+            for (node, address) in self.addresses where (node == 0 || node != excluded) && asked.insert(node).inserted {
+                // Who does not answer a PING is not waited for as long as a change may take.
+                guard Self.answers(address, as: self.access) else { continue }
+                let reply = Self.ask(address, request, as: self.access, patience: 15_000)
+                if let refusal = Self.refusal(reply) {
+                    self.note(refusal)
+                    throw self.silence
+                }
+                if case .error(let text)? = reply {
+                    failure = CommandFailure(refusal: text)
+                    if failure.code == 75, isListing { continue }
+                    throw failure
+                }
+                if let text = reply?.text { return (text, address) }
+                // It ended just now. What changes nothing another node can be asked; the rest may have taken effect.
+                guard isListing else {
+                    throw CommandFailure(
+                        code: 75,
+                        message:
+                            "Node \(address.host):\(address.port) did not answer in time. It may be done all the same.")
+                }
+            }
+        }
+        throw failure
+    }
+
+    /// Why nothing was learnt.
+    var silence: CommandFailure {
+        if let distrust { return CommandFailure(code: 69, message: "The nodes are not reached: \(distrust).") }
+        return self.wantsPassword
+            ? CommandFailure(
+                code: 69, message: "The nodes want a password, or another one: give it with --password-file FILE.")
+            : nobodyAnswers
+    }
+}
+
+let nobodyAnswers = CommandFailure(
+    code: 69, message: "No node answers. Check the address, or start the cluster: kintsugi cluster start --dir DIR")
+
+func decoded<Value: Decodable>(_ type: Value.Type, _ text: String) throws -> Value {
+    guard let value = AdminJSON.decode(type, from: text) else {
+        throw CommandFailure(code: 1, message: "The node's reply does not read.")
+    }
+    return value
+}
