@@ -123,17 +123,26 @@ let package = Package(
             ] + nio),
 
         // The command line and the library.
-        layer("LocalCluster", ["ByteText", "CKintsugi", "Client", "TLS"]),
+        layer("Terminal", ["ByteText"]),
+        layer(
+            "LocalCluster",
+            ["ByteText", "CKintsugi", "Catalog", "Client", "Formats", "Platform", "Replication", "Terminal", "TLS"]),
         .target(name: "CFuse"),
         layer("Mount", ["Files", "Replication", "CFuse", "Client", "Platform"]),
         layer("Bench", ["CKintsugi", "Platform", "TLS", .product(name: "Histogram", package: "hdrhistogram-swift")]),
         layer(
+            "Drill",
+            [
+                "AdminAPI", "Bench", "ByteText", "CKintsugi", "Client", "Formats", "Journal", "LocalCluster",
+                "Platform", "Replication", "Terminal",
+            ]),
+        layer(
             "KintsugiCommand",
             [
-                "Node", "LocalCluster", "Mount", "Cache", "Database", "Bench", "Simulation", "Journal", "Formats",
-                "AdminAPI", "Catalog", "Client", "Platform", "PostgresServer", "RedisServer", "S3Server",
-                "Replication", "Listening", "TLS",
-                "ByteText", "CKintsugi", logging,
+                "AdminAPI", "Bench", "ByteText", "CKintsugi", "Cache", "Catalog", "Client", "Database", "Drill",
+                "Formats",
+                "Journal", "Listening", "LocalCluster", "Mount", "Node", "Platform", "PostgresServer", "RedisServer",
+                "Replication", "S3Server", "Simulation", "Terminal", "TLS", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ]),
         .executableTarget(name: "kintsugi", dependencies: ["KintsugiCommand"], swiftSettings: settings),
@@ -166,7 +175,7 @@ let package = Package(
         tests(of: "AdminAPI"),
         tests(of: "Bench"),
         tests(of: "Mount", ["Files", "Fuzzing", "Replication", "CFuse"]),
-        tests(of: "KintsugiCommand", ["ByteText", "Client", "Formats", "Fuzzing", "Replication"]),
+        tests(of: "KintsugiCommand", ["ByteText", "Client", "Formats", "Fuzzing", "LocalCluster", "Replication", "Terminal"]),
     ],
     swiftLanguageModes: [.v6]
 )

@@ -3,6 +3,7 @@ import Bench
 import Client
 import Glibc
 import LocalCluster
+import Terminal
 
 struct BenchCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

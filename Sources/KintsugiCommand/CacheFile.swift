@@ -1,5 +1,6 @@
 import Cache
 import Glibc
+import Terminal
 
 /// A file of Redis's on a disk here. It is looked at in place, so that it takes no memory of its own, however long it is.
 final class CacheFile {

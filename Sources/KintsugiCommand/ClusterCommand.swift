@@ -8,6 +8,7 @@ import Glibc
 import LocalCluster
 import Platform
 import Replication
+import Terminal
 
 struct ClusterCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -171,39 +172,6 @@ struct ClusterCommand: ParsableCommand {
     }
 }
 
-/// Starts a local cluster of this program's nodes.
-func started(
-    _ directory: String, nodes: Int, basePort: Int?, strategy: Strategy = .consensus, progress: (String) -> Void
-) throws(CommandFailure) -> LocalCluster {
-    do {
-        return try LocalCluster.start(
-            directory: directory, count: nodes, basePort: basePort, protocols: ServeCommand.protocols,
-            program: program(),
-            options: [],
-            makeSeed: { peers in
-                do { return try InitCommand.seed(for: peers, strategy: strategy).text } catch {
-                    fatalError("own addresses refused: \(error)")
-                }
-            }, progress: progress)
-    } catch {
-        throw CommandFailure(code: error.code, message: error.message)
-    }
-}
-
-func withLocalCluster<Result>(_ body: () throws -> Result) throws -> Result {
-    do { return try body() } catch let error as LocalClusterError {
-        throw CommandFailure(code: error.code, message: error.message)
-    }
-}
-
-/// This program's file.
-func program() -> String {
-    var path = [CChar](repeating: 0, count: 4096)
-    let count = readlink("/proc/self/exe", &path, path.count - 1)
-    return count > 0
-        ? String(decoding: path[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self) : CommandLine.arguments[0]
-}
-
 private func show(_ cluster: LocalCluster, asJSON: Bool) {
     if asJSON {
         print(encoded(cluster))
@@ -215,6 +183,3 @@ private func show(_ cluster: LocalCluster, asJSON: Bool) {
         )
     }
 }
-
-/// Now, ISO 8601 with milliseconds.
-func timeNow() -> String { timestamp(WallTime(nanoseconds: realTime())) }

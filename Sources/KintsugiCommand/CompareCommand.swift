@@ -1,7 +1,9 @@
 import ArgumentParser
 import Dispatch
+import Drill
 import LocalCluster
 import Replication
+import Terminal
 
 struct CompareCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -22,28 +24,11 @@ struct CompareCommand: ParsableCommand {
 
     func run() throws {
         guard (0.5...30).contains(self.duration) else { throw CommandFailure.usage("--duration is 0.5 to 30.") }
-        let comparison = try Self.compare(seconds: self.duration, faults: Comparison.FaultKind.allCases)
+        let comparison = try Comparison.run(seconds: self.duration, faults: Comparison.FaultKind.allCases)
         if let svg, !LocalCluster.write(svg, Array(comparison.picture.utf8)) {
             throw CommandFailure(code: 73, message: "\(svg) cannot be written.")
         }
         print(self.json ? encoded(comparison) : comparison.table)
         if comparison.hasLost { throw ExitCode(1) }
-    }
-
-    /// - Parameter seconds: of load, for each strategy.
-    static func compare(seconds: Double, faults: [Comparison.FaultKind]) throws -> Comparison {
-        var comparison = Comparison()
-        for strategy in Comparison.strategies {
-            let directory = try DemoCommand.temporaryDirectory()
-            let interruption = DemoCommand.cleanUpWhenInterrupted(directory)
-            defer {
-                interruption.forEach { $0.cancel() }
-                DemoCommand.remove(directory)
-            }
-            note("\(strategy.name): three nodes in \(directory)")
-            let trial = try StrategyTrial(strategy, directory: directory)
-            comparison.strategies.append(try trial.run(seconds: seconds, faults: faults))
-        }
-        return comparison
     }
 }

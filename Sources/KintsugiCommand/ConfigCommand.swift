@@ -1,5 +1,6 @@
 import ArgumentParser
 import ByteText
+import Terminal
 
 struct ConfigCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -41,9 +42,4 @@ struct ConfigCommand: ParsableCommand {
             }
         }
     }
-}
-
-extension String {
-    /// With blanks at the end; longer ones stay as they are.
-    func padded(to width: Int) -> String { self + String(repeating: " ", count: max(0, width - self.count)) }
 }

@@ -4,6 +4,7 @@ import Client
 import Database
 import Glibc
 import SQLText
+import Terminal
 
 struct DatabaseCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,10 +1,9 @@
 import ArgumentParser
 import Dispatch
-import FoundationEssentials
+import Drill
 import Glibc
-import Journal
 import LocalCluster
-import Synchronization
+import Terminal
 
 struct DemoCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -31,19 +30,19 @@ struct DemoCommand: ParsableCommand {
         guard !self.stay, !self.json, self.kills > 0 else { return }
         print("\nThat was consensus. The three ways to recover, in little (`kintsugi compare` has all faults):\n")
         fflush(nil)
-        let comparison = try CompareCommand.compare(seconds: 1, faults: [.kill])
+        let comparison = try Comparison.run(seconds: 1, faults: [.kill])
         print("\n" + comparison.table)
         if comparison.hasLost { throw ExitCode(1) }
     }
 
     private func breakOneCluster() throws {
-        let directory = try Self.temporaryDirectory()
+        let directory = try DrillDirectory.make()
         let demo = Demo(directory: directory, asJSON: self.json)
-        let interruption = Self.cleanUpWhenInterrupted(directory)
+        let interruption = DrillDirectory.cleanUpWhenInterrupted(directory)
         defer { interruption.forEach { $0.cancel() } }
         do {
             let kept = try demo.run(kills: self.kills, clients: self.clients)
-            if self.stay { demo.explainHowToConnect() } else { Self.remove(directory) }
+            if self.stay { demo.explainHowToConnect() } else { DrillDirectory.remove(directory) }
             if !kept { throw ExitCode(1) }
         } catch {
             if !self.stay, !(error is ExitCode) {
@@ -51,35 +50,6 @@ struct DemoCommand: ParsableCommand {
                 try? LocalCluster.load(directory).stop()
             }
             throw error
-        }
-    }
-
-    static func temporaryDirectory() throws -> String {
-        let base = ProcessInfo.processInfo.environment["TMPDIR"] ?? "/tmp"
-        var template = Array("\(base)/kintsugi-demo-XXXXXX".utf8CString)
-        guard mkdtemp(&template) != nil else {
-            throw CommandFailure(
-                code: 73, message: "No directory can be made in \(base): \(String(cString: strerror(errno))).")
-        }
-        return String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
-    }
-
-    static func remove(_ directory: String) {
-        try? LocalCluster.load(directory).stop()
-        try? FileManager.default.removeItem(atPath: directory)
-    }
-
-    static func cleanUpWhenInterrupted(_ directory: String) -> [any DispatchSourceSignal] {
-        [SIGINT, SIGTERM].map { number in
-            signal(number, SIG_IGN)
-            let source = DispatchSource.makeSignalSource(signal: number, queue: .global())
-            source.setEventHandler {
-                note("interrupted: ending the nodes")
-                Self.remove(directory)
-                Glibc.exit(128 + number)
-            }
-            source.resume()
-            return source
         }
     }
 }

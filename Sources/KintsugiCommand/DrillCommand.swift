@@ -1,8 +1,8 @@
 import ArgumentParser
 import Dispatch
-import FoundationEssentials
-import Glibc
+import Drill
 import LocalCluster
+import Terminal
 
 struct DrillCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -40,17 +40,17 @@ struct DrillCommand: ParsableCommand {
             guard let mode = Rotting.Mode(rawValue: self.mode) else {
                 throw CommandFailure.usage("--mode is bits or sectors.")
             }
-            let directory = try DemoCommand.temporaryDirectory()
+            let directory = try DrillDirectory.make()
             let drill = RotDrill(
                 directory: directory,
                 options: RotDrill.Options(
                     rounds: self.rounds, seed: self.seed ?? UInt64.random(in: 0...0xffff_ffff), mode: mode,
                     clients: self.clients, asJSON: self.json))
-            let interruption = DemoCommand.cleanUpWhenInterrupted(directory)
+            let interruption = DrillDirectory.cleanUpWhenInterrupted(directory)
             defer { interruption.forEach { $0.cancel() } }
             do {
                 let kept = try drill.run()
-                if kept && !self.keep { DemoCommand.remove(directory) } else { Self.leave(directory) }
+                if kept && !self.keep { DrillDirectory.remove(directory) } else { Self.leave(directory) }
                 if !kept { throw ExitCode(1) }
             } catch {
                 if !(error is ExitCode) { Self.leave(directory) }

@@ -5,6 +5,7 @@ import Client
 import Glibc
 import LocalCluster
 import Platform
+import Terminal
 
 struct FilesCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,5 +1,6 @@
 import AdminAPI
 import ArgumentParser
+import Terminal
 
 struct FilesSnapshotCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -2,6 +2,7 @@ import AdminAPI
 import ArgumentParser
 import Client
 import Glibc
+import Terminal
 
 struct IncidentsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -53,14 +54,4 @@ struct IncidentsCommand: ParsableCommand {
             + text(incident.delay_ms.values.max()).leftPadded(to: 14)
             + rates.leftPadded(to: 16) + "  " + incident.state + (isToldByOne ? ", seen by this node alone" : "")
     }
-}
-
-func fixed(_ value: Double, _ digits: Int) -> String {
-    var scale = 1
-    for _ in 0..<digits { scale *= 10 }
-    let scaled = Int((value.magnitude * Double(scale)).rounded())
-    let whole = "\(value < 0 && scaled > 0 ? "-" : "")\(scaled / scale)"
-    guard digits > 0 else { return whole }
-    let rest = "\(scaled % scale)"
-    return whole + "." + String(repeating: "0", count: digits - rest.count) + rest
 }

@@ -5,6 +5,7 @@ import Formats
 import Glibc
 import LocalCluster
 import Replication
+import Terminal
 
 struct InitCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -28,7 +29,7 @@ struct InitCommand: ParsableCommand {
     func run() throws {
         let peers = self.peers.fields(",").map(\.trimmed)
         let strategy = try self.strategy.chosen(copies: peers.count)
-        let seed = try Self.seed(for: peers, strategy: strategy).text
+        let seed = try ClusterSeed.founding(peers: peers, strategy: strategy).text
         guard let out else { return print(seed, terminator: "") }
         guard access(out, F_OK) != 0 else {
             throw CommandFailure(code: 73, message: "\(out) is there already: a seed is not written over.")
@@ -36,30 +37,6 @@ struct InitCommand: ParsableCommand {
         guard LocalCluster.write(out, Array(seed.utf8)) else {
             throw CommandFailure(code: 73, message: "\(out) cannot be written: \(String(cString: strerror(errno))).")
         }
-    }
-
-    /// - Parameter peers: `N=HOST:PORT` each.
-    static func seed(for peers: [String], strategy: Strategy) throws(CommandFailure) -> ClusterSeed {
-        var nodes: [(node: NodeID, host: String, port: Int)] = []
-        for peer in peers {
-            let parts = peer.fields("=", maxSplits: 1)
-            guard parts.count == 2, let number = UInt32(parts[0]), (1...65535).contains(number),
-                let address = HostPort(parts[1]),
-                address.port > 0
-            else { throw .usage("'\(peer)' is not N=HOST:PORT, as in 1=10.0.0.1:7101.") }
-            guard !nodes.contains(where: { $0.node.rawValue == number }) else {
-                throw .usage("Node \(number) is named twice.")
-            }
-            if let other = nodes.first(where: { $0.host == address.host && $0.port == address.port }) {
-                throw .usage("Nodes \(other.node) and \(number) have one address, \(parts[1]): give each its own.")
-            }
-            nodes.append((NodeID(number), address.host, address.port))
-        }
-        guard (1...9).contains(nodes.count) else { throw .usage("A cluster begins with 1 to 9 nodes.") }
-        var generator = SystemRandomNumberGenerator()
-        var seed = ClusterSeed(nodes: nodes) { generator.next() }
-        seed.strategy = strategy
-        return seed
     }
 }
 

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Journal
+import Terminal
 
 struct JournalCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,6 +1,7 @@
 public import ArgumentParser
 import CKintsugi
 import Glibc
+import Terminal
 
 /// `kintsugi`.
 public struct KintsugiCommand: ParsableCommand {

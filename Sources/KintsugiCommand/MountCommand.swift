@@ -9,6 +9,7 @@ import Journal
 import LocalCluster
 import Mount
 import Platform
+import Terminal
 
 struct MountCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

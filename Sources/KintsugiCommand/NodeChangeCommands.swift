@@ -3,6 +3,7 @@ import ArgumentParser
 import Client
 import Glibc
 import LocalCluster
+import Terminal
 
 /// Commands that take a node's vote. Each returns when it is done; one that is interrupted goes on by itself, and can be given
 /// again.

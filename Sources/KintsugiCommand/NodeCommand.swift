@@ -4,6 +4,7 @@ import ByteText
 import Client
 import Glibc
 import LocalCluster
+import Terminal
 
 struct NodeCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -2,6 +2,7 @@ import AdminAPI
 import ArgumentParser
 import ByteText
 import Client
+import Terminal
 
 struct QuarantineCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -3,6 +3,7 @@ import Catalog
 import Formats
 import Journal
 import Replication
+import Terminal
 
 struct RecoverCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

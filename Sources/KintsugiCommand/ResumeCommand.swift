@@ -4,6 +4,7 @@ import Client
 import Glibc
 import LocalCluster
 import Platform
+import Terminal
 
 struct ResumeCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

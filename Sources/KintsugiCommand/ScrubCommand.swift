@@ -3,6 +3,7 @@ import ArgumentParser
 import Client
 import Glibc
 import Platform
+import Terminal
 
 struct ScrubCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -14,6 +14,7 @@ import RedisServer
 import Replication
 import S3Server
 import TLS
+import Terminal
 
 struct ServeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -59,9 +60,6 @@ struct ServeCommand: AsyncParsableCommand {
             throw CommandFailure(code: error.code, message: error.message)
         }
     }
-
-    /// The protocols besides Redis's. Each has a setting `NAME.listen`, and a place in a local cluster's block of ports.
-    static let protocols = ["postgres", "s3"]
 
     private static func readyLine(_ ready: ReadyAddresses) -> String {
         var addresses = ready.ports.map { "\($0.name)=\($0.host):\($0.port)" }

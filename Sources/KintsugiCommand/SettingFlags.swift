@@ -2,6 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import Journal
 import LocalCluster
+import Terminal
 
 extension Setting {
     /// `redis.listen` is given as `--redis-listen`; `--redis.listen` is taken too.

@@ -1,5 +1,6 @@
 import ByteText
 import LocalCluster
+import Terminal
 
 /// Settings as they were found: by flag, else in the environment, else in the file, else the default.
 struct Settings {

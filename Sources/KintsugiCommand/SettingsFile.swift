@@ -1,4 +1,5 @@
 import ByteText
+import Terminal
 
 /// The file that `--config` names: as much of YAML as settings need, which is mappings and values of one line. The rest of YAML
 /// (lists, anchors, tags, text of several lines) is refused with its line.

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Glibc
 import Simulation
+import Terminal
 
 struct SimulateCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Glibc
 import Simulation
+import Terminal
 
 /// What one run came to, as its process tells it.
 struct RunResult: Codable {

@@ -5,6 +5,7 @@ import Client
 import Glibc
 import Platform
 import Replication
+import Terminal
 
 struct SpaceCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

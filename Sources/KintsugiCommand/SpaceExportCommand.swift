@@ -4,6 +4,7 @@ import Bench
 import Cache
 import Client
 import Glibc
+import Terminal
 
 extension SpaceCommand {
     struct Export: ParsableCommand {

@@ -5,6 +5,7 @@ import Client
 import Glibc
 import Journal
 import Platform
+import Terminal
 
 extension SpaceCommand {
     struct Import: ParsableCommand {

@@ -5,6 +5,7 @@ import Glibc
 import LocalCluster
 import Platform
 import Replication
+import Terminal
 
 extension SpaceCommand {
     struct Recover: ParsableCommand {

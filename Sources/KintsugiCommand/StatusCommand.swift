@@ -3,6 +3,7 @@ import ArgumentParser
 import Client
 import FoundationEssentials
 import Glibc
+import Terminal
 
 struct StatusCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -163,10 +164,6 @@ struct StatusCommand: ParsableCommand {
             groups.filter(\.leads).map(\.group)
         ).sorted()
     }
-}
-
-extension String {
-    func leftPadded(to width: Int) -> String { String(repeating: " ", count: max(0, width - self.count)) + self }
 }
 
 struct TransferCommand: ParsableCommand {

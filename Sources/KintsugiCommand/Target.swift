@@ -4,6 +4,7 @@ import ByteText
 import Client
 import FoundationEssentials
 import LocalCluster
+import Terminal
 
 /// The cluster that a command is about.
 struct Target: ParsableArguments {

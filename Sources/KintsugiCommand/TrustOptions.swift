@@ -2,6 +2,7 @@ import ArgumentParser
 import Client
 import LocalCluster
 import TLS
+import Terminal
 
 /// How a command knows nodes that want TLS. Those of a local cluster it knows by themselves.
 struct TrustOptions: ParsableArguments {

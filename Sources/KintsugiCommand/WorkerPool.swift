@@ -3,6 +3,7 @@ import FoundationEssentials
 import Glibc
 import Platform
 import Simulation
+import Terminal
 
 /// Child processes that run simulations, each one at a time; those that die are replaced.
 final class WorkerPool {

@@ -2,7 +2,9 @@ import ByteText
 import Client
 import Formats
 import Fuzzing
+import LocalCluster
 import Replication
+import Terminal
 import Testing
 
 @testable import KintsugiCommand
@@ -35,7 +37,7 @@ private let sampleFile = """
         ]
         for text in Self.savedByEditors(sampleFile) { #expect(try values(text) == expected) }
         for text in Self.savedByEditors("pass word\nother") { #expect(Access.password(inFile: text) == "pass word") }
-        let seed = try InitCommand.seed(for: ["1=a:1", "2=[::1]:2"], strategy: .consensus)
+        let seed = try ClusterSeed.founding(peers: ["1=a:1", "2=[::1]:2"], strategy: .consensus)
         for text in Self.savedByEditors(seed.text) { #expect(try ClusterSeed(text: text) == seed) }
     }
 
@@ -104,7 +106,7 @@ private let sampleFile = """
 
 @Suite struct SettingsFuzzTests {
     @Test func noFileOrValueTraps() throws {
-        let seed = try InitCommand.seed(for: ["1=a:1", "2=[::1]:2"], strategy: .consensus)
+        let seed = try ClusterSeed.founding(peers: ["1=a:1", "2=[::1]:2"], strategy: .consensus)
         let samples = ["4gb", "1h30m", "127.0.0.1:7001", "[::]:65535", "1=a:1,2=b:2", "65535", "on", "s3.test"]
         for var fuzzer in FuzzInputs("settings and seeds", quick: 1500) {
             func damaged(_ text: String) -> String {

@@ -6,10 +6,12 @@ import Glibc
 import Journal
 import LocalCluster
 import Platform
+import Replication
 import Synchronization
+import Terminal
 
 /// Runs clients on a local cluster, breaks it, and accounts for what happened.
-final class Demo {
+package final class Demo {
     let directory: String
     private let asJSON: Bool
     private let began = monotonicNow()
@@ -21,13 +23,13 @@ final class Demo {
     /// Seconds within which the cluster has to come round after a fault, and a node to be back.
     static let patience = 30.0
 
-    init(directory: String, asJSON: Bool) {
+    package init(directory: String, asJSON: Bool) {
         self.directory = directory
         self.asJSON = asJSON
     }
 
     /// Whether all promises were kept.
-    func run(kills: Int, clients: Int) throws -> Bool {
+    package func run(kills: Int, clients: Int) throws -> Bool {
         self.say("starting three nodes in \(self.directory)")
         self.cluster = try started(self.directory, nodes: 3, basePort: nil) { _ in }
         self.stage = DemoStage(ports: self.cluster.nodes.map(\.redisPort))
@@ -274,7 +276,7 @@ final class Demo {
         return kept
     }
 
-    func explainHowToConnect() {
+    package func explainHowToConnect() {
         print("\nThe cluster is still up:")
         for node in self.cluster.nodes { print("  redis-cli -p \(node.redisPort)        node \(node.id)") }
         print(

@@ -6,8 +6,8 @@ import Platform
 import Replication
 
 /// Damage that a drill does to a stopped node's files, drawn from a seed.
-struct Rotting: Sendable {
-    enum Mode: String, Sendable {
+package struct Rotting: Sendable {
+    package enum Mode: String, Sendable {
         /// One bit of one byte.
         case bits
         /// Bits, zeroed sectors, swapped sectors, files cut short.

@@ -1,6 +1,7 @@
 import Client
 import Platform
 import Synchronization
+import Terminal
 
 /// What the demo's threads share.
 final class DemoStage: Sendable {

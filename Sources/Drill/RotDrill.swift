@@ -5,16 +5,26 @@ import Glibc
 import Journal
 import LocalCluster
 import Platform
+import Replication
 import Synchronization
+import Terminal
 
 /// Lets a node's files rot while it is stopped, starts it under load, and looks whether it heals and what was lost.
-final class RotDrill {
-    struct Options: Sendable {
+package final class RotDrill {
+    package struct Options: Sendable {
         var rounds: Int
         var seed: UInt64
         var mode: Rotting.Mode
         var clients: Int
         var asJSON: Bool
+
+        package init(rounds: Int, seed: UInt64, mode: Rotting.Mode, clients: Int, asJSON: Bool) {
+            self.rounds = rounds
+            self.seed = seed
+            self.mode = mode
+            self.clients = clients
+            self.asJSON = asJSON
+        }
     }
 
     struct Round: Encodable {
@@ -60,14 +70,14 @@ final class RotDrill {
     private var stage = DemoStage(ports: [])
     private var rotting: Rotting
 
-    init(directory: String, options: Options) {
+    package init(directory: String, options: Options) {
         self.directory = directory
         self.options = options
         self.rotting = Rotting(seed: options.seed, mode: options.mode)
     }
 
     /// Whether every round healed and no promise was broken.
-    func run() throws -> Bool {
+    package func run() throws -> Bool {
         // Small, so that what rots is in use: segments, and snapshots that are taken often.
         setenv("KINTSUGI_JOURNAL_SEGMENT_BYTES", "1mb", 0)
         setenv("KINTSUGI_CHECKPOINT_BYTES", "2mb", 0)

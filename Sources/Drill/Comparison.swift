@@ -1,7 +1,9 @@
+import Dispatch
 import Replication
+import Terminal
 
 /// What each strategy did under the same load and the same faults.
-struct Comparison: Encodable {
+package struct Comparison: Encodable {
     struct Fault: Encodable {
         var fault: FaultKind
         /// As the ledger has it: null where nobody was without a leader.
@@ -14,7 +16,7 @@ struct Comparison: Encodable {
         var writes_lost: Int
     }
 
-    enum FaultKind: String, Encodable, CaseIterable {
+    package enum FaultKind: String, Encodable, CaseIterable {
         case kill, pause, stop
         case slowDisk = "slow-disk"
         case lostDisk = "lost-disk"
@@ -49,7 +51,7 @@ struct Comparison: Encodable {
     var strategies: [Row] = []
 
     /// What none may lose but the one that says so.
-    var hasLost: Bool {
+    package var hasLost: Bool {
         self.strategies.contains { row in
             Strategy(name: row.strategy)?.fateOfTail == .replaced && row.faults.contains { $0.writes_lost > 0 }
         }
@@ -63,9 +65,26 @@ struct Comparison: Encodable {
         }
     }
 
+    /// - Parameter seconds: of load, for each strategy.
+    package static func run(seconds: Double, faults: [FaultKind]) throws -> Comparison {
+        var comparison = Comparison()
+        for strategy in Comparison.strategies {
+            let directory = try DrillDirectory.make()
+            let interruption = DrillDirectory.cleanUpWhenInterrupted(directory)
+            defer {
+                interruption.forEach { $0.cancel() }
+                DrillDirectory.remove(directory)
+            }
+            note("\(strategy.name): three nodes in \(directory)")
+            let trial = try StrategyTrial(strategy, directory: directory)
+            comparison.strategies.append(try trial.run(seconds: seconds, faults: faults))
+        }
+        return comparison
+    }
+
     // MARK: For people
 
-    var table: String {
+    package var table: String {
         func line(_ title: String, _ cells: [String]) -> String {
             title.padded(to: 44) + cells.map { $0.leftPadded(to: 17) }.joined()
         }

@@ -3,6 +3,7 @@ import Client
 import Glibc
 import LocalCluster
 import Platform
+import Terminal
 
 /// A node joins, and takes the place of one that is lost for good.
 extension Demo {
@@ -36,8 +37,9 @@ extension Demo {
         let deadline = monotonicNow() + UInt64(Self.patience * 1e9)
         while monotonicNow() < deadline {
             let text = try withLocalCluster { () throws(LocalClusterError) in try self.ask(.list, other) }
-            let nodes = try decoded(NodeList.self, text).nodes
-            if !nodes.contains(where: { $0.id == leader }), nodes.allSatisfy({ $0.state == "up" }) {
+            if let nodes = AdminJSON.decode(NodeList.self, from: text)?.nodes,
+                !nodes.contains(where: { $0.id == leader }), nodes.allSatisfy({ $0.state == "up" })
+            {
                 try withLocalCluster { try LocalCluster.forget(leader, in: self.directory) }
                 self.cluster.nodes.removeAll { $0.id == leader }
                 return self.conclude(

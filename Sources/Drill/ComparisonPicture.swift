@@ -1,4 +1,5 @@
 import Replication
+import Terminal
 
 /// The comparison as an SVG picture, on a card of its own: readable on light and dark pages.
 extension Comparison {
@@ -18,7 +19,7 @@ extension Comparison {
     private static let (barHeight, barStep, groupStep) = (13, 17, 66)
     private static let columns = [32, 312, 592]
 
-    var picture: String {
+    package var picture: String {
         var body = ""
         func text(_ x: Int, _ y: Int, _ words: String, _ style: String = "") {
             body += "<text x=\"\(x)\" y=\"\(y)\" class=\"\(style)\">\(words)</text>\n"

@@ -9,6 +9,7 @@ import LocalCluster
 import Platform
 import Replication
 import Synchronization
+import Terminal
 
 /// One strategy's turn in a comparison: a cluster of its own, load, then one fault after the other under writers that know
 /// what was acknowledged.
