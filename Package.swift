@@ -15,6 +15,7 @@ let nio: [Target.Dependency] = [
     .product(name: "NIOPosix", package: "swift-nio"),
 ]
 let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
+let lifecycle: Target.Dependency = .product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
 
 /// A layer of the system. Layers point downwards only; docs/architecture.md draws them.
 func layer(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
@@ -37,6 +38,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
+        .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
         .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.2.0"),
     ],
     targets: [
@@ -128,7 +130,7 @@ let package = Package(
             "LocalCluster",
             ["ByteText", "CKintsugi", "Catalog", "Client", "Formats", "Platform", "Replication", "Terminal", "TLS"]),
         .target(name: "CFuse"),
-        layer("Mount", ["Files", "Replication", "CFuse", "Client", "Platform"]),
+        layer("Mount", ["Files", "Replication", "CFuse", "Client", "Digests", "Platform"]),
         layer("Bench", ["CKintsugi", "Platform", "TLS", .product(name: "Histogram", package: "hdrhistogram-swift")]),
         layer(
             "Drill",
@@ -140,13 +142,14 @@ let package = Package(
             "KintsugiCommand",
             [
                 "AdminAPI", "Bench", "ByteText", "CKintsugi", "Cache", "Catalog", "Client", "Database", "Drill",
-                "Formats",
-                "Journal", "Listening", "LocalCluster", "Mount", "Node", "Platform", "PostgresServer", "RedisServer",
-                "Replication", "S3Server", "Simulation", "Terminal", "TLS", logging,
+                "Formats", "Journal", "Listening", "LocalCluster", "Mount", "Node", "Platform", "PostgresServer",
+                "RedisServer", "Replication", "S3Server", "Simulation", "Terminal", "TLS", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ]),
         .executableTarget(name: "kintsugi", dependencies: ["KintsugiCommand"], swiftSettings: settings),
-        layer("KintsugiNode", ["ByteText", "Node", "Formats", "Journal", "Replication"]),
+        layer(
+            "KintsugiNode",
+            ["ByteText", "Formats", "Journal", "Node", "NodeCore", "Platform", "Replication", lifecycle, logging]),
         .executableTarget(name: "Counter", dependencies: ["KintsugiNode"], path: "Examples/Counter"),
 
         .target(name: "Fuzzing", dependencies: ["Replication"], path: "Tests/Fuzzing", swiftSettings: settings),
@@ -171,11 +174,13 @@ let package = Package(
         tests(of: "RedisServer", ["Cache", "Fuzzing", "Replication", logging] + nio),
         tests(of: "Linearizability", ["Replication", "Cache"]),
         tests(of: "Simulation", ["NodeCore", "Formats", "Cache", "Catalog", "Replication", "Counter"]),
-        tests(of: "KintsugiNode", ["Formats", "Replication"]),
+        tests(of: "KintsugiNode", ["Formats", "Replication", lifecycle, logging]),
         tests(of: "AdminAPI"),
         tests(of: "Bench"),
         tests(of: "Mount", ["Files", "Fuzzing", "Replication", "CFuse"]),
-        tests(of: "KintsugiCommand", ["ByteText", "Client", "Formats", "Fuzzing", "LocalCluster", "Replication", "Terminal"]),
+        tests(
+            of: "KintsugiCommand",
+            ["ByteText", "Client", "Formats", "Fuzzing", "LocalCluster", "Replication", "Terminal"]),
     ],
     swiftLanguageModes: [.v6]
 )

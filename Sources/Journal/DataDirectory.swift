@@ -92,6 +92,13 @@ package final class DataDirectory: Sendable {
         self.lock = lock
     }
 
+    /// Lets another node open the directory although this process lives on. Nothing may be written to it afterwards.
+    ///
+    /// A thread that hangs on the disk may still write, so then the lock is kept until the process ends.
+    package func unlock() {
+        if JoinableThread.hasStragglers { _ = Unmanaged.passRetained(self.lock) } else { self.lock.release() }
+    }
+
     static func copies(_ path: String) -> [String] { ["a", "b"].map { path + "/node.identity." + $0 } }
 
     /// One after the other, so that a torn write of one leaves the other; both, so that rot of one does not take the node
@@ -332,4 +339,5 @@ final class DirectoryLock: Sendable {
     private let descriptor: Int32
     init(descriptor: Int32) { self.descriptor = descriptor }
     deinit { close(self.descriptor) }
+    func release() { flock(self.descriptor, LOCK_UN) }
 }

@@ -1,82 +1,118 @@
-import ByteText
-import Formats
-import FoundationEssentials
-import Journal
 import Node
 // What a state machine is made of comes with one import.
 @_exported public import Replication
+public import ServiceLifecycle
+import Synchronization
 
-/// One node of a cluster that replicates a state machine of your own, by consensus: what `write` has answered is on the disks
-/// of a majority of the nodes, and stays there whichever of them fails.
+/// One node of a cluster that replicates your own state machine by consensus. A write that has returned is on the disks of a
+/// majority of the nodes.
 ///
-/// Every node of the cluster runs the same program, each with a directory of its own and the same seed, which
-/// `kintsugi init --peers 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT` makes once.
+/// Every node runs the same program, each with a directory of its own and the same ``Seed``. For state and commands that are
+/// `Codable`, ``ReplicatedNode`` does the encoding.
 public final class KintsugiNode: Sendable {
-    /// Why a question has no answer.
+    /// Why a request has no reply.
     public enum Failure: Error, Equatable, Sendable {
-        /// Nothing was taken, and why.
+        /// The request never entered the log.
         case refused(Refusal)
-        /// Nothing was written: no majority could be reached in time. Asking again is safe.
+        /// Nothing was written: no majority answered in time, the node is not running, or the task was cancelled. Retrying is safe.
         case notDone
         /// The command may or may not take effect.
         case unknown
     }
 
-    private let server: Server
-    private let running: Task<Void, any Error>
+    /// Why a node cannot start, or had to end.
+    public struct RunError: Error, Equatable, Sendable, CustomStringConvertible {
+        public var description: String
+    }
 
-    /// Starts the node, and returns when it serves: that needs a majority of the nodes, at the cluster's first start all.
+    private let server: Server
+    private let board: StatusBoard
+    private let task = Mutex<Task<Void, any Error>?>(nil)
+
+    /// Makes a node without starting it. Call ``run()``, directly or through a `ServiceGroup`, or ``start()``.
+    ///
+    /// - Parameters:
+    ///   - settings: who this node is, and its limits.
+    ///   - makeMachine: makes the state as it is before the first command. Called on the node's own thread, more than once.
+    public init(settings: Settings, makeMachine: @escaping @Sendable () -> any StateMachine) throws(RunError) {
+        let board = StatusBoard()
+        self.board = board
+        self.server = Server(try settings.configuration(serving: OwnService(board: board, makeMachine: makeMachine)))
+    }
+
+    /// Starts a node with default settings, and returns when it serves. See ``start()``.
     ///
     /// - Parameters:
     ///   - number: the node's, as the seed has it.
-    ///   - directory: for its data; made where there is none.
+    ///   - directory: for its data; created if it does not exist.
     ///   - seedFile: the seed; later starts need none.
     ///   - makeMachine: makes the state as it is before the first command. Called on the node's own thread, more than once.
-    public init(
+    public convenience init(
         number: Int, directory: String, seedFile: String?, makeMachine: @escaping @Sendable () -> any StateMachine
     ) async throws {
-        let server = Server(try Self.configuration(number, directory, seedFile, OwnService(makeMachine: makeMachine)))
-        self.server = server
-        let (events, serves) = AsyncThrowingStream.makeStream(of: Void.self)
-        self.running = Task {
-            do {
-                try await server.run { _ in serves.finish() }
-                serves.finish()
-            } catch {
-                serves.finish(throwing: error)
-                throw error
+        let seed = try seedFile.map { try Seed(file: $0) }
+        try self.init(settings: Settings(number: number, directory: directory, seed: seed), makeMachine: makeMachine)
+        try await self.start()
+    }
+
+    // MARK: Running
+
+    /// Starts the node in the background, and returns when it serves. That needs a majority of the nodes, and all of them at the
+    /// cluster's first start.
+    ///
+    /// - Throws: ``RunError``; or `CancellationError`, after the node has stopped again.
+    public func start() async throws {
+        try Task.checkCancellation()
+        _ = try self.launch()
+        do { try await self.waitUntilReady() } catch {
+            try? await self.stop()
+            throw error
+        }
+    }
+
+    /// Returns when the node serves, also if another task has yet to call ``run()``.
+    ///
+    /// - Throws: ``RunError`` if the node ends first, or `CancellationError`.
+    public func waitUntilReady() async throws {
+        for await status in self.statusChanges() where status.isServing { return }
+        try Task.checkCancellation()
+        try await self.task.withLock { $0 }?.value
+        throw RunError(description: "The node has stopped.")
+    }
+
+    /// Transfers leadership, and returns when the node has ended. It cannot be started again: make a new one.
+    public func stop() async throws {
+        self.server.stop()
+        guard let task = self.task.withLock({ $0 }) else { return self.board.close() }
+        try await task.value
+    }
+
+    private func launch() throws(RunError) -> Task<Void, any Error> {
+        let launched: Task<Void, any Error>? = self.task.withLock { [server, board] task in
+            guard task == nil else { return nil }
+            // Detached, because the node has to finish its shutdown even if its caller is cancelled.
+            task = Task.detached {
+                defer { board.close() }
+                do { try await server.run { _ in } } catch let error as ServerError {
+                    throw RunError(description: error.message)
+                }
             }
+            return task
         }
-        for try await _ in events {}
+        guard let launched else { throw RunError(description: "A node runs only once. Make a new one.") }
+        return launched
     }
 
-    private static func configuration(
-        _ number: Int, _ directory: String, _ seedFile: String?, _ service: OwnService
-    ) throws -> ServerConfiguration {
-        let seed = try seedFile.map {
-            try ClusterSeed(text: String(fileContents: Array(Data(contentsOf: URL(filePath: $0)))))
-        }
-        let known = seed ?? DataDirectory.seed(path: directory)?.seed
-        guard let own = known?.nodes.first(where: { Int($0.node.rawValue) == number }) else {
-            throw ServerError(
-                code: 78, message: "The seed has no node \(number), or there is none for a new directory.")
-        }
-        return ServerConfiguration(
-            node: UInt32(number), directory: directory, seed: seed,
-            redisAdvertised: ("127.0.0.1", 0), peerHost: own.host, peerPort: own.port, services: [service],
-            password: nil,
-            maxMemory: .max / 2, memoryCeiling: .max / 2,
-            requestTimeoutMilliseconds: 5000, segmentBytes: 16 << 20, checkpointBytes: 64 << 20, checkpointSeconds: 60,
-            heartbeatMilliseconds: 25, sickAfterMilliseconds: 4000, scrubIntervalMilliseconds: 7 * 86_400_000,
-            logLevel: "warning", logFormat: "text", version: "library")
-    }
+    // MARK: Requests
 
-    /// Applies a command on every node, exactly once, also where the node that leads dies meanwhile; gives its reply.
+    /// Applies a command on every node, exactly once, even if the leader dies meanwhile, and returns its reply.
+    ///
+    /// If the task is cancelled after the command was sent, this throws ``Failure/unknown``.
     public func write(_ command: [UInt8]) async throws(Failure) -> [UInt8] {
         try Self.reply(in: await self.server.ask(.write(command)))
     }
 
-    /// Answered from a state that has every write which was answered before the question, through any node.
+    /// Answers from a state that has every write which returned before this call, through any node.
     public func read(_ query: [UInt8]) async throws(Failure) -> [UInt8] {
         try Self.reply(in: await self.server.ask(.read(query)))
     }
@@ -90,19 +126,26 @@ public final class KintsugiNode: Sendable {
         }
     }
 
-    /// Hands over what the node leads, and ends it.
-    public func stop() async throws {
-        self.server.stop()
-        try await self.running.value
-    }
+    // MARK: Status
+
+    /// As of the node's last tick, which comes every 20 to 40 ms.
+    public var status: Status { self.board.status }
+
+    /// The current status, then each change of it, until the node ends. A slow reader gets only the newest.
+    public func statusChanges() -> AsyncStream<Status> { self.board.changes() }
 }
 
-/// Puts the program's state machine into the space `default`, which the catalog lists as a cache. It has no ports: the program
-/// is its only client.
-private struct OwnService: Service {
-    let kind = SpaceKind.cache
-    let ports: [ServicePort] = []
-    let makeMachine: @Sendable () -> any StateMachine
-
-    func open(_ context: ServiceContext) -> OpenService { OpenService(makeMachine: { _ in self.makeMachine() }) }
+extension KintsugiNode: ServiceLifecycle.Service {
+    /// Runs the node until a graceful shutdown, ``stop()`` or cancellation. In each case it transfers leadership first.
+    ///
+    /// - Throws: ``RunError``; or `CancellationError` if the task was cancelled.
+    public func run() async throws {
+        let task = try self.launch()
+        try await withTaskCancellationOrGracefulShutdownHandler {
+            try await task.value
+        } onCancelOrGracefulShutdown: { [server] in
+            server.stop()
+        }
+        try Task.checkCancellation()
+    }
 }

@@ -20,6 +20,7 @@ package final class Server: Sendable {
         var action: (@Sendable () -> Void)?
         /// Reaches the space `default` of the node that runs.
         var ask: (@Sendable (Question, @escaping @Sendable (SpaceAnswer) -> Void) -> Void)?
+        var pending: [ObjectIdentifier: PendingAnswer] = [:]
     }
 
     package enum Question: Sendable {
@@ -27,24 +28,35 @@ package final class Server: Sendable {
         case write([UInt8])
     }
 
-    /// Asks the space `default`, from anywhere. `notDone` also where the node does not run.
+    /// Asks the space `default`, from any thread. If the task is cancelled or the node ends, a write that was sent is `unknown`,
+    /// and any other request `notDone`.
     package func ask(_ question: Question) async -> SpaceAnswer {
-        guard let ask = self.stopping.withLock({ $0.ask }) else { return .notDone }
-        return await withCheckedContinuation { continuation in ask(question) { continuation.resume(returning: $0) } }
+        guard !Task.isCancelled else { return .notDone }
+        let ifAbandoned: SpaceAnswer = if case .write = question { .unknown } else { .notDone }
+        let pending = PendingAnswer(ifAbandoned: ifAbandoned)
+        // Under the lock, so that the core loop cannot shut down in between.
+        let isAsked = self.stopping.withLock { state in
+            guard let ask = state.ask else { return false }
+            state.pending[ObjectIdentifier(pending)] = pending
+            ask(question) { pending.give($0) }
+            return true
+        }
+        guard isAsked else { return .notDone }
+        defer { self.stopping.withLock { $0.pending[ObjectIdentifier(pending)] = nil } }
+        return await pending.wait()
     }
 
     package init(_ configuration: ServerConfiguration) { self.configuration = configuration }
 
     /// Begins the graceful stop: leadership is handed over first. May be called from anywhere, more than once.
     package func stop() {
-        let action = self.stopping.withLock { state in
+        self.stopping.withLock { state in
             state.isRequested = true
-            return state.action
+            state.action?()
         }
-        action?()
     }
 
-    /// Runs the node until it is stopped or cannot go on. One in a process.
+    /// Runs the node until it is stopped or cannot go on.
     ///
     /// - Parameter ready: called once, when it serves.
     /// - Throws: `ServerError`.
@@ -52,7 +64,8 @@ package final class Server: Sendable {
         let configuration = self.configuration
         let level = Logger.Level(rawValue: configuration.logLevel) ?? .info
         let isJSON = configuration.logFormat == "json"
-        var logger = Logger(label: "kintsugi") { _ in LineLogHandler(logLevel: level, isJSON: isJSON) }
+        var logger =
+            configuration.logger ?? Logger(label: "kintsugi") { _ in LineLogHandler(logLevel: level, isJSON: isJSON) }
         logger[metadataKey: "node"] = "\(configuration.node)"
         if let error = Self.unprotectedListener(configuration) { throw error }
 
@@ -76,7 +89,9 @@ package final class Server: Sendable {
         // 3. The node begins anew, and finds its own port taken.
         let servers = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         // Before anything else is opened, so that the loop has no copy of it.
-        _ = try? await loop.submit { kintsugi_close_sockets_first() }.hop(to: servers.next()).get()
+        if configuration.ownsProcess {
+            _ = try? await loop.submit { kintsugi_close_sockets_first() }.hop(to: servers.next()).get()
+        }
         let outcome: Result<Void, ServerError>
         do {
             try await self.serveOn(loop: loop, servers: servers.next(), logger: logger, ready: ready)
@@ -98,6 +113,7 @@ package final class Server: Sendable {
         loop: any EventLoop, servers: any EventLoop, logger: Logger, ready: @escaping @Sendable (ReadyAddresses) -> Void
     ) async throws {
         var directory = try Self.open(self.configuration)
+        defer { if !self.configuration.ownsProcess { directory.unlock() } }
         while true {
             if let aside = directory.setAside {
                 logger.error(
@@ -261,15 +277,6 @@ package final class Server: Sendable {
             end.fail(error)
             throw error
         }
-        loop.execute {
-            runtime.value.onReady = {
-                servers.execute { [addresses = runtime.value.addresses] in ready(addresses) }
-                snapshots.perform {
-                    SpareRoom.make(in: configuration.directory, segmentBytes: configuration.segmentBytes)
-                }
-            }
-            runtime.value.start()
-        }
         let stop: @Sendable () -> Void = { loop.execute { runtime.value.stop() } }
         let ask: @Sendable (Question, @escaping @Sendable (SpaceAnswer) -> Void) -> Void = { question, answer in
             let answer: @Sendable (SpaceAnswer) -> Void = { reply in servers.execute { answer(reply) } }
@@ -280,14 +287,27 @@ package final class Server: Sendable {
                 }
             }
         }
-        let isRequested = self.stopping.withLock { state in
+        // Under the lock: whoever hears that the node is ready finds `ask`, and no request comes before the start.
+        self.stopping.withLock { state in
+            loop.execute {
+                runtime.value.onReady = {
+                    servers.execute { [addresses = runtime.value.addresses] in ready(addresses) }
+                    snapshots.perform {
+                        SpareRoom.make(in: configuration.directory, segmentBytes: configuration.segmentBytes)
+                    }
+                }
+                runtime.value.start()
+            }
             state.ask = ask
             state.action = stop
-            return state.isRequested
+            if state.isRequested { stop() }
         }
-        if isRequested { stop() }
         let outcome = try await end.futureResult.hop(to: servers).get()
-        self.stopping.withLock { $0.ask = nil }
+        let unanswered = self.stopping.withLock { state in
+            (state.ask, state.action) = (nil, nil)
+            return Array(state.pending.values)
+        }
+        for pending in unanswered { pending.abandon() }
         // Clients read their last replies; who waited for a node that begins anew hears `LOADING`.
         let lingering: TimeAmount = if case .stopped = outcome { .milliseconds(500) } else { .milliseconds(20) }
         try? await loop.flatSubmit { () -> EventLoopFuture<Void> in
@@ -295,7 +315,11 @@ package final class Server: Sendable {
             if !runtime.value.hasServed { clients.drain() }
             return clients.drained(within: lingering)
         }.hop(to: servers).get()
-        try? await loop.submit { runtime.value.close() }.hop(to: servers).get()
+        try? await loop.submit {
+            runtime.value.close()
+            // It refers to the runtime. A server leaves its state to the kernel, because freeing it would delay the exit.
+            if !configuration.ownsProcess { runtime.value.onReady = nil }
+        }.hop(to: servers).get()
         return outcome
     }
 

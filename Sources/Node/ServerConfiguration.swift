@@ -1,5 +1,6 @@
 package import Formats
 package import Listening
+package import Logging
 package import TLS
 
 /// Everything `kintsugi serve` was told. The command line checks and fills it; nothing here has a default of its own.
@@ -49,6 +50,11 @@ package struct ServerConfiguration: Sendable {
     package var logLevel: String
     /// text or json.
     package var logFormat: String
+    /// Replaces the log on standard error, with its level and format.
+    package var logger: Logger?
+    /// The process exists for this node, so the core loop may take a table of descriptors of its own, which makes its sockets close
+    /// sooner when the process is killed. That table would keep open whatever another program has open at the node's start.
+    package var ownsProcess = true
     /// Of the program, for the log.
     package var version: String
 

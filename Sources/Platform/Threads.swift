@@ -1,6 +1,7 @@
 import CKintsugi
 import Glibc
 package import Replication
+import Synchronization
 
 /// Wakes one waiting thread. A signal raised while nobody waits is kept.
 package final class Signal: @unchecked Sendable {
@@ -28,6 +29,16 @@ package final class JoinableThread: @unchecked Sendable {
     // @unchecked: `handle` is written by `start` and read by `join`, which one owner calls in this order.
     private var handle: pthread_t?
     private let ended = Signal()
+
+    private static let abandoned = Mutex<[Signal]>([])
+
+    /// Whether a thread of this process that `join(within:)` gave up on is still running.
+    package static var hasStragglers: Bool {
+        Self.abandoned.withLock { signals in
+            signals.removeAll { $0.wait(atMost: 0) }
+            return !signals.isEmpty
+        }
+    }
 
     package init() {}
 
@@ -68,6 +79,7 @@ package final class JoinableThread: @unchecked Sendable {
         guard self.handle != nil else { return true }
         guard self.ended.wait(atMost: patience) else {
             self.detach()
+            Self.abandoned.withLock { $0.append(self.ended) }
             return false
         }
         self.join()
