@@ -85,6 +85,35 @@ extension SQLiteConnection {
         guard result == SQLITE_OK else { throw self.error(result) }
     }
 
+    private final class RangeCheck {
+        let least: Int64
+        let greatest: Int64
+        let error: FunctionError
+        init(_ range: ClosedRange<Int64>, _ error: FunctionError) {
+            (self.least, self.greatest, self.error) = (range.lowerBound, range.upperBound, error)
+        }
+    }
+
+    /// Adds a function that returns NULL or an integer in `range` as it is, and fails for any other value. It allocates nothing.
+    package func defineRangeCheck(_ name: String, _ range: ClosedRange<Int64>, _ error: FunctionError)
+        throws(SQLiteError)
+    {
+        let result = sqlite3_create_function_v2(
+            self.handle, name, 1, SQLITE_UTF8 | SQLITE_INNOCUOUS | SQLITE_DETERMINISTIC,
+            Unmanaged.passRetained(RangeCheck(range, error)).toOpaque(),
+            { context, _, values in
+                let type = sqlite3_value_type(values![0])
+                guard type != SQLITE_NULL else { return sqlite3_result_null(context) }
+                let check = Unmanaged<RangeCheck>.fromOpaque(sqlite3_user_data(context)!).takeUnretainedValue()
+                let number = sqlite3_value_int64(values![0])
+                guard type == SQLITE_INTEGER, number >= check.least, number <= check.greatest else {
+                    return sqlite3_result_error(context, check.error.text, -1)
+                }
+                sqlite3_result_int64(context, number)
+            }, nil, nil, { Unmanaged<RangeCheck>.fromOpaque($0!).release() })
+        guard result == SQLITE_OK else { throw self.error(result) }
+    }
+
     private final class RealFunction {
         let body: (Double, Double) throws -> Double
         init(_ body: @escaping (Double, Double) throws -> Double) { self.body = body }

@@ -69,6 +69,8 @@ package enum SQLiteFile {
         var statement: OpaquePointer?
         defer { sqlite3_finalize(statement) }
         guard sqlite3_open_v2(path, &handle, SQLITE_OPEN_READONLY, nil) == SQLITE_OK,
+            // The check opens each index, which needs its collation, but compares no entries.
+            sqlite3_create_collation(handle, "decimal", SQLITE_UTF8, nil, { _, _, _, _, _ in 0 }) == SQLITE_OK,
             sqlite3_exec(handle, "PRAGMA ignore_check_constraints = ON", nil, nil, nil) == SQLITE_OK,
             sqlite3_prepare_v2(handle, "PRAGMA quick_check(1)", -1, &statement, nil) == SQLITE_OK,
             sqlite3_step(statement) == SQLITE_ROW, let text = sqlite3_column_text(statement, 0)

@@ -91,6 +91,8 @@ struct DatabaseCommand: ParsableCommand {
             let server = try DatabaseServer(self.target)
             guard start.elementsEqual("SQLite format 3\0".utf8) else {
                 _ = try server.make(self.name)
+                // No error: it is a valid script, and an empty SQLite database.
+                if start.isEmpty { note("\(self.file) is empty: nothing is imported.") }
                 server.become(
                     "psql", ["-q", "-1", "-o", "/dev/null", "-v", "ON_ERROR_STOP=1", "-f", self.file, self.name])
             }

@@ -493,11 +493,9 @@ extension Translator {
                 copy.table = name
                 let added = self.addedValues(of: table, without: columns)
                 let key = table.integerKey
-                let values = columns.enumerated().map { index, column in
-                    let value = self.cast(
-                        Expression("?\(index + 1)", column.type.enumeration == nil ? column.type : .text),
-                        to: column.type
-                    ).sql
+                let values = try columns.enumerated().map { index, column -> String in
+                    let given = Expression("?\(index + 1)", column.type.enumeration == nil ? column.type : .text)
+                    let value = try self.fitted(self.cast(given, to: column.type), to: column.type).sql
                     return column.name == key?.name ? Self.given(value, column) : value
                 }
                 let names = (columns + added.map(\.column)).map { quoted($0.name) }

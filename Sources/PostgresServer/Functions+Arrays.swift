@@ -8,7 +8,7 @@ extension Functions {
         guard let item else { return "null" }
         switch try? Constant(item, as: type) {
         case .integer(let value): return "\(value)"
-        case .real(let value) where value.isFinite: return "\(value)"
+        case .real(let value): return value.isFinite ? "\(value)" : value < 0 ? "-9e999" : "9e999"
         case .text(let text): return Self.jsonString(text)
         default: return Self.jsonString(item)
         }
@@ -34,17 +34,20 @@ extension Functions {
             return .text(ArrayText.encode(first <= last ? Array(items[first - 1..<last]) : []))
         }
         // By this they are compared: element by element, NULL as the greatest.
-        try self.strict(connection, "pg_array_key", 2) { arguments in
-            let type = PostgresType(name: Self.text(arguments[1])) ?? .text
-            let key = try Self.items(arguments[0]).reduce(into: [UInt8]()) { key, item in
-                guard let item else { return key.append(3) }
-                let value = try Constant(item, as: type)
-                key.append(2)
-                key +=
-                    type.isNumeric
-                    ? DecimalKey.bytes(of: value) : Array(item.utf8).flatMap { $0 == 0 ? [0, 1] : [$0] } + [0]
+        for name in ["pg_array_key", "pg_array_of_keys"] {
+            try self.strict(connection, name, 2) { arguments in
+                let type = PostgresType(name: Self.text(arguments[1])) ?? .text
+                let key = try Self.items(arguments[0]).reduce(into: [UInt8]()) { key, item in
+                    guard let item else { return key.append(3) }
+                    key.append(2)
+                    key += try Self.key(of: item, type)
+                }
+                return .blob(key + [1])
             }
-            return .blob(key + [1])
+        }
+        try self.strict(connection, "pg_fitted", 2) { arguments in
+            let type = PostgresType(declaration: Self.text(arguments[1]))
+            return .text(try ArrayText.fitted(Self.text(arguments[0]), to: type, cuts: false))
         }
         // Of one dimension, whose first place is 1.
         for name in ["array_length", "array_upper", "array_lower"] {
@@ -86,47 +89,87 @@ extension Functions {
             }
             return .text("[" + rows.joined(separator: ",") + "]")
         }
-        try self.strict(connection, "pg_array_contains", 2) { arguments in
-            let whole = Set(try Self.items(arguments[0]).compactMap { $0.map(ExactText.init) })
-            return .integer(
-                try Self.items(arguments[1]).allSatisfy { $0.map { whole.contains(ExactText($0)) } ?? false } ? 1 : 0)
-        }
-        try self.strict(connection, "pg_overlaps", 2) { arguments in
-            let whole = Set(try Self.items(arguments[0]).compactMap { $0.map(ExactText.init) })
-            return .integer(
-                try Self.items(arguments[1]).contains { $0.map { whole.contains(ExactText($0)) } ?? false } ? 1 : 0)
-        }
         try self.addArraySearch(connection)
     }
 
-    /// NULL is found, too.
+    /// Bytes that sort as an element does, and are equal where elements are.
+    private static func key(of item: String, _ type: PostgresType) throws -> [UInt8] {
+        if type.isNumeric { return DecimalKey.bytes(of: try Constant(item, as: type)) }
+        switch type.kind {
+        case .interval: return DecimalKey.bytes(of: Constant.integer(Interval(item)?.span ?? 0))
+        case .timetz: return DecimalKey.bytes(of: Constant.integer(Self.key(ofZonedTime: item) ?? 0))
+        case .jsonb: return try JSONDocument(item).sortingKey
+        default: return Array(item.utf8).flatMap { byte -> [UInt8] in byte == 0 ? [0, 1] : [byte] } + [0]
+        }
+    }
+
+    /// An array in which elements are looked for. NULL is found, too.
+    private struct Search {
+        let items: [String?]
+        let type: PostgresType
+
+        func keys(_ items: [String?]) throws -> [[UInt8]?] {
+            try items.map { item in try item.map { try Functions.key(of: $0, self.type) } }
+        }
+
+        func places(of value: SQLValue) throws -> [Int] {
+            let (keys, wanted) = (try self.keys(self.items), try self.keys([WireValue.text(value, as: .text)])[0])
+            return keys.indices.filter { keys[$0] == wanted }
+        }
+
+        /// For each element of another array, whether this one has it. NULL equals nothing here.
+        func has(_ other: SQLValue) throws -> [Bool] {
+            let own = Set(try self.keys(self.items))
+            return try self.keys(Functions.items(other)).map { $0 != nil && own.contains($0) }
+        }
+    }
+
     private func addArraySearch(_ connection: SQLiteConnection) throws {
         func wanted(_ value: SQLValue) -> String? { WireValue.text(value, as: .text) }
-        func isSame(_ item: String?, _ value: SQLValue) -> Bool {
-            item.map(ExactText.init) == wanted(value).map(ExactText.init)
-        }
-        func define(_ name: String, atLeast count: Int, _ body: @escaping ([String?], [SQLValue]) throws -> SQLValue)
+        /// Also `name_typed`, which first takes the type of elements that are not compared as text.
+        func define(_ name: String, atLeast count: Int, _ body: @escaping (Search, [SQLValue]) throws -> SQLValue)
             throws
         {
-            try connection.define(name, atLeast: count) { arguments in
-                arguments[0] == .null ? .null : try body(try Self.items(arguments[0]), arguments)
+            for isTyped in [false, true] {
+                try connection.define(isTyped ? name + "_typed" : name, atLeast: isTyped ? count + 1 : count) { all in
+                    let type = (isTyped ? PostgresType(name: Self.text(all[0])) : nil) ?? PostgresType.text
+                    let arguments = isTyped ? Array(all.dropFirst()) : all
+                    guard arguments[0] != .null else { return .null }
+                    do {
+                        return try body(Search(items: try Self.items(arguments[0]), type: type), arguments)
+                    } catch let error as LanguageError { throw FunctionError(error.code, error.message) }
+                }
             }
         }
-        try define("array_remove", atLeast: 2) { items, arguments in
-            .text(ArrayText.encode(items.filter { !isSame($0, arguments[1]) }))
+        try define("pg_array_contains", atLeast: 2) { search, arguments in
+            guard arguments[1] != .null else { return .null }
+            return .integer(try search.has(arguments[1]).contains(false) ? 0 : 1)
         }
-        try define("array_replace", atLeast: 3) { items, arguments in
-            .text(ArrayText.encode(items.map { isSame($0, arguments[1]) ? wanted(arguments[2]) : $0 }))
+        try define("pg_overlaps", atLeast: 2) { search, arguments in
+            guard arguments[1] != .null else { return .null }
+            return .integer(try search.has(arguments[1]).contains(true) ? 1 : 0)
         }
-        try define("array_position", atLeast: 2) { items, arguments in
+        try define("array_remove", atLeast: 2) { search, arguments in
+            let places = Set(try search.places(of: arguments[1]))
+            return .text(
+                ArrayText.encode(search.items.indices.filter { !places.contains($0) }.map { search.items[$0] }))
+        }
+        try define("array_replace", atLeast: 3) { search, arguments in
+            var items = search.items
+            for place in try search.places(of: arguments[1]) { items[place] = wanted(arguments[2]) }
+            return .text(ArrayText.encode(items))
+        }
+        try define("array_position", atLeast: 2) { search, arguments in
             let start = arguments.count > 2 ? max(1, Self.integer(arguments[2])) : 1
-            let place = items.indices.dropFirst(start - 1).first { isSame(items[$0], arguments[1]) }
+            let place = try search.places(of: arguments[1]).first { $0 >= start - 1 }
             return place.map { .integer(Int64($0) + 1) } ?? .null
         }
-        try define("array_positions", atLeast: 2) { items, arguments in
-            .text(ArrayText.encode(items.indices.filter { isSame(items[$0], arguments[1]) }.map { "\($0 + 1)" }))
+        try define("array_positions", atLeast: 2) { search, arguments in
+            .text(ArrayText.encode(try search.places(of: arguments[1]).map { "\($0 + 1)" }))
         }
-        try define("trim_array", atLeast: 2) { items, arguments in
+        try connection.define("trim_array", atLeast: 2) { arguments in
+            guard arguments[0] != .null else { return .null }
+            let items = try Self.items(arguments[0])
             let count = Self.integer(arguments[1])
             guard (0...items.count).contains(count) else {
                 throw FunctionError("2202E", "number of elements to trim must be between 0 and \(items.count)")

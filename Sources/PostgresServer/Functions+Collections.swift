@@ -5,7 +5,7 @@ import PostgresLanguage
 extension Functions {
     /// `pg_collect(form, flags, value, separator, key…)`: the values of many rows in one, in the order of their keys. `form`:
     /// the type of an array's elements, `int4[]`; or what they become one of, `text`, `bytea`, `json`, `jsonb`; `rows` is JSON
-    /// with each on a line.
+    /// with each on a line. One more key than `flags` describes is what DISTINCT compares in place of the value.
     func addCollections(_ connection: SQLiteConnection) throws {
         try connection.defineAggregate("pg_collect") { rows in
             guard let first = rows.first else { return .null }
@@ -15,16 +15,19 @@ extension Functions {
             }
             let form = Self.text(first[0])
             var rows = rows
-            /// Numbers that are texts have another order than these.
-            func key(_ value: SQLValue) -> SQLValue {
-                form.hasPrefix("numeric") && value != .null ? .blob(DecimalKey.bytes(of: value.constant)) : value
+            let hasIdentity = first.count > flags.count + 3
+            func key(_ row: [SQLValue]) -> SQLValue {
+                if hasIdentity { return row[row.count - 1] }
+                // Numbers that are texts have another order than these.
+                return form.hasPrefix("numeric") && row[2] != .null
+                    ? .blob(DecimalKey.bytes(of: row[2].constant)) : row[2]
             }
             if form == "text" || form == "bytea" { rows.removeAll { $0[2] == .null } }
             if flags[0] == "D" {
                 // PostgreSQL sorts them to find those that are alike.
                 var seen: Set<SQLValue> = []
-                rows = rows.filter { seen.insert(key($0[2])).inserted }
-                if flags.count == 1 { rows.sort { Self.isBefore(key($0[2]), key($1[2]), "a") ?? false } }
+                rows = rows.filter { seen.insert(key($0)).inserted }
+                if flags.count == 1 { rows.sort { Self.isBefore(key($0), key($1), "a") ?? false } }
             }
             if flags.count > 1 {
                 rows = rows.enumerated().sorted { one, other in

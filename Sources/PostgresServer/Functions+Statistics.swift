@@ -3,7 +3,7 @@ import PostgresLanguage
 
 /// Aggregates that SQLite lacks.
 extension Functions {
-    /// `pg_statistic(name, value, fraction, isDescending)`.
+    /// `pg_statistic(name, value, fraction, isDescending, isLong, key)`. The key compares values in their place.
     func addStatistics(_ connection: SQLiteConnection) throws {
         try connection.defineAggregate("pg_statistic") { rows in
             let rows = rows.filter { $0.count > 1 && $0[1] != .null }
@@ -20,7 +20,9 @@ extension Functions {
                 guard first.count > 3 else { break }
                 // Numbers that are texts have their own order.
                 let isLong = first.count > 4 && Self.integer(first[4]) != 0
-                let values = rows.map { (isLong ? .blob(DecimalKey.bytes(of: $0[1].constant)) : $0[1], $0[1]) }
+                let values = rows.map { row -> (key: SQLValue, value: SQLValue) in
+                    (row.count > 5 ? row[5] : isLong ? .blob(DecimalKey.bytes(of: row[1].constant)) : row[1], row[1])
+                }
                 return try Self.place(name, values, first[2], isDescending: Self.integer(first[3]) != 0)
             default: return try Self.deviation(name, try rows.map { try Self.number($0[1]) })
             }

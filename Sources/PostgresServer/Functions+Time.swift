@@ -25,6 +25,13 @@ extension Functions {
         FunctionError("22008", "\(type) out of range")
     }
 
+    /// Sorts a `timetz`: by its time in UTC, then by its offset.
+    static func key(ofZonedTime text: String) -> Int64? {
+        guard let (time, offset) = Moment.zonedTime(text) else { return nil }
+        let east = (offset ?? 0) / 1_000_000
+        return (time - east * 1_000_000) * 200_000 - east
+    }
+
     /// `infinity`, `-infinity`.
     private static func isEndless(_ value: SQLValue) -> Bool {
         if case .text(let text) = value { text == "infinity" || text == "-infinity" } else { false }
@@ -246,6 +253,22 @@ extension Functions {
             }
             return .text(Interval(months: parts[0], days: parts[1], microseconds: parts[2]).description)
         }
+        try self.strict(connection, "pg_sum_intervals", 1) { arguments in
+            let items = try ArrayText.decode(Self.text(arguments[0])).compactMap { $0 }
+            guard !items.isEmpty else { return .null }
+            var (months, days, microseconds) = (Int128(0), Int128(0), Int128(0))
+            for item in items {
+                let interval = try Self.interval(.text(item))
+                months += Int128(interval.months)
+                days += Int128(interval.days)
+                microseconds += Int128(interval.microseconds)
+            }
+            guard Int32(exactly: months) != nil, Int32(exactly: days) != nil,
+                microseconds.magnitude < UInt128(Int64.max)
+            else { throw Self.outOfRange("interval") }
+            return .text(
+                Interval(months: Int64(months), days: Int64(days), microseconds: Int64(microseconds)).description)
+        }
         try self.strict(connection, "pg_step", 1) { arguments in
             let span = try Self.interval(arguments[0]).span
             guard span != 0 else { throw FunctionError("22023", "step size cannot equal zero") }
@@ -253,9 +276,7 @@ extension Functions {
         }
         // By this times with a zone are compared: when they are, and of the same time the one more to the east first.
         try self.strict(connection, "pg_zoned_time", 1) { arguments in
-            guard let (time, offset) = Moment.zonedTime(Self.text(arguments[0])) else { return .null }
-            let east = (offset ?? 0) / 1_000_000
-            return .integer((time - east * 1_000_000) * 200_000 - east)
+            Self.key(ofZonedTime: Self.text(arguments[0])).map { .integer($0) } ?? .null
         }
         // The time of day: of what an interval has beyond whole days.
         try self.strict(connection, "pg_time", 1) { arguments in

@@ -225,6 +225,14 @@ struct Functions {
             }
             return SQLValue(try arguments[0].constant.cast(to: type))
         }
+        let ranges: [(PostgresType.Kind, ClosedRange<Int64>)] = [
+            (.int2, Int64(Int16.min)...Int64(Int16.max)), (.int4, Int64(Int32.min)...Int64(Int32.max)),
+            (.int8, Int64.min...Int64.max),
+        ]
+        for (kind, range) in ranges {
+            let error = FunctionError("22003", "\(PostgresType(kind).description) out of range")
+            try connection.defineRangeCheck("pg_\(kind.rawValue)", range, error)
+        }
         try self.strict(connection, "pg_divisor", 1) { arguments in
             if arguments[0] == .integer(0) || arguments[0] == .real(0) {
                 throw FunctionError("22012", "division by zero")

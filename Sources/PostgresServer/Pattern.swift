@@ -54,6 +54,7 @@ final class Pattern {
     }
 
     /// The escapes that PostgreSQL has of its own: where a word begins or ends, where one does either, where none does.
+    /// Its `\b`, `\B` and `\v` are the characters backspace, backslash and vertical tab.
     private static func translated(_ text: String) -> String {
         guard text.containsExactly("\\") else { return text }
         var (out, isEscaped) = ("", false)
@@ -68,6 +69,9 @@ final class Pattern {
             }
             isEscaped = false
             switch character {
+            case "b": out += "\\x08"
+            case "B": out += "\\\\"
+            case "v": out += "\\x0b"
             case "m": out += "\\b(?=\\w)"
             case "M": out += "\\b(?<=\\w)"
             case "y": out += "\\b"

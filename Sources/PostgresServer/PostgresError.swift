@@ -1,5 +1,6 @@
 import Database
 import PostgresLanguage
+import SQLText
 
 /// What a client is told: the fields of ErrorResponse.
 struct PostgresError: Error {
@@ -112,6 +113,14 @@ struct PostgresError: Error {
         self.table = table
         switch self.code {
         case "23505":
+            let hidden = schema.tables[table]?.equalityIndexes(of: table) ?? []
+            if let index = hidden.first(where: { error.message.hasSuffix("index " + SQLText.literal($0.name)) }) {
+                let name = QualifiedName.plain(index.constraint)
+                self.constraint = name
+                self.message = "duplicate key value violates unique constraint \"\(name)\""
+                self.detail = "Key (\(index.columns.joined(separator: ", "))) already exists."
+                return
+            }
             let found = (schema.tables[table]?.indexes ?? [:]).filter { name, index in
                 let columns = index.columns.map { "\(table).\($0)" }.joined(separator: ", ")
                 return error.message.hasSuffix("index '\(name)'")
@@ -214,6 +223,8 @@ struct PostgresError: Error {
             if text.hasPrefix("ON CONFLICT clause does not match") {
                 self.init(
                     "42P10", "there is no unique or exclusion constraint matching the ON CONFLICT specification")
+            } else if text == "integer overflow" {
+                self.init("22003", "integer out of range")
             } else if text.hasSuffix("because it is a view") {
                 self.init("55000", text, hint: "Change the table that it reads, or give it an INSTEAD OF trigger.")
             } else if text == "parser stack overflow" || text.hasPrefix("Expression tree is too large") {

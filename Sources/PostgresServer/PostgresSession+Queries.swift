@@ -364,6 +364,7 @@ extension PostgresSession {
         if current.statement.tag == "ALTER TABLE" || current.statement.temporary != nil {
             try self.checkUniqueness(isEnd: true)
         }
+        let before = self.schema?.1
         func redefine(before place: Int) throws {
             for change in current.statement.redefinitions where change.place == place {
                 guard self.schema?.1.temporary[change.table] == nil else {
@@ -385,6 +386,7 @@ extension PostgresSession {
         try self.checkUniqueness(isEnd: false)
         if !current.statement.sql.isEmpty { try redefine(before: current.statement.sql.count) }
         if let name = current.statement.temporary { self.temporary.insert(name) }
+        if let before { try self.updateEqualityIndexes(after: current.statement, since: before) }
         return current.statement
     }
 

@@ -10,8 +10,8 @@ extension ServerTests {
         ("select regexp_replace(repeat('a', 100000), 'a+', repeat('\\&', 100000))", "54000"),
         ("select format(repeat('%1$L', 100000), repeat('b', 2000000))", "54000"),
         (
-            "select " + String(repeating: "case ", count: 16) + "1.0"
-                + String(repeating: " when 1 then 1.0 when 2 then 2 when 3 then 3 end", count: 16), "54001"
+            "select " + String(repeating: "nullif(", count: 26) + "1.0 + 1"
+                + String(repeating: ", 1)", count: 26), "54001"
         ),
         ("select repeat('ab', 100000) ~ ('^(?:(a)|(b))*' || repeat('(c)?', 50) || '$')", "54001"),
         ("select regexp_match(repeat('a', 1000000), repeat('(', 100) || '.*' || repeat(')', 100))", "54000"),

@@ -27,7 +27,7 @@ extension ServerTests {
 
     static let transcripts = [
         "decimals", "schemas", "enums", "constraints", "groups", "types", "merge", "citext", "timetz", "materialized",
-        "edges", "migrations", "snapshots", "clauses", "characters",
+        "edges", "migrations", "snapshots", "clauses", "characters", "equality", "overflow", "keys",
     ]
 
     @Test(arguments: Self.transcripts) func answersAsPostgreSQL(_ name: String) async throws {

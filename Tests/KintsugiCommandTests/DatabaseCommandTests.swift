@@ -43,9 +43,15 @@ struct DatabaseCommandTests {
             try sqlite(copy, "PRAGMA integrity_check; SELECT count(*), max(id), sum(balance) FROM account")
                 == "ok\n20000|20000|990007\n")
         #expect(try self.database("export", "shop", copy, in: cluster).code == 1)
+        let keys = "CREATE TABLE k (n numeric UNIQUE, j jsonb UNIQUE); INSERT INTO k VALUES (1, '1'), (2, '2')"
+        #expect(try Program.run("psql", ["postgresql://me:secret@127.0.0.1:\(postgres)/shop", "-c", keys]).code == 0)
+        #expect(try self.database("export", "shop", copy + "-keys", in: cluster).code == 0)
         try Data("SQLite format 3\0 and nothing else".utf8).write(to: URL(fileURLWithPath: old))
         #expect(try self.database("import", "nix", old, in: cluster).code == 1)
         #expect(try self.database("export", "nix", copy + "2", in: cluster).output.contains("does not exist"))
+        try Data().write(to: URL(fileURLWithPath: old))
+        let empty = try self.database("import", "empty", old, in: cluster)
+        #expect(empty.code == 0 && empty.errors.contains("is empty"), "\(empty)")
     }
     /// A pool would else keep them, and fail for ever where the database is made anew.
     @Test("connections end with their database")

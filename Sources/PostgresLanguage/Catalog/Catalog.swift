@@ -568,6 +568,7 @@ enum Catalog {
         CASE WHEN l."unique" OR i.sql NOT LIKE '%" /* % */ ON %' THEN '' WHEN i.sql LIKE '%/* DEFERRED */%' \
         THEN ' DEFERRABLE INITIALLY DEFERRED' ELSE ' DEFERRABLE' END AS ending \
         FROM main.sqlite_schema t, pragma_index_list(t.name) l JOIN main.sqlite_schema i ON i.name = l.name \
+        AND NOT instr(l.name, '\(EqualityIndex.mark)') \
         WHERE t.type = 'table' AND t.name NOT LIKE 'sqlite\\_%' ESCAPE '\\' AND t.name NOT LIKE '%.' \
         UNION ALL SELECT t.name, 'pk', 1, t.name || '_pkey', 1, c.cid + 1, quote_ident(c.name), '0', NULL, '' FROM main.sqlite_schema t, \
         pragma_table_xinfo(t.name) c WHERE t.type = 'table' AND c.pk > 0 AND c.type = 'INTEGER' \

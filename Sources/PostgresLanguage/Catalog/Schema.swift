@@ -55,6 +55,10 @@ package struct Schema: Sendable {
         package private(set) var foreignKeys: [TableDefinition.Listed] = []
         /// By name; those that SQLite made itself begin with `sqlite_`.
         package var indexes: [String: Index] = [:]
+        /// The names of its `EqualityIndex`es, which are not among `indexes`.
+        var hiddenIndexes: Set<String> = []
+        /// SQLite defined it, and nothing limits its `integer` or `smallint` columns to their range.
+        var hasWideIntegers = false
         /// Of a view: what it reads itself, the columns of each table or view.
         package var reads: [String: Set<String>] = [:]
 
@@ -199,6 +203,15 @@ package struct Schema: Sendable {
 
     /// What is known when all tables are read: schemas, and what the types of columns are whose names alone their tables have.
     package mutating func complete() {
+        for (name, table) in self.tables {
+            let hidden = table.indexes.keys.filter { $0.containsExactly(EqualityIndex.mark) }
+            for index in hidden { self.tables[name]!.indexes[index] = nil }
+            self.tables[name]!.hiddenIndexes = Set(hidden)
+            let marks = ["\"type integer\"", "\"type smallint\"", "CONSTRAINT \"int4\"", "CONSTRAINT \"int2\""]
+            self.tables[name]!.hasWideIntegers =
+                !table.isView && table.columns.contains { $0.type == .int4 || $0.type == PostgresType(.int2) }
+                && !marks.contains { table.definition.containsExactly($0) }
+        }
         self.schemas = Set(
             self.tables.keys.filter { $0.hasSuffix(".") && $0 != Catalog.comments }.map { String($0.dropLast()) })
         self.deferrable = self.tables.sorted { $0.key < $1.key }.flatMap { table, content in

@@ -6,7 +6,7 @@ import SQLText
 enum ViewSource {
     private static let mark = "/* SOURCE "
 
-    private static func hash(_ text: some StringProtocol) -> UInt64 {
+    static func hash(_ text: some StringProtocol) -> UInt64 {
         text.utf8.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
     }
 

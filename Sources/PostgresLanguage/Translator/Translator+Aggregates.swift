@@ -40,6 +40,12 @@ extension Translator {
         }
         let interval = PostgresType(.interval)
         switch name {
+        case "sum" where !type.isNumber && call.agg_distinct != 0, "avg" where !type.isNumber && call.agg_distinct != 0:
+            let length = Expression(value.sql, interval)
+            let values = try self.collect(value.sql, separatedBy: "''", as: "interval[]", call, distinctBy: length)
+            let sum = "pg_sum_intervals(\(values))"
+            return Expression(
+                name == "sum" ? sum : "pg_over(\(sum), \(try apply("count", Self.sorting(length))))", interval)
         case "sum" where !type.isNumber, "avg" where !type.isNumber:
             // Of a random value the parts come from different draws: the sum has the same mean.
             let again = Volatile.probe(value.sql)
@@ -67,10 +73,13 @@ extension Translator {
     }
 
     /// An aggregate that gathers its values in the order that the call asks for.
-    /// - Parameter form: see `pg_collect`.
-    func collect(_ value: String, separatedBy separator: String, as form: String, _ call: PgQuery__FuncCall) throws
-        -> String
-    {
+    /// - Parameters:
+    ///   - form: see `pg_collect`.
+    ///   - original: what `value` was made from, which DISTINCT compares and sorts.
+    func collect(
+        _ value: String, separatedBy separator: String, as form: String, _ call: PgQuery__FuncCall,
+        distinctBy original: Expression? = nil
+    ) throws -> String {
         self.consume(.order, of: call)
         // How each key sorts: ascending or descending, NULL first or last.
         var flags = call.agg_distinct != 0 ? "D" : "-"
@@ -80,12 +89,14 @@ extension Translator {
                 sort.sortby_nulls == PG_QUERY__SORT_BY_NULLS__SORTBY_NULLS_FIRST
                 || isDescending && sort.sortby_nulls != PG_QUERY__SORT_BY_NULLS__SORTBY_NULLS_LAST
             flags += isDescending ? isNullFirst ? "d" : "e" : isNullFirst ? "b" : "a"
-            let key = try self.expression(sort.node)
-            // A function does not see the collation of its arguments.
-            if key.type?.isLong ?? false { return "pg_decimal_key(\(key.sql))" }
-            return key.type?.isCaseless ?? false ? "lower(\(key.sql))" : Self.sorting(key)
+            return Self.sortingArgument(try self.expression(sort.node))
         }
-        let arguments = [literal(form), literal(flags), value, separator] + keys
+        var arguments = [literal(form), literal(flags), value, separator] + keys
+        if call.agg_distinct != 0, let original, case let key = Self.sortingArgument(original), key != value,
+            !self.isVolatile(key)
+        {
+            arguments.append(key)
+        }
         return "pg_collect(\(arguments.joined(separator: ", ")))" + (try self.suffix(call))
     }
 
@@ -124,7 +135,9 @@ extension Translator {
             throw LanguageError.unsupported("\(name) of several fractions")
         }
         let isLong = value.type?.isLong ?? false
-        let arguments = "'\(name)', \(sorted), \(fraction?.sql ?? "0"), \(isDescending ? 1 : 0), \(isLong ? 1 : 0)"
+        var arguments = "'\(name)', \(sorted), \(fraction?.sql ?? "0"), \(isDescending ? 1 : 0), \(isLong ? 1 : 0)"
+        let key = Self.sortingArgument(value)
+        if name == "mode", key != sorted, !self.isVolatile(key) { arguments += ", " + key }
         let sql = "pg_statistic(\(arguments))" + (try self.suffix(call))
         return Expression(
             isInterval ? "substr(\(sql), 21)" : enumeration?.call("pg_label_at", sql) ?? sql,

@@ -30,6 +30,13 @@ extension Translator {
             self.before += removal.views.flatMap(MaterializedView.drop)
         }
 
+        /// Those that are still needed are made again after the statement.
+        mutating func dropEqualityIndexes(on column: String, of table: Schema.Table) {
+            for index in table.equalityIndexes(of: self.table) where index.mentions(column) {
+                self.before.append("DROP INDEX IF EXISTS \(quoted(index.name))")
+            }
+        }
+
         /// Ends the statement where a row is found.
         mutating func refuse(_ code: String, _ message: String, where condition: String) {
             self.after.append(
@@ -147,6 +154,7 @@ extension Translator {
             }
             guard column.keyPlace == 0 else { throw LanguageError.unsupported("DROP COLUMN of a primary key") }
             // Its own constraints and indexes go with it; SQLite would refuse it for them.
+            alteration.dropEqualityIndexes(on: name, of: table)
             try alteration.change(name) { $0.constraints.removeAll { $0.kind == .foreignKey } }
             alteration.definition.constraints.removeAll { $0.columns.contains(name) }
             _ = alteration.definition.remove(of: target) { $0.kind == .check && $0.columns.contains(name) }
@@ -315,6 +323,7 @@ extension Translator {
                 && (type.length ?? .max) >= (old.type.length ?? .max)
             || old.type.isInteger && type.isInteger && type.size >= old.type.size
         guard !isWider || change.raw_default != nil, !isOwnKey else { return }
+        alteration.dropEqualityIndexes(on: name, of: table)
         if old.keyPlace > 0 || table.indexes.values.contains(where: { $0.columns.contains(name) }) {
             alteration.isReindexed = true
         }
@@ -371,10 +380,11 @@ extension Translator {
             alteration.after.append(self.index(for: constraint, columns, of: alteration.table))
             if constraint.deferrable != 0 {
                 // Its index takes any rows.
-                let (list, table) = (columns.map(quoted).joined(separator: ", "), quoted(alteration.table))
+                let keys = columns.map { Self.sorting(Expression(quoted($0), table.column($0)?.type)) }
+                let (list, name) = (keys.joined(separator: ", "), quoted(alteration.table))
                 alteration.refuse(
                     "23505", "could not create unique index: some key is duplicated",
-                    where: "(\(list)) IN (SELECT \(list) FROM \(table) GROUP BY \(list) HAVING count(*) > 1)")
+                    where: "(\(list)) IN (SELECT \(list) FROM \(name) GROUP BY \(list) HAVING count(*) > 1)")
             }
             guard constraint.contype == PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY else { return }
             guard table.key.isEmpty else {

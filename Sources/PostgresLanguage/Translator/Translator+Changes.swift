@@ -130,6 +130,9 @@ extension Translator {
             return try self.coerce(value, to: type).sql
         }
         // What is too long is refused, not cut.
+        if type.isArray, type.isTextual {
+            return try self.fitted(self.cast(value, to: PostgresType(type.kind, isArray: true)), to: type).sql
+        }
         return self.cast(value, to: type.kind == .bpchar ? PostgresType(.bpchar) : type).sql
     }
 
@@ -241,6 +244,14 @@ extension Translator {
         let target = quoted(self.scopes.last!.first?.name ?? name)
         var sql = " ON CONFLICT"
         if let infer = clause.infer?.pointee {
+            /// A hidden index finds every conflict that the visible one does, and more.
+            func keys(_ elements: [String]) -> String {
+                let hidden = table?.equalityIndexes(of: name).first {
+                    $0.isUnique && Set($0.columns.map(quoted)) == Set(elements)
+                        && (!$0.isPartial || infer.where_clause != nil)
+                }
+                return " (\((hidden?.keys() ?? elements).joined(separator: ", ")))"
+            }
             let constraint = text(infer.conname)
             if !constraint.isEmpty {
                 let columns =
@@ -250,13 +261,13 @@ extension Translator {
                     throw LanguageError(
                         "42704", "constraint \"\(constraint)\" for table \"\(name)\" does not exist")
                 }
-                sql += " (\(columns.map(quoted).joined(separator: ", ")))"
+                sql += keys(columns.map(quoted))
             } else {
                 let elements = try list(infer.index_elems, infer.n_index_elems).map { node in
                     let element = node.indexElement
                     return try element.expr.map { try self.expression($0).sql } ?? quoted(text(element.name))
                 }
-                sql += " (\(elements.joined(separator: ", ")))"
+                sql += keys(elements)
             }
             if let condition = infer.where_clause {
                 sql += " WHERE \(try self.expression(condition, expecting: .bool).sql)"

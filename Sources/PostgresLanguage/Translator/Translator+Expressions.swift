@@ -12,7 +12,7 @@ extension Translator {
         var result = try self.nested { try self.translate(node, expected) }
         try self.spend(bytes: result.sql.utf8.count)
         if self.grouping.keys.contains(result.sql) { self.grouping.columns.removeSubrange(before...) }
-        if self.ungrouped?.contains(result.sql) ?? false { result.sql = "NULL" }
+        if self.ungrouped?.contains(result.sql) ?? false { result = Expression("NULL", result.type) }
         // A leaf costs nothing, and the type of a parameter may become known later.
         let isLeaf =
             node.isParameter || node.kind == PG_QUERY__NODE__NODE_A_CONST
@@ -50,8 +50,12 @@ extension Translator {
                 let constant = try self.value(text, as: base)
                 return type.length == nil ? constant : self.cast(Expression(constant.sql, nil), to: type)
             }
+            if let text = cast.arg.constantText, type.isTextual, type.length != nil {
+                return Expression(try Constant.text(text).cast(to: type).sql, type)
+            }
             // A parameter with the length would not be cut to it.
-            let expected = type.kind == .varchar && !type.isArray ? PostgresType(.varchar) : type
+            let isCut = type.kind == .varchar || type.kind == .bpchar && type.isArray
+            let expected = isCut ? PostgresType(type.kind, isArray: type.isArray) : type
             return self.cast(try self.expression(cast.arg, expecting: expected), to: type)
         case PG_QUERY__NODE__NODE_A_EXPR: return try self.operation(value.a_expr.pointee)
         case PG_QUERY__NODE__NODE_BOOL_EXPR:
@@ -96,8 +100,8 @@ extension Translator {
                 let values = arguments.sql.map { "pg_spanned(\($0))" }.joined(separator: ", ")
                 return Expression("substr(\(name)(\(values)), 21)", arguments.type)
             }
-            let keys = arguments.sql.map { Self.sorting(Expression($0, arguments.type)) }
-            if keys != arguments.sql, arguments.type?.order == nil {
+            let keys = arguments.sql.map { Self.sortingArgument(Expression($0, arguments.type)) }
+            if keys != arguments.sql, !(arguments.type?.isLong ?? false) {
                 // Enums, arrays and their like sort by a key.
                 let branches = zip(keys, arguments.sql).map { " WHEN \($0) THEN \($1)" }.joined()
                 return Expression("(CASE \(name)(\(keys.joined(separator: ", ")))\(branches) END)", arguments.type)
@@ -257,6 +261,9 @@ extension Translator {
     /// The type of a column whose values come from two places.
     static func common(_ one: PostgresType?, _ other: PostgresType?) -> PostgresType? {
         guard let one, let other else { return one ?? other }
+        if one.kind != other.kind, one.isMoment && other.isMoment || self.areWidenedArrays(one, other) {
+            return PostgresType(self.wider(one, other).kind, isArray: one.isArray)
+        }
         guard one.isNumber, other.isNumber else { return one }
         let wider = self.wider(one, other)
         guard wider.kind == .numeric, one != other else { return wider }
@@ -291,7 +298,7 @@ extension Translator {
                 if self.grouping.isOpen, depth == self.scopes.count - 1 {
                     self.grouping.columns.append((relation, name))
                 }
-                if table == nil, let shared = relation.shared[name] { return Expression(shared, type) }
+                if table == nil, let shared = relation.shared[name] { return shared }
                 let isCalled = table != nil || !relation.expressions.isEmpty || self.selecting.contains(depth)
                 return Expression(isCalled && !relation.name.isEmpty ? relation.sql(of: place) : quoted(name), type)
             }
@@ -307,22 +314,24 @@ extension Translator {
     }
 
     private func choice(_ expression: PgQuery__CaseExpr, _ expected: PostgresType?) throws -> Expression {
-        let subject = try expression.arg.map { try self.expression($0) }
+
         let branches = list(expression.args, expression.n_args).map { $0.branch }
         var results = branches.map(\.result!)
         if let other = expression.defresult { results.append(other) }
         let values = try self.alike(results, expected)
-        var conditions = try branches.map {
-            try self.expression($0.expr, expecting: subject == nil ? .bool : subject!.type)
+        var (start, conditions) = ("", [String]())
+        if let subject = expression.arg {
+            let pairs = try branches.map { try self.sides(subject, $0.expr) }
+            if let first = pairs.first?[0], pairs.allSatisfy({ $0[0].isExactly(first) }) {
+                (start, conditions) = (" " + first, pairs.map { $0[1] })
+            } else {
+                // The subject has another form for each type that it is compared with.
+                conditions = pairs.map { $0.joined(separator: " = ") }
+            }
+        } else {
+            conditions = try branches.map { try self.expression($0.expr, expecting: .bool).sql }
         }
-        var start = subject.map { " \($0.sql)" } ?? ""
-        // Numbers of two forms SQLite does not compare itself.
-        if let subject, ([subject] + conditions).contains(where: { $0.type?.isLong ?? false }) {
-            try self.spend(bytes: subject.sql.utf8.count * conditions.count)
-            conditions = conditions.map { Expression(self.comparable([subject, $0]).joined(separator: " = "), .bool) }
-            start = ""
-        }
-        let parts = zip(conditions, values.sql).map { " WHEN \($0.sql) THEN \($1)" }.joined()
+        let parts = zip(conditions, values.sql).map { " WHEN \($0) THEN \($1)" }.joined()
         let end = expression.defresult != nil ? " ELSE \(values.sql.last!)" : ""
         return Expression("(CASE\(start)\(parts)\(end) END)", values.type)
     }
@@ -353,28 +362,9 @@ extension Translator {
         case PG_QUERY__SUB_LINK_TYPE__EXPR_SUBLINK:
             return Expression("(\(Self.atMostOneRow(query)))", query.columns?.first?.type)
         case PG_QUERY__SUB_LINK_TYPE__ANY_SUBLINK, PG_QUERY__SUB_LINK_TYPE__ALL_SUBLINK:
-            let subject = try self.expression(link.testexpr, expecting: query.columns?.first?.type)
-            let name = strings(link.oper_name, link.n_oper_name).last ?? "="
-            let isAny = link.sub_link_type == PG_QUERY__SUB_LINK_TYPE__ANY_SUBLINK
-            let found = Expression("q.v", query.columns?.first?.type)
-            if name == (isAny ? "=" : "<>") {
-                let word = isAny ? "IN" : "NOT IN"
-                guard subject.type?.isLong ?? false || found.type?.isLong ?? false else {
-                    return Expression("(\(subject.sql) \(word) (\(query.sql)))", .bool)
-                }
-                let sides = self.comparable([subject, found])
-                let rows = "WITH q(v) AS (\(query.sql)) SELECT \(sides[1]) FROM q"
-                return Expression("(\(sides[0]) \(word) (\(rows)))", .bool)
-            }
-            guard Self.comparisons.contains(name) else { throw LanguageError.unsupported("\(name) with a subquery") }
-            // One that is true decides ANY, one that is false ALL; else it is not known where one is not.
-            let test = self.comparable([subject, found], isSorting: true).joined(separator: " \(name) ")
-            let decided = isAny ? "max(\(test)) = 1 THEN 1" : "min(\(test)) = 0 THEN 0"
-            return Expression(
-                """
-                (WITH q(v) AS (\(query.sql)) SELECT CASE WHEN \(decided) WHEN count(\(test)) < count(*) THEN NULL \
-                ELSE \(isAny ? 0 : 1) END FROM q)
-                """, .bool)
+            return try self.quantified(
+                strings(link.oper_name, link.n_oper_name).last ?? "=", link.testexpr, query,
+                isAny: link.sub_link_type == PG_QUERY__SUB_LINK_TYPE__ANY_SUBLINK)
         case PG_QUERY__SUB_LINK_TYPE__ARRAY_SUBLINK:
             var type = query.columns?.first?.type ?? .text
             guard !type.isArray else { throw LanguageError.unsupported("an array of more than one dimension") }

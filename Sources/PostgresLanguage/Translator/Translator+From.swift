@@ -183,14 +183,22 @@ extension Translator {
             }
             let sides = [Expression(one.sql, one.column.type), Expression(two.sql, two.column.type)]
             conditions.append(self.comparable(sides).joined(separator: " = "))
+            // The column has the common type. Other numbers keep their own where they come from one side, and with it their index.
+            var column = one.column
+            let common = Self.common(one.column.type, two.column.type)
+            let isCommon = word == "FULL JOIN" || common.map { $0.isMoment || $0.isInteger } ?? false
+            column.type = isCommon ? common : word == "RIGHT JOIN" ? two.column.type : one.column.type
+            let values = sides.map { isCommon ? self.converted($0, to: common) : $0.sql }
             let sql =
                 switch word {
-                case "RIGHT JOIN": two.sql
-                case "FULL JOIN": "coalesce(\(one.sql), \(two.sql))"
-                default: one.sql
+                case "RIGHT JOIN": values[1]
+                case "FULL JOIN": "coalesce(\(values[0]), \(values[1]))"
+                default: values[0]
                 }
-            columns.append((sql, one.column))
-            for index in relations { self.scopes[self.scopes.count - 1][index].shared[name] = sql }
+            columns.append((sql, column))
+            for index in relations {
+                self.scopes[self.scopes.count - 1][index].shared[name] = Expression(sql, column.type)
+            }
         }
         columns += (left + right).filter { !names.contains($0.column.name) }
         self.joins.removeAll { relations.contains($0.relations.lowerBound) }
@@ -246,6 +254,7 @@ extension Translator {
             }
             if let known = self.schema.tables[full] {
                 relation.table = full
+                if known.hasWideIntegers { self.readsWideIntegers = true }
                 relation.columns = known.columns.map { OutputColumn(name: $0.name, type: $0.type.withoutPrecision) }
                 relation.neverNull = Set(known.columns.filter { $0.isNotNull || $0.keyPlace > 0 }.map(\.name))
             }

@@ -112,7 +112,10 @@ extension Translator {
                 "iif(\(most) = 'NaN', 'NaN', coalesce(\(sql), iif(\(count) > 0, 'NaN', NULL)))",
                 name == "avg" ? .float8 : type)
         case "mod" where arguments.count == 2 && type?.isInteger ?? false:
-            return Expression("(\(arguments[0].sql) % pg_divisor(\(arguments[1].sql)))", type)
+            return Expression(
+                "(\(arguments[0].sql) % pg_divisor(\(arguments[1].sql)))",
+                arguments[1].type?.kind == .int8 ? .int8 : type)
+        case "abs" where arguments.count == 1: return self.checked(arguments, as: type) { "abs(\($0[0]))" }
         case "ceil", "ceiling", "floor", "round", "trunc": if type?.isInteger ?? false { type = .float8 }
         case "concat", "concat_ws", "format":
             arguments = try self.spread(nodes, call).map {
@@ -126,6 +129,7 @@ extension Translator {
                 let value = try self.expression(nodes[index], expecting: array.type.map { Self.element(of: $0) })
                 arguments[index] = Expression(self.element(value), .text)
             }
+            return Expression(Self.arraySearch(name, arguments.map(\.sql), in: array.type), type)
         case "length", "char_length", "character_length": type = .int4
         default: break
         }
@@ -329,6 +333,7 @@ extension Translator {
         case "array_agg", "string_agg", "json_agg", "jsonb_agg":
             guard let first = nodes.first else { return nil }
             var value = try name == "string_agg" ? self.expression(first, expecting: .text) : self.row(first)
+            let original = value
             let type: PostgresType
             switch name {
             case "array_agg":
@@ -353,7 +358,9 @@ extension Translator {
                 case "json_agg" where self.isRow(first): "rows"
                 default: type.kind.rawValue
                 }
-            return Expression(try self.collect(value.sql, separatedBy: separator, as: form, call), type)
+            let sql = try self.collect(
+                value.sql, separatedBy: separator, as: form, call, distinctBy: name == "string_agg" ? nil : original)
+            return Expression(sql, type)
         default:
             guard let elements = try self.elements(name, nodes) else { return nil }
             let fields = elements.columns(self.hoist(elements.source))
@@ -455,7 +462,7 @@ extension Translator {
                 <= \(arguments[1].sql) ELSE \(arguments[0].sql) >= \(arguments[1].sql) END UNION ALL SELECT v + \(step) \
                 FROM g WHERE CASE WHEN \(step) > 0 THEN v + \(step) <= \(arguments[1].sql) ELSE v + \(step) >= \
                 \(arguments[1].sql) END) SELECT v AS generate_series FROM g)
-                """, arguments[0].type ?? .int4)
+                """, arguments.contains { $0.type?.kind == .int8 } ? .int8 : arguments[0].type ?? .int4)
         default: throw LanguageError.unsupported("\(name) as a relation")
         }
     }

@@ -83,20 +83,22 @@ extension Translator {
         let queries = try sets.map {
             try self.simple(part, isRecursive, GroupingSet(keys: $0, others: sets.flatMap { $0 }))
         }
-        let word = statement.n_distinct_clause > 0 ? " UNION " : " UNION ALL "
+
         var columns = queries[0].columns
         for query in queries.dropFirst() {
             guard let others = query.columns, columns?.count == others.count else { continue }
             for index in others.indices { columns![index].type = Self.common(columns![index].type, others[index].type) }
         }
         let parts = queries.map { query in
-            let query = columns.map { Self.aligned(query, to: $0) } ?? query
+            let query = columns.map { self.aligned(query, to: $0) } ?? query
             return query.isPlain ? query.sql : "SELECT * FROM (\(query.sql))"
         }
-        self.scopes.append([Relation(name: "", columns: columns)])
-        defer { self.scopes.removeLast() }
-        let order = try self.order(list(statement.sort_clause, statement.n_sort_clause), leading: " ")
-        return Query(sql: parts.joined(separator: word) + order, columns: columns)
+        let order = list(statement.sort_clause, statement.n_sort_clause)
+        let isDistinct = statement.n_distinct_clause > 0
+        if isDistinct, let columns, Self.haveSeveralForms(columns) {
+            return try self.union(parts.joined(separator: " UNION ALL "), columns, sortedBy: order)
+        }
+        return try self.sorted(parts.joined(separator: isDistinct ? " UNION " : " UNION ALL "), columns, by: order)
     }
 
     private static var tooManySets: LanguageError {

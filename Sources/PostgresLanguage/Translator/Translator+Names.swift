@@ -22,7 +22,7 @@ package enum QualifiedName {
     /// SQL of a definition as PostgreSQL has it: `"app.account"` as `"app"."account"`, and without the orders that its types have
     /// themselves.
     package static func spread(_ sql: String) -> String {
-        SQLPiece.all(in: sql).map { piece in
+        SQLPiece.all(in: StoredCheck.removed(from: sql)).map { piece in
             if piece.kind == .code {
                 return piece.text.replacingExactly(" COLLATE \(DecimalOrder.name)", with: "")
                     .replacingExactly(" COLLATE NOCASE", with: "")

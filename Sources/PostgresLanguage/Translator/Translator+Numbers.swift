@@ -81,7 +81,7 @@ extension Translator {
         if value.type?.isReal ?? false, Double(value.sql) == nil {
             return Expression("pg_real_times2(\(value.sql), -1)", value.type)
         }
-        return Expression("(- \(value.sql))", value.type)
+        return self.checked([value], as: value.type) { "(- \($0[0]))" }
     }
 
     /// What an aggregate takes: with DISTINCT 1.0 and 1.00 are one.

@@ -20,15 +20,16 @@ extension Translator {
             return Expression("(\(sides.joined(separator: " \(word) ")))", .bool)
         case PG_QUERY__A__EXPR__KIND__AEXPR_NULLIF:
             let (left, right) = try self.pair(expression.lexpr, expression.rexpr)
-            if left.type?.isLong ?? false || right.type?.isLong ?? false {
-                let isSame = self.comparable([left, right]).joined(separator: " = ")
-                return Expression("(CASE WHEN \(isSame) THEN NULL ELSE \(left.sql) END)", left.type)
+            let sides = self.comparable([left, right])
+            // A collation of `citext` has to stay out of the result.
+            guard sides[0] == left.sql, !(right.type?.isCaseless ?? false) else {
+                return Expression("(CASE WHEN \(sides[0]) = \(sides[1]) THEN NULL ELSE \(left.sql) END)", left.type)
             }
-            return Expression("nullif(\(left.sql), \(right.sql))", left.type)
+            return Expression("nullif(\(left.sql), \(sides[1]))", left.type)
         case PG_QUERY__A__EXPR__KIND__AEXPR_IN:
             let items = expression.rexpr.list
             let nodes = list(items.items, items.n_items)
-            let values = try self.candidates([expression.lexpr] + nodes)
+            let values = try self.candidates([expression.lexpr] + nodes, isList: true)
             return Expression(
                 "(\(values[0]) \(name == "=" ? "IN" : "NOT IN") (\(values.dropFirst().joined(separator: ", "))))", .bool
             )
@@ -37,11 +38,7 @@ extension Translator {
         case PG_QUERY__A__EXPR__KIND__AEXPR_BETWEEN, PG_QUERY__A__EXPR__KIND__AEXPR_NOT_BETWEEN,
             PG_QUERY__A__EXPR__KIND__AEXPR_BETWEEN_SYM, PG_QUERY__A__EXPR__KIND__AEXPR_NOT_BETWEEN_SYM:
             let bounds = expression.rexpr.list
-            let subject = try self.expression(expression.lexpr)
-            let values = self.comparable(
-                try [subject]
-                    + list(bounds.items, bounds.n_items).map { try self.expression($0, expecting: subject.type) },
-                isSorting: true)
+            let values = try self.candidates([expression.lexpr] + list(bounds.items, bounds.n_items), isSorting: true)
             let ends = Array(values.dropFirst())
             let isPlain =
                 expression.kind == PG_QUERY__A__EXPR__KIND__AEXPR_BETWEEN
@@ -58,21 +55,40 @@ extension Translator {
     }
 
     /// Of a comparison, in forms that SQLite compares. Rows are compared field by field: `(at, id) > ($1, $2)`.
-    private func sides(_ left: Node, _ right: Node, isSorting: Bool = false) throws -> [String] {
+    func sides(_ left: Node, _ right: Node, isSorting: Bool = false) throws -> [String] {
         if let rows = try self.rows([left, right], { try self.sides($0[0], $0[1], isSorting: isSorting) }) {
             return rows
+        }
+        if left.kind == PG_QUERY__NODE__NODE_ROW_EXPR, right.kind == PG_QUERY__NODE__NODE_SUB_LINK,
+            right.pointee.sub_link.pointee.sub_link_type == PG_QUERY__SUB_LINK_TYPE__EXPR_SUBLINK
+        {
+            self.subqueries += 1
+            let query = try self.select(right.pointee.sub_link.pointee.subselect.asSelect)
+            let sides = try self.comparison(
+                of: left, with: Self.atMostOneRow(query), query.columns, isSorting: isSorting)
+            return [sides.subject, "(\(sides.query))"]
         }
         let (one, other) = try self.pair(left, right)
         return self.comparable([one, other], isSorting: isSorting)
     }
 
-    /// The same of what is looked for by IN, and then of all that it may be.
-    private func candidates(_ nodes: [Node]) throws -> [String] {
-        if let rows = try self.rows(nodes, self.candidates) { return rows }
-        let hint = try nodes[0].isParameter ? self.alike(Array(nodes.dropFirst())).type : nil
+    /// The same for the subject of IN or BETWEEN, followed by all that it is compared with.
+    /// - Parameter isList: of IN. PostgreSQL first brings the constants of its list to a common type with the subject.
+    private func candidates(_ nodes: [Node], isSorting: Bool = false, isList: Bool = false) throws -> [String] {
+        if let rows = try self.rows(nodes, { try self.candidates($0, isSorting: isSorting) }) { return rows }
+        let isUntyped = nodes[0].isParameter || nodes[0].constantText != nil
+        let hint = try isUntyped ? self.alike(Array(nodes.dropFirst())).type : nil
         let subject = try self.expression(nodes[0], expecting: hint)
-        return self.comparable(
-            try [subject] + nodes.dropFirst().map { try self.expression($0, expecting: subject.type) })
+        let constants = nodes.dropFirst().filter { $0.kind != PG_QUERY__NODE__NODE_COLUMN_REF }
+        let isRounded =
+            try isList && subject.type == PostgresType(.float4) && constants.count > 1
+            && constants.allSatisfy { try self.expression($0).type?.kind != .float8 }
+        let items = try nodes.dropFirst().map { node -> Expression in
+            let item = try self.expression(node, expecting: subject.type)
+            return isRounded && node.kind != PG_QUERY__NODE__NODE_COLUMN_REF
+                ? self.cast(item, to: PostgresType(.float4)) : item
+        }
+        return self.comparable([subject] + items, isSorting: isSorting)
     }
 
     /// Nil unless all are rows of one length.
@@ -112,7 +128,7 @@ extension Translator {
         case "+": return value
         case "~": return Expression("(~\(value.sql))", value.type)
         case "@" where value.type?.isLong ?? false: return self.number("pg_decimal_of('abs', \(value.sql), 0)")
-        case "@": return Expression("abs(\(value.sql))", value.type)
+        case "@": return self.checked([value], as: value.type) { "abs(\($0[0]))" }
         case "|/": return self.real("sqrt", self.cast(value, to: .float8), nil, as: .float8)
         case "||/": return self.real("cbrt", self.cast(value, to: .float8), nil, as: .float8)
         default: throw LanguageError.unsupported("operator \(name)")
@@ -151,10 +167,11 @@ extension Translator {
                 left.type)
         case "&", "|":
             let (left, right) = try self.pair(leftNode, rightNode)
-            return Expression("(\(left.sql) \(name) \(right.sql))", left.type)
+            return Expression("(\(left.sql) \(name) \(right.sql))", Self.common(left.type, right.type))
         case "#":
             let (left, right) = try self.pair(leftNode, rightNode)
-            return Expression("((\(left.sql) | \(right.sql)) - (\(left.sql) & \(right.sql)))", left.type)
+            return Expression(
+                "((\(left.sql) | \(right.sql)) - (\(left.sql) & \(right.sql)))", Self.common(left.type, right.type))
         case "||":
             let left = try self.expression(leftNode)
             let right = try self.expression(rightNode)
@@ -197,12 +214,13 @@ extension Translator {
             let left = try self.expression(leftNode)
             let right = try self.expression(rightNode, expecting: left.type)
             let (whole, part) = name == "@>" ? (left, right) : (right, left)
-            let isArray = left.type?.isArray ?? right.type?.isArray ?? false
-            return Expression("\(isArray ? "pg_array_contains" : "pg_contains")(\(whole.sql), \(part.sql))", .bool)
+            let type = left.type ?? right.type
+            guard type?.isArray ?? false else { return Expression("pg_contains(\(whole.sql), \(part.sql))", .bool) }
+            return Expression(Self.arraySearch("pg_array_contains", [whole.sql, part.sql], in: type), .bool)
         case "&&" where try self.expression(leftNode).type?.isArray ?? false:
             let left = try self.expression(leftNode)
-            return Expression(
-                "pg_overlaps(\(left.sql), \(try self.expression(rightNode, expecting: left.type).sql))", .bool)
+            let right = try self.expression(rightNode, expecting: left.type)
+            return Expression(Self.arraySearch("pg_overlaps", [left.sql, right.sql], in: left.type), .bool)
         case "?":
             let left = try self.expression(leftNode, expecting: PostgresType(.jsonb))
             return Expression(
@@ -256,7 +274,8 @@ extension Translator {
         let type: PostgresType? =
             if let one = left.type, let other = right.type, one.isNumber, other.isNumber {
                 if one.isInteger && other.isInteger {
-                    one.kind == .int8 || other.kind == .int8 ? .int8 : .int4
+                    one.kind == .int8 || other.kind == .int8
+                        ? .int8 : one.kind == .int2 && other.kind == .int2 ? one : .int4
                 } else {
                     one.kind == .numeric && !other.isReal || other.kind == .numeric && !one.isReal
                         ? .numeric : one.kind == .float4 && other.kind == .float4 ? one : .float8
@@ -269,16 +288,28 @@ extension Translator {
         switch name {
         case "/", "%":
             // SQLite's answer to a division by zero is NULL.
-            let divisor = Int(right.sql) ?? 0 != 0 ? right.sql : "pg_divisor(\(right.sql))"
-            return Expression("(\(left.sql) \(name) \(divisor))", type)
-        default: return Expression("(\(left.sql) \(name) \(right.sql))", type)
+            let constant = Int(right.sql) ?? 0
+            func quotient(_ parts: [String]) -> String {
+                "(\(parts[0]) \(name) \(constant != 0 ? parts[1] : "pg_divisor(\(parts[1]))"))"
+            }
+            // Only the least integer divided by -1 overflows.
+            guard name == "/", Int(right.sql) ?? -1 == -1 else {
+                return Expression(quotient([left.sql, right.sql]), type)
+            }
+            return self.checked([left, right], as: type, quotient)
+        default: return self.checked([left, right], as: type) { "(\($0[0]) \(name) \($0[1]))" }
         }
     }
 
     /// `x = ANY (array)` and its like.
     private func arrayComparison(_ name: String, _ leftNode: Node, _ rightNode: Node, isAny: Bool) throws -> Expression
     {
-        let subject = try self.expression(leftNode)
+        var subject = try self.expression(leftNode)
+        if subject.type == nil, leftNode.isParameter || leftNode.constantText != nil,
+            let array = try self.expression(rightNode).type, array.isArray, !array.isTextual
+        {
+            subject = try self.expression(leftNode, expecting: Self.element(of: array))
+        }
         var type = subject.type ?? .text
         type = PostgresType(type.kind, isArray: true)
         if rightNode.kind == PG_QUERY__NODE__NODE_A_ARRAY_EXPR, name == (isAny ? "=" : "<>") {
@@ -291,7 +322,12 @@ extension Translator {
             return Expression("(\(values[0]) \(isAny ? "IN" : "NOT IN") (\(list)))", .bool)
         }
         var array = try self.expression(rightNode, expecting: type)
-        if type.kind == .timestamptz { array = self.cast(array, to: type) }
+        if let own = array.type, Self.areWidenedArrays(own, type) {
+            // The elements keep their type: as the subject's they would be rounded.
+            type = PostgresType(own.kind, isArray: true)
+        } else if type.kind == .timestamptz {
+            array = self.cast(array, to: type)
+        }
         let items = "pg_elements(\(array.sql), '\(type.kind.rawValue)')"
         // JSON has no bytes.
         let item = Expression(type.kind == .bytea ? "pg_cast(value, 'bytea')" : "value", PostgresType(type.kind))

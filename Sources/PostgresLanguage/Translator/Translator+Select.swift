@@ -11,6 +11,8 @@ struct Query {
     var isSingle = false
     /// LIMIT may be appended to it.
     var takesLimit = true
+    /// Of a UNION that groups its rows: the UNION ALL within. A longer chain groups only once, as SQLite's parser takes few levels.
+    var withDuplicates: String?
 }
 
 extension Translator {
@@ -59,59 +61,6 @@ extension Translator {
             try self.spend(bytes: isPart ? 0 : query.sql.utf8.count)
             return query
         }
-    }
-
-    private func combination(_ statement: PgQuery__SelectStmt, _ isRecursive: Bool) throws -> Query {
-        self.isRecursive = isRecursive
-        var left = try self.select(statement.larg.pointee, isPart: true)
-        self.isRecursive = isRecursive
-        var right = try self.select(statement.rarg.pointee, isPart: true)
-        let word =
-            switch statement.op {
-            case PG_QUERY__SET_OPERATION__SETOP_INTERSECT: "INTERSECT"
-            case PG_QUERY__SET_OPERATION__SETOP_EXCEPT: "EXCEPT"
-            default: statement.all != 0 ? "UNION ALL" : "UNION"
-            }
-        guard statement.all == 0 || word.hasPrefix("UNION") else { throw LanguageError.unsupported("\(word) ALL") }
-        var columns = left.columns
-        for index in columns?.indices ?? 0..<0 { columns![index].key = nil }
-        if let others = right.columns, columns?.count == others.count {
-            for index in others.indices { columns![index].type = Self.common(columns![index].type, others[index].type) }
-            left = Self.aligned(left, to: columns!)
-            right = Self.aligned(right, to: columns!)
-        }
-        // SQLite knows no brackets around a part, and goes from left to right.
-        let isSimple =
-            statement.rarg.pointee.op == PG_QUERY__SET_OPERATION__SETOP_NONE
-            || statement.rarg.pointee.op == PG_QUERY__SET_OPERATION__SET_OPERATION_UNDEFINED
-        let first = left.isPlain ? left.sql : "SELECT * FROM (\(left.sql))"
-        let second = right.isPlain && right.takesLimit && isSimple ? right.sql : "SELECT * FROM (\(right.sql))"
-        self.scopes.append([Relation(name: "", columns: columns)])
-        defer { self.scopes.removeLast() }
-        return Query(
-            sql:
-                "\(first) \(word) \(second)\(try self.order(list(statement.sort_clause, statement.n_sort_clause), leading: " "))",
-            columns: columns)
-    }
-
-    /// A query whose numbers have the form that the columns have which they are for.
-    static func aligned(_ query: Query, to columns: [OutputColumn]) -> Query {
-        let names = columns.indices.map { "c\($0)" }
-        let values = columns.indices.map { index in
-            let value = Expression(names[index], query.columns![index].type)
-            guard let from = value.type, let type = columns[index].type, from.isLong != type.isLong, from.isNumber,
-                type.isNumber
-            else {
-                return value.sql
-            }
-            return type.isLong ? self.ordered(value) : "pg_cast(\(value.sql), 'float8')"
-        }
-        guard values != names else { return query }
-        let list = zip(values, query.columns!).map { "\($0) AS \(quoted($1.name))" }.joined(separator: ", ")
-        var result = query
-        result.sql = "WITH q(\(names.joined(separator: ", "))) AS (\(query.sql)) SELECT \(list) FROM q"
-        result.isPlain = false
-        return result
     }
 
     /// - Parameter set: one of GROUPING SETS.
@@ -205,6 +154,9 @@ extension Translator {
             column.key = nil
             return column
         }
+        if statement.n_distinct_clause > 0, !isRecursive, let columns, Self.haveSeveralForms(columns) {
+            return try self.distinct(sql, columns)
+        }
         let isOneGroup = self.grouping.isGathered && groups.isEmpty && self.hoisted.isEmpty
         return Query(sql: sql, columns: columns, isSingle: from.isEmpty || isOneGroup)
     }
@@ -262,21 +214,28 @@ extension Translator {
 
     private func values(_ statement: PgQuery__SelectStmt, _ isRecursive: Bool) throws -> Query {
         var types: [PostgresType?] = []
-        let values = try list(statement.values_lists, statement.n_values_lists).map { row in
+        let values = try list(statement.values_lists, statement.n_values_lists).map {
+            row -> [(node: Node, value: Expression)] in
             let items = row.list
-            return try list(items.items, items.n_items).enumerated().map { index, node in
+            return try list(items.items, items.n_items).enumerated().map {
+                index, node -> (node: Node, value: Expression) in
                 let value = try self.expression(node, expecting: index < types.count ? types[index] : nil)
                 if index >= types.count {
                     types.append(value.type)
                 } else {
                     types[index] = Self.common(types[index], value.type)
                 }
-                return value
+                return (node, value)
             }
         }
         if isRecursive { types = types.map { $0?.isShort ?? false ? .numeric : $0 } }
-        let rows = values.map { row in
-            let items = row.enumerated().map { types[$0]?.isLong ?? false ? Self.ordered($1) : $1.sql }
+        let rows = try values.map { row -> String in
+            let items = try row.enumerated().map { index, item -> String in
+                // A constant of an early row has the type that a later row tells.
+                let isOpen = item.value.type == nil && item.node.constantText != nil
+                let value = try isOpen ? self.expression(item.node, expecting: types[index]) : item.value
+                return types[index]?.isLong ?? false ? Self.ordered(value) : self.converted(value, to: types[index])
+            }
             return "(\(items.joined(separator: ", ")))"
         }
         return Query(
@@ -309,8 +268,15 @@ extension Translator {
                     }
                     let all = place.map { relations[$0] }.map(Self.all) ?? self.shown(relations.indices)
                     if let all {
-                        parts += all.map { "\($0.sql) AS \(quoted($0.column.name))" }
-                        columns?.append(contentsOf: all.map(\.column))
+                        for (sql, shown) in all {
+                            let value = Expression(sql, shown.type)
+                            let key = Self.sorting(value)
+                            let isOrdered = value.type?.order != nil && !value.isColumn
+                            parts.append("\(isOrdered ? key : sql) AS \(quoted(shown.name))")
+                            var column = shown
+                            column.key = key == sql ? nil : key
+                            columns?.append(column)
+                        }
                     } else {
                         parts.append((table.map { quoted($0) + "." } ?? "") + "*")
                         columns = nil
@@ -318,7 +284,7 @@ extension Translator {
                     continue
                 }
             }
-            var value = try self.expression(target.val)
+            var value = try self.expression(target.val, expecting: self.constantTypes[target.val])
             if isRecursive, value.type?.isShort ?? false { value = Expression(Self.exact(value), .numeric) }
             let given = text(target.name)
             let name = given.isEmpty ? Self.name(of: target.val) ?? "?column?" : given

@@ -136,12 +136,13 @@ extension Translator {
         if ifNotExists, self.has(name, isTemporary: isTemporary) {
             return Statement(skipping: "CREATE TABLE AS")
         }
+        self.storesQuery = isMaterialized
         var query = try self.select(query)
         guard var found = query.columns else {
             throw LanguageError.unsupported("CREATE TABLE AS with * of this relation")
         }
         for index in found.indices { found[index].type = found[index].type?.ofNewColumn }
-        query = Self.aligned(query, to: found)
+        query = self.aligned(query, to: found)
         let names = strings(into.col_names, into.n_col_names)
         guard names.count <= found.count else { throw LanguageError("42601", "too many column names were specified") }
         let columns = found.enumerated().map { index, column in
@@ -348,7 +349,7 @@ extension Translator {
         if let folded = try Self.folded(inner, as: type) {
             return "(\(type.isLong ? Self.exact(folded) : folded.sql))"
         }
-        let value = try self.expression(node, expecting: type)
+        let value = try self.withoutOverflowChecks { try self.expression(node, expecting: type) }
         let sql = Volatile.unmarked(try self.coerce(value, to: type).sql)
         switch sql {
         case "pg_now()": return "(\(Catalog.defaults["now()"]!))"
@@ -367,7 +368,10 @@ extension Translator {
         switch constraint.contype {
         case PG_QUERY__CONSTR_TYPE__CONSTR_NOTNULL: return "NOT NULL"
         case PG_QUERY__CONSTR_TYPE__CONSTR_CHECK:
-            return prefix + "CHECK (\(try self.expression(constraint.raw_expr, expecting: .bool).sql))"
+            let condition = try self.withoutOverflowChecks {
+                try self.expression(constraint.raw_expr, expecting: .bool)
+            }
+            return prefix + "CHECK (\(condition.sql))"
         case PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY:
             return prefix + "PRIMARY KEY " + names(constraint.keys, constraint.n_keys)
         case PG_QUERY__CONSTR_TYPE__CONSTR_FOREIGN:
@@ -413,6 +417,7 @@ extension Translator {
     }
 
     func createIndex(_ statement: PgQuery__IndexStmt) throws -> Statement {
+        self.checksOverflow = false
         let table = self.name(statement.relation.pointee)
         self.scopes.append([])
         defer { self.scopes.removeLast() }

@@ -34,8 +34,10 @@ extension Translator {
     func templateCall(_ name: String, _ all: [Node], _ call: PgQuery__FuncCall) throws -> Expression? {
         let nodes = name.hasPrefix("num_n") ? try self.spread(all, call) : all
         if let template = Self.templates[name], template.arguments == nodes.count {
-            let arguments = try nodes.enumerated().map { index, node in
-                try self.expression(node, expecting: index == 0 && Self.ofBytes.contains(name) ? Self.bytes : nil)
+            let arguments = try nodes.enumerated().map { index, node -> Expression in
+                let value = try self.expression(
+                    node, expecting: index == 0 && Self.ofBytes.contains(name) ? Self.bytes : nil)
+                return name == "octet_length" ? self.shown(value) : value
             }
             return Expression(Self.filled(template.sql, arguments), template.type ?? arguments.first?.type)
         }

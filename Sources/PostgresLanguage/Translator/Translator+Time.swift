@@ -27,44 +27,6 @@ extension Translator {
         return "\(name)\(isLocal ? "_local" : "")(\((arguments + [moment.sql]).joined(separator: ", ")))"
     }
 
-    // MARK: Comparisons
-
-    /// Values that are compared with each other, in forms that SQLite compares as PostgreSQL does: lengths of time by how long
-    /// they are, and a date beside a moment as its midnight.
-    /// - Parameter isSorting: whether it matters which is the greater one.
-    func comparable(_ values: [Expression], isSorting: Bool = false) -> [String] {
-        let types = values.compactMap(\.type)
-        let special = types.first {
-            $0 == Self.interval || $0 == PostgresType(.timetz) || $0 == PostgresType(.jsonb)
-                || isSorting && ($0.isArray || $0.enumeration != nil)
-        }
-        if let special { return values.map { $0.sql == "NULL" ? $0.sql : Self.sorting($0.sql, special) } }
-        if types.contains(where: \.isCaseless), types.allSatisfy(\.isText) {
-            return values.map { "\($0.sql) COLLATE NOCASE" }
-        }
-        if let numbers = self.comparableNumbers(values, isSorting: isSorting) { return numbers }
-        let moments = types.filter(\.isMoment)
-        guard let common = [PostgresType.timestamptz, PostgresType(.timestamp)].first(where: moments.contains) else {
-            return values.map(\.sql)
-        }
-        return values.map { $0.type?.isMoment ?? false ? self.cast($0, to: common).sql : $0.sql }
-    }
-
-    /// What sorts a value.
-    static func sorting(_ value: Expression) -> String { self.sorting(value.sql, value.type) }
-
-    private static func sorting(_ sql: String, _ type: PostgresType?) -> String {
-        guard let type else { return sql }
-        if let enumeration = type.enumeration { return enumeration.call("pg_label_place", sql) }
-        if type.isArray { return "pg_array_key(\(sql), '\(type.kind.rawValue)')" }
-        return switch type.kind {
-        case .interval: "pg_span(\(sql))"
-        case .jsonb: "pg_json_key(\(sql))"
-        case .timetz: "pg_zoned_time(\(sql))"
-        default: type.order.map { "\(sql) COLLATE \($0)" } ?? sql
-        }
-    }
-
     // MARK: Operators
 
     /// Nil: neither side is a date, a time or a length of time.
@@ -224,13 +186,14 @@ extension Translator {
             let moment = try value(0)
             return Expression("(\(moment.sql) GLOB '*[0-9]*')", .bool)
         case "overlaps" where nodes.count == 4:
-            func period(_ index: Int) throws -> (String, String) {
+            func period(_ index: Int) throws -> [Expression] {
                 let start = try value(index, .timestamptz)
-                var end = try value(index + 1, start.type)
-                if end.type == Self.interval { end = try self.timeOperation("+", start, end)! }
-                return ("min(\(start.sql), \(end.sql))", "max(\(start.sql), \(end.sql))")
+                let end = try value(index + 1, start.type)
+                return [start, end.type == Self.interval ? try self.timeOperation("+", start, end)! : end]
             }
-            let (one, other) = (try period(0), try period(2))
+            let ends = self.comparable(try period(0) + period(2), isSorting: true)
+            let one = ("min(\(ends[0]), \(ends[1]))", "max(\(ends[0]), \(ends[1]))")
+            let other = ("min(\(ends[2]), \(ends[3]))", "max(\(ends[2]), \(ends[3]))")
             return Expression(
                 "(\(one.0) = \(other.0) OR (\(one.0) < \(other.1) AND \(other.0) < \(one.1)))", .bool)
         default: return nil

@@ -233,8 +233,22 @@ extension Translator {
         }
     }
 
+    /// An array for a column of `varchar(n)[]` or `char(n)[]`, which refuses longer elements.
+    func fitted(_ value: Expression, to type: PostgresType) throws -> Expression {
+        guard type.isArray, type.isTextual, let length = type.length, value.sql != "NULL" else { return value }
+        if let text = content(ofLiteral: value.sql) {
+            return Expression(literal(try ArrayText.fitted(text, to: type, cuts: false)), type)
+        }
+        // Older nodes lack the function.
+        guard !self.definesSchema else { return value }
+        return Expression("pg_fitted(\(value.sql), '\(type.kind.rawValue)(\(length))[]')", type)
+    }
+
     /// A value for a column: what has another form than the column's is brought into it.
     func coerce(_ value: Expression, to type: PostgresType) throws -> Expression {
+        if type.isArray, type.isTextual, type.length != nil {
+            return try self.fitted(self.coerce(value, to: PostgresType(type.kind, isArray: true)), to: type)
+        }
         guard let from = value.type, value.sql != "NULL" else { return value }
         if type.enumeration != nil { return self.cast(value, to: type) }
         if type.isNumber, type.kind == .numeric {

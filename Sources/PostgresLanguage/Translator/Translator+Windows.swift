@@ -72,7 +72,7 @@ extension Translator {
             if options & preceding != 0 { return "UNBOUNDED PRECEDING" }
             if options & following != 0 { return "UNBOUNDED FOLLOWING" }
             guard options & current == 0, let offset else { return "CURRENT ROW" }
-            let value = try self.expression(offset).sql
+            let value = try self.withoutOverflowChecks { try self.expression(offset).sql }
             // The addend makes up for a product that falls just short of a whole number.
             let shifted = scale > 0 ? "CAST(\(value) * 1e\(scale) + 1e-6 AS INTEGER)" : value
             return "\(shifted) \(options & offsetPreceding != 0 ? "PRECEDING" : "FOLLOWING")"

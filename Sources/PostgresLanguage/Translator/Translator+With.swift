@@ -107,7 +107,9 @@ extension Translator {
         if isRecursive {
             self.commonTables[name] = .some(names.isEmpty ? nil : names.map { OutputColumn(name: $0) })
             // Where it refers to itself, its types are those of the part that it begins with.
-            if let first = statement.larg, statement.op == PG_QUERY__SET_OPERATION__SETOP_UNION {
+            if let first = statement.larg, statement.op == PG_QUERY__SET_OPERATION__SETOP_UNION,
+                Self.uses(in: table.ctequery)[name] != nil
+            {
                 self.isRecursive = true
                 self.commonTables[name] = .some(Self.renamed(try self.select(first.pointee).columns, by: table))
                 self.isRecursive = true

@@ -149,6 +149,13 @@ final class Translator {
     let zone: Zone
     /// What is kept in the schema means the same to every session: there, moments are in UTC.
     var definesSchema = false
+    /// The query is kept as that of a materialized view.
+    var storesQuery = false
+    var checksOverflow = true
+    /// A table that SQLite defined is in use. Its `INTEGER` columns may hold 64 bits.
+    var readsWideIntegers = false
+    /// The types of constants and parameters in the select lists of a UNION or its like.
+    var constantTypes: [Node: PostgresType] = [:]
     var parameters: [Int: PostgresType] = [:]
     /// Relations that names may mean, the innermost query's last.
     var scopes: [[Relation]] = []
@@ -224,7 +231,7 @@ final class Translator {
         /// In PostgreSQL's catalog.
         var catalogName: String?
         /// SQL of the columns that a join has once for both its sides: those of USING.
-        var shared: [String: String] = [:]
+        var shared: [String: Expression] = [:]
 
         func sql(of column: Int) -> String {
             self.expressions.isEmpty
@@ -275,6 +282,9 @@ struct Expression {
     var sql: String
     /// Nil: not known, as of a text constant or NULL.
     var type: PostgresType?
+
+    /// If `sql` is an overflow check: what it checks, and how many checks are nested there, with this one.
+    var check: (calculation: String, depth: Int)?
 
     /// It is a column's name, and nothing is computed.
     var isColumn: Bool { self.sql.utf8.last == UInt8(ascii: "\"") }

@@ -79,6 +79,21 @@ package enum ArrayText {
         }
     }
 
+    /// With no element longer than `varchar(n)[]` or `char(n)[]` allows.
+    /// - Parameter cuts: as a cast does. Otherwise only spaces are cut off, and anything else is an error.
+    package static func fitted(_ text: String, to type: PostgresType, cuts: Bool) throws(LanguageError) -> String {
+        let element = PostgresType(type.kind, length: type.length)
+        var items = try self.decode(text)
+        for index in items.indices {
+            guard let item = items[index] else { continue }
+            guard cuts || item.unicodeScalars.dropFirst(type.length ?? .max).allSatisfy({ $0 == " " }) else {
+                throw LanguageError("22001", "value too long for type \(element.description)")
+            }
+            items[index] = try Constant.text(item).cast(to: element).text(as: .text)
+        }
+        return self.encode(items)
+    }
+
     /// With each element in the form that its type has.
     static func normalized(_ text: String, of element: PostgresType, in zone: Zone) throws(LanguageError) -> String {
         var items: [String?] = []

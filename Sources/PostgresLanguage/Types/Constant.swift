@@ -126,6 +126,7 @@ package enum Constant: Equatable, Sendable {
             guard type.kind == .varchar || type.kind == .bpchar, let length = type.length else {
                 return try Constant(text, as: type, in: zone)
             }
+            if type.isArray { return .text(try ArrayText.fitted(text, to: type, cuts: true)) }
             let part = String(scalars: text.unicodeScalars.prefix(length))
             return .text(type.kind == .bpchar ? Self.unpadded(part) : part)
         case .blob: return self
