@@ -45,11 +45,13 @@ private func listeningPorts() throws -> [Int] {
             let host = "127." + (0..<3).map { _ in "\(Int.random(in: 2...250))" }.joined(separator: ".")
             let seed = ClusterSeed(nodes: [(NodeID(1), host, 9101)]) { .random(in: 1 ... .max) }
             try seed.text.write(toFile: directory + "/seed", atomically: false, encoding: .utf8)
+            // Listeners of tests that run beside this one in the parent process.
+            let inherited = try listeningPorts()
             let node = try await KintsugiNode(number: 1, directory: directory + "/data", seedFile: directory + "/seed")
             {
                 EmptyMachine()
             }
-            #expect(try listeningPorts() == [9101])
+            #expect(try Set(listeningPorts()).subtracting(inherited) == [9101])
             try await node.stop()
         }
     }
