@@ -43,18 +43,17 @@ package final class DataDirectory: Sendable {
                 "The data directory \(path) is not writable (\(String(cString: strerror(errno)))): give this user the right to write there, or choose another with --dir."
             )
         }
+        self.lock = DirectoryLock(file: fd, directory: path)
         var tries = 0
-        while kintsugi_try_lock(fd) != 0 {
+        while !self.lock.take() {
             tries += 1
             guard tries < lockTries else {
-                close(fd)
                 throw DirectoryRefused(
                     "The data directory \(path) is in use by another process: stop that node first, or choose another with --dir."
                 )
             }
             usleep(50_000)
         }
-        self.lock = DirectoryLock(descriptor: fd)
         do {
             try Self.checkRights(path: path)
             (self.identity, self.seed, self.setAside) = try Self.begin(
@@ -208,7 +207,7 @@ package final class DataDirectory: Sendable {
 
     /// Of the machine, not of the disk's content: a new file system has `lost+found`, and the node's settings stay.
     static func isBystander(_ name: String) -> Bool {
-        ["lost+found", "serve.settings", "LOCK", SpareRoom.name].contains(name)
+        ["lost+found", "LOCK", SpareRoom.name].contains(name) || name.hasPrefix("serve.settings")
             || Self.nodeFiles.contains { name.hasPrefix($0) }
     }
 
@@ -293,8 +292,8 @@ package final class DataDirectory: Sendable {
         guard fd >= 0 || errno == ENOENT else {
             throw DirectoryRefused("\(path)/LOCK cannot be opened: \(String(cString: strerror(errno))).")
         }
-        if fd >= 0, kintsugi_try_lock(fd) != 0 {
-            close(fd)
+        if Files.isLocked(path) || fd >= 0 && kintsugi_try_lock(fd) != 0 {
+            if fd >= 0 { close(fd) }
             throw DirectoryRefused("The data directory \(path) is in use by another process: stop that node first.")
         }
         var found: NodeIdentity?
@@ -332,12 +331,4 @@ package final class DataDirectory: Sendable {
     package var journalPath: String { self.path + "/journal" }
     package var snapshotsPath: String { self.path + "/snapshots" }
     package var chunksPath: String { self.path + "/chunks" }
-}
-
-/// Lets go with its last holder.
-final class DirectoryLock: Sendable {
-    private let descriptor: Int32
-    init(descriptor: Int32) { self.descriptor = descriptor }
-    deinit { close(self.descriptor) }
-    func release() { flock(self.descriptor, LOCK_UN) }
 }

@@ -140,7 +140,7 @@ final class SegmentFiles: @unchecked Sendable {
     func make(_ path: String, bytes: Int? = nil, isPaced: Bool = false) throws(FileError) -> Int32 {
         let size = bytes ?? self.segmentBytes
         let temporary = path + ".new"
-        let fd = try Files.open(temporary, O_RDWR | O_CREAT | O_TRUNC)
+        let fd = try Files.create(temporary)
         do throws(FileError) {
             // A disk without room for all of it says so before any of it is written.
             let code = posix_fallocate(fd, 0, off_t(size))

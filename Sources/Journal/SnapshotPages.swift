@@ -20,7 +20,7 @@ struct SnapshotDirectory: PageDirectory {
 
     func replace(_ name: String, with bytes: [UInt8]) throws {
         let part = self.path + "/" + name + ".part"
-        let fd = try Files.open(part, O_WRONLY | O_CREAT | O_TRUNC)
+        let fd = try Files.create(part)
         defer {
             Glibc.close(fd)
             unlink(part)
@@ -46,7 +46,7 @@ private final class HeapFile: SlotFile {
 
     init(_ path: String, close: @escaping @Sendable (Int32) -> Void) throws {
         (self.path, self.close) = (path, close)
-        self.fd = try Files.open(path, O_RDWR | O_CREAT)
+        self.fd = try Files.create(path, truncates: false)
     }
 
     deinit { self.close(self.fd) }

@@ -37,8 +37,8 @@ extension SnapshotStore {
     func writeTail(_ name: String, _ bytes: [UInt8]) -> String? {
         let path = self.quarantine + "/" + name
         do {
-            try Files.makeDirectory(self.quarantine)
-            let fd = try Files.open(path + ".part", O_RDWR | O_CREAT | O_TRUNC)
+            try Files.makeDirectory(self.directory)
+            let fd = try Files.create(path + ".part")
             defer { Glibc.close(fd) }
             try Files.write(fd, bytes, at: 0, path: path)
             try Files.sync(fd, path: path)

@@ -33,7 +33,7 @@ extension SnapshotStore {
         // Beside a checkpoint or a transfer of the same index, which write to a `.part` of their own.
         let path = old + ".repair.part"
         do {
-            let fd = try Files.open(path, O_RDWR | O_CREAT | O_TRUNC)
+            let fd = try Files.create(path)
             repairing.append(
                 Repairing(
                     group: group, repair: SnapshotRepair(mark, usesOld: usesOld), path: path, fd: fd,

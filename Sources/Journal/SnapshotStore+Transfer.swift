@@ -57,7 +57,7 @@ extension SnapshotStore {
         do {
             if piece.offset == 0 {
                 end()
-                let fd = try Files.open(path, O_RDWR | O_CREAT | O_TRUNC)
+                let fd = try Files.create(path)
                 staging.append(
                     Staging(group: piece.group, index: index, path: path, fd: fd, end: SnapshotEnd(piece.mark)))
             }

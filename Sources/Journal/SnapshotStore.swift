@@ -299,7 +299,7 @@ package final class SnapshotStore: Sendable {
         let isReused = spare?.group == group && Glibc.rename(self.sparePath, path) == 0
         if isReused { spare = nil }
         do {
-            file.fd = try Files.open(path, O_RDWR | O_CREAT | (isReused ? 0 : O_TRUNC))
+            file.fd = try Files.create(path, truncates: !isReused)
             writing.append(file)
             try Files.write(file.fd, header, at: 0, path: path)
         } catch {

@@ -1,5 +1,7 @@
+import ByteText
 import Glibc
 import LocalCluster
+import Terminal
 
 /// What a node last served with, in its data directory. A later start without these flags would else come up under another
 /// address, without a password, or with another limit than the machine has room for.
@@ -14,10 +16,36 @@ enum KeptSettings {
 
     private static let files: [Setting] = [.passwordFile, .tlsCertificate, .tlsKey, .tlsClientAuthority]
 
-    static func read(_ directory: String) -> [Setting: String] {
+    private static func paths(in directory: String) -> [String] {
+        ["", ".copy"].map { LocalNode.settingsPath(in: directory) + $0 }
+    }
+
+    /// Empty if no copy is usable.
+    static func read(_ directory: String) -> [Setting: String] { (try? Self.load(directory)) ?? [:] }
+
+    /// From the first usable copy. A line that is not understood is never skipped: it may be the one that required a password.
+    static func load(_ directory: String) throws(CommandFailure) -> [Setting: String] {
+        var failure: CommandFailure?
+        for path in Self.paths(in: directory) {
+            do {
+                let found = try Self.parse(path)
+                guard !found.isEmpty else { continue }
+                if failure != nil { note("\(LocalNode.settingsPath(in: directory)) is damaged; using its copy.") }
+                return found
+            } catch { failure = failure ?? error }
+        }
+        if let failure { throw failure }
+        return [:]
+    }
+
+    private static func parse(_ path: String) throws(CommandFailure) -> [Setting: String] {
         var found: [Setting: String] = [:]
-        for (key, value) in LocalNode.settings(in: directory) {
-            if let setting = Setting(rawValue: key), !Self.never.contains(setting) { found[setting] = value }
+        for (number, line) in zip(1..., (LocalCluster.read(path) ?? "").lines) where !line.isEmpty {
+            // Release 5138d96 saved values of `replace-after` that are now too short. Those fall back to the default.
+            guard let (key, value) = line.cut(at: " "), let setting = Setting(rawValue: key),
+                value.isEmpty || setting == .replaceAfter || setting.complaint(about: value) == nil
+            else { throw .configuration("Line \(number) of \(path) is not a valid setting. Correct or delete it.") }
+            if !value.isEmpty, !Self.never.contains(setting) { found[setting] = value }
         }
         return found
     }
@@ -44,7 +72,7 @@ enum KeptSettings {
             let isFile = Self.files.contains(setting) && value != "none"
             return "\(setting.rawValue) \(isFile ? Self.anchored(value) : value)\n"
         }
-        _ = LocalCluster.write(LocalNode.settingsPath(in: directory), Array(lines.joined().utf8))
+        for path in Self.paths(in: directory) { _ = LocalCluster.write(path, Array(lines.joined().utf8)) }
     }
 
     /// From wherever the node is started next. Links stay as they are: where certificates are renewed, they lead to the newest

@@ -64,7 +64,11 @@ struct Settings {
     /// Of values that are taken, and may not be what was meant.
     var warnings: [String] {
         Setting.allCases.compactMap { setting in
-            guard case .duration = setting.form, let found = self.found[setting] else { return nil }
+            guard let found = self.found[setting] else { return nil }
+            if case .address = setting.form, found.value.utf8.starts(with: "*:".utf8) {
+                return "In \(setting.rawValue), * means loopback. To listen on all addresses, use 0.0.0.0."
+            }
+            guard case .duration = setting.form else { return nil }
             return Quantity.warning(aboutDuration: found.value, "\(setting.rawValue) from \(found.source)")
         }
     }

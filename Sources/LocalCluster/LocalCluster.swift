@@ -3,6 +3,7 @@ import CKintsugi
 import Client
 import FoundationEssentials
 import Glibc
+import Platform
 
 /// One node of a local cluster, as `cluster.json` has it.
 package struct LocalNode: Codable, Sendable, Equatable {
@@ -358,10 +359,7 @@ package struct LocalCluster: Codable, Sendable {
     /// Whether the node's process runs: it holds the lock of its directory. A pid would not tell: a killed orphan stays a
     /// zombie for a while.
     package static func isAlive(_ node: LocalNode) -> Bool {
-        let fd = open(node.dir + "/LOCK", O_RDWR | O_CLOEXEC)
-        guard fd >= 0 else { return false }
-        defer { close(fd) }
-        return kintsugi_try_lock(fd) != 0
+        Files.isLocked(node.dir + "/LOCK") || Files.isLocked(node.dir)
     }
 
     package func index(of id: Int) throws(LocalClusterError) -> Int {
@@ -460,6 +458,8 @@ package struct LocalCluster: Codable, Sendable {
         // What root changes stays its owner's.
         var owner = stat()
         if geteuid() == 0, stat(path, &owner) == 0 { fchown(fd, owner.st_uid, owner.st_gid) }
+        // Otherwise a power cut can leave an empty file under the final name.
+        fdatasync(fd)
         close(fd)
         if count == bytes.count { return rename(temporary, path) == 0 }
         unlink(temporary)

@@ -28,6 +28,25 @@ package enum Files {
         return fd
     }
 
+    /// Opens a file for reading and writing, and creates it if need be. Its directory is made again if that was deleted.
+    package static func create(_ path: String, truncates: Bool = true) throws(FileError) -> Int32 {
+        let flags = O_RDWR | O_CREAT | (truncates ? O_TRUNC : 0)
+        do { return try Self.open(path, flags) } catch {
+            guard error.code == ENOENT, let slash = path.utf8.lastIndex(of: UInt8(ascii: "/")) else { throw error }
+            let directory = String(decoding: path.utf8[..<slash], as: UTF8.self)
+            try Self.makeDirectory(directory)
+            try Self.syncDirectory(directory + "/..")
+            return try Self.open(path, flags)
+        }
+    }
+
+    /// Whether some process holds an exclusive `flock` on this file or directory.
+    package static func isLocked(_ path: String) -> Bool {
+        guard let fd = try? Self.open(path, O_RDONLY) else { return false }
+        defer { close(fd) }
+        return flock(fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK
+    }
+
     /// All of `bytes`, at `offset`.
     package static func write(_ fd: Int32, _ bytes: [UInt8], at offset: Int, path: String) throws(FileError) {
         try bytes.withUnsafeBufferPointer { bytes throws(FileError) in

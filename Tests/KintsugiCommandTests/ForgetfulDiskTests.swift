@@ -106,4 +106,28 @@ struct ForgetfulDiskTests {
         try cluster.kill(2)
         #expect(try Program.kintsugi("journal", "verify", "\(cluster.path)/2").code == 0)
     }
+
+    @Test("folders that are deleted under a running node are made again")
+    func foldersAreDeleted() throws {
+        let cluster = try TestCluster(environment: ["KINTSUGI_CHECKPOINT_SECONDS": "1"])
+        #expect(try Program.redisCLI(cluster.port(2), "set", "k", "precious") == "OK")
+        _ = try self.shell("mkdir gone; mv 2/journal 2/snapshots gone; rm -r gone", in: cluster)
+        try until("new files") {
+            _ = try Program.redisCLI(cluster.port(1), "incr", "n")
+            let names = try self.shell("ls 2/journal 2/snapshots || true", in: cluster)
+            return names.contains(".segment\n") && names.contains(".snapshot\n")
+        }
+        try cluster.kill(1)
+        try until("service") { try Program.redisCLI(cluster.port(2), "set", "after", "1") == "OK" }
+        #expect(try Program.redisCLI(cluster.port(2), "get", "k") == "precious")
+    }
+
+    @Test("deleting the lock file does not let a second process in")
+    func lockIsDeleted() throws {
+        let cluster = try TestCluster(nodes: 1)
+        _ = try self.shell("rm 1/LOCK", in: cluster)
+        let ports = ["redis", "peer", "postgres", "s3", "files"].flatMap { ["--\($0)-listen", "127.0.0.1:0"] }
+        let second = try Program.run(Program.kintsugi, ["serve", "--dir", cluster.path + "/1"] + ports, seconds: 20)
+        #expect(second.code == 73 && second.errors.contains("in use"), "\(second)")
+    }
 }

@@ -185,6 +185,13 @@ struct RefusalTests {
         #expect(try limit() == ["50", data + "/serve.settings"])
         try serve([])
         #expect(try limit() == ["50", data + "/serve.settings"], "kept again")
+        for damage in ["", "node 1\nmax-cliemts 50\n", "node 1\nmax-clients 5o\n"] {
+            try damage.write(toFile: data + "/serve.settings", atomically: true, encoding: .utf8)
+            #expect(try limit()?.first == "50", "from the copy")
+        }
+        try FileManager.default.removeItem(atPath: data + "/serve.settings.copy")
+        let refused = try Program.kintsugi("config", "show", "--dir", data)
+        #expect(refused.code == 78 && refused.errors.contains("Line 2"))
     }
 
     @Test("clients from elsewhere need a password")
