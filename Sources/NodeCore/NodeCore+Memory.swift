@@ -9,7 +9,9 @@ extension NodeCore {
     /// 1. Node 3 keeps the spaces `a` and `b`. Node 1 keeps `a` alone, and node 5 `b`.
     /// 2. Clients of 1 and 5 fill each to `max-memory`. Node 3 has to take both.
     func hasRoom(for bytes: Int, in entrance: Entrance) -> Bool {
-        guard (entrance.copy.map(self.usedMemory) ?? 0) + bytes <= self.configuration.maxMemory else { return false }
+        guard (entrance.copy.map({ self.memory.states(with: $0) }) ?? 0) + bytes <= self.configuration.maxMemory else {
+            return false
+        }
         guard self.hasPlacedSpaces else { return true }
         for at in self.peers.indices where self.peers[at].isFull && self.peers[at].isConnected {
             let placement = entrance.copy?.placement ?? self.guests[entrance.id]?.placement
@@ -18,29 +20,22 @@ extension NodeCore {
         return true
     }
 
-    /// Of all states: this one as it is now, the others as they were at the last tick.
-    private func usedMemory(with group: Group) -> Int {
-        self.countedMemory - group.countedMemory + group.machine.usedMemory
-    }
+    package var peakMemory: Int { self.memory.peak }
 
     /// What `max-memory` is compared with, the group's state being the one that changes.
-    package func usedMemory(with id: GroupID) -> Int { self.group(id).map(self.usedMemory) ?? self.countedMemory }
+    package func usedMemory(with id: GroupID) -> Int {
+        self.wake(id).map({ self.memory.states(with: $0) }) ?? self.memory.states
+    }
 
     func countMemory() {
-        (self.countedMemory, self.countedLogs, self.longestLog) = (0, 0, 0)
-        for group in self.groups {
-            if self.hasAdvanced(group) {
-                group.countedMemory = group.machine.usedMemory
-                if group.id != .system { group.countedLog = group.replica.logBytes }
-            }
-            self.countedMemory += group.countedMemory
-            self.countedLogs += group.countedLog
-            self.longestLog = max(self.longestLog, group.countedLog)
+        for group in self.groups where self.hasAdvanced(group) {
+            group.countedMemory = group.machine.usedMemory
+            if group.id != .system { group.countedLog = group.replica.logBytes }
         }
-        self.peakMemory = max(self.peakMemory, self.countedMemory)
-        let isFull = self.hasPlacedSpaces && self.countedMemory >= self.configuration.maxMemory
-        guard isFull != self.isFull else { return }
-        self.isFull = isFull
+        let wasFull = self.memory.isFull
+        self.memory.count(self.groups, limit: self.hasPlacedSpaces ? self.configuration.maxMemory : nil)
+        let isFull = self.memory.isFull
+        guard isFull != wasFull else { return }
         for peer in self.peers { self.send(.isFull(isFull), of: .system, to: peer.member.node) }
     }
 }

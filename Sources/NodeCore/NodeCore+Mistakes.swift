@@ -8,17 +8,17 @@ extension NodeCore {
 
     /// It hears all peers, and knows who leads the system group.
     package var trustsEverybody: Bool {
-        self.peers.allSatisfy { $0.isConnected && !$0.isUnreachable } && self.group(.system)?.replica.leader != nil
+        self.peers.allSatisfy { $0.isConnected && !$0.isUnreachable } && self.wake(.system)?.replica.leader != nil
     }
 
     /// It leads, and all members have its seal: the other strategy is asked for now.
     package func hasSealedForAll(_ id: GroupID) -> Bool {
-        self.group(id).map { $0.replica.isSealed && $0.replica.isHadByAll } ?? false
+        self.wake(id).map { $0.replica.isSealed && $0.replica.isHadByAll } ?? false
     }
 
     /// Where this node leads the system group it decides these, one after the other, for no reason.
     package func misdecide(_ changes: [GroupRecord.Change], of id: GroupID) {
-        guard let system = self.group(.system), system.isLeader, !self.hasUndecided(system),
+        guard let system = self.wake(.system), system.isLeader, !self.controller.hasUndecided(system),
             let version = self.record(of: id)?.version
         else { return }
         let changes = zip(changes, version...).map { GroupRecords.Change(id, madeOf: $1, $0) }
@@ -27,7 +27,7 @@ extension NodeCore {
 
     /// A primary that has asked whether it still leads takes it for answered.
     package func misconfirm(_ id: GroupID) {
-        guard let group = self.group(id) else { return }
+        guard let group = self.wake(id) else { return }
         let questions = self.confirmations.waiting + self.confirmations.rounds.flatMap(\.questions)
         for question in questions where question.group == id {
             group.replica.confirmed(question.number, now: self.now, into: &group.effects)
@@ -35,5 +35,5 @@ extension NodeCore {
     }
 
     /// A replica takes a sealed log for any other.
-    package func forgetSeal(_ id: GroupID) { self.group(id)?.replica.forgetSeal() }
+    package func forgetSeal(_ id: GroupID) { self.wake(id)?.replica.forgetSeal() }
 }

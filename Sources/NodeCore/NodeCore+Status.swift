@@ -52,7 +52,7 @@ extension NodeCore {
     }
 
     package var peerStatus: [PeerStatus] {
-        let group = self.group(.default)!
+        let group = self.wake(.default)!
         return self.peers.map { peer in
             PeerStatus(
                 node: peer.member.node, isUp: peer.isConnected && !peer.isSuspected, run: peer.run,
@@ -128,11 +128,11 @@ extension NodeCore {
     package func hasDropped(_ group: GroupID) -> Bool { self.catalog.spaces.hasDropped(group) }
 
     /// Who votes in the system group: all nodes of the cluster.
-    package var nodes: [MemberID] { self.group(.system)!.replica.membership.voters }
+    package var nodes: [MemberID] { self.wake(.system)!.replica.membership.voters }
 
     /// The newest voters of the system group that are known to be agreed, and a number that grows with each change of them.
     package var agreedNodes: (members: [MemberID], version: UInt64) {
-        let system = self.group(.system)!
+        let system = self.wake(.system)!
         return (system.replica.committedMembership.voters.sorted(), system.replica.committedMembershipIndex + 1)
     }
 

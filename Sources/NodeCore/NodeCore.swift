@@ -14,6 +14,16 @@ package final class NodeCore {
     package let configuration: NodeConfiguration
     package var effects = NodeEffects()
 
+    var clients = ClientRequests()
+    var waits = Waits()
+    var journal: JournalBatcher
+    var memory = MemoryBudget()
+    var identity: DiskIdentity
+    var runMemory: RunMemory
+    var presence: Presence
+    var controller = ClusterController()
+    var departures = Departures()
+
     /// Sorted by id.
     var groups: [Group] = [] {
         didSet { self.groupIDs = self.groups.map(\.id) }
@@ -34,10 +44,6 @@ package final class NodeCore {
     var hasPlacedSpaces = false
     var catalogQuestion = CatalogQuestion.none
     var placementsSeen: PlacementsSeen?
-    /// Incarnations that this run has told the catalog to retire.
-    var toldRetired: Set<MemberID> = []
-    /// Some group's members have changed since it was last looked for who is gone.
-    var mayRetire = false
     /// Messages for groups that this node's copy of the catalog does not have yet; oldest first.
     var early: [Message] = []
     /// All others in `register`, by number.
@@ -46,42 +52,14 @@ package final class NodeCore {
     package internal(set) var register: NodeRegister
     /// The newest members of the system group that a peer has told of, with their entry's index.
     var toldMembers: (index: LogIndex, membership: Membership)?
-    /// The version of the register in which this node last had one forgotten.
-    var toldForgotten: UInt64 = 0
     var hasLeft = false
-    /// Of those that vote the only one that is not there, and since when.
-    var soleLoss: (node: NodeID, since: Instant)?
-    /// Since when nodes that are to leave have had no vote.
-    var voteless: [NodeID: Instant] = [:]
-    var clients: [ClientID: Client] = [:]
-    /// Requests of all clients that wait for earlier ones of the same client.
-    var held = (count: 0, bytes: 0)
-    /// Bytes of all states at the last tick.
-    var countedMemory = 0
-    /// And of the logs of all spaces, and of the longest.
-    var (countedLogs, longestLog) = (0, 0)
-    /// The states have `max-memory` or more, as the peers have been told.
-    var isFull = false
-    /// The most that they had at any tick.
-    package internal(set) var peakMemory = 0
-    var waits: [Wait] = []
     var now = Instant(nanoseconds: 0)
     var wall = WallTime(nanoseconds: 0)
     var random: Random
     /// Lent to the state machines, for each command applied or read.
     var call = Call()
 
-    var lastJournalTicket: UInt64 = 0
-    /// Messages and write tickets that a journal batch makes true, by its ticket; oldest first.
-    var awaitingJournal: [AwaitingJournal] = []
-    /// To be sent once this turn's records are durable, beside what the replicas say.
-    var afterJournal: [(to: NodeID, message: PeerMessage)] = []
-    /// Marks of snapshots among this turn's records.
-    var newMarks: [(group: GroupID, index: LogIndex)] = []
-    /// What the journal held at the start, and what it has written since, for all groups.
-    package internal(set) var journalBytes: Int
     var lastReadTicket: UInt64 = 0
-    var lastCopiesTicket: UInt64 = 0
     package private(set) var isStopping = false
     private var stopBegan = Instant(nanoseconds: 0)
     /// What to do about this node's own incidents.
@@ -93,38 +71,17 @@ package final class NodeCore {
     var roundTrip: Nanoseconds = 0
     var detour = Detour()
     var isolation = Isolation()
-    /// The last tick.
-    var tickedAt: Instant
-    /// Since when this node has run without standing still.
-    var awakeSince: Instant
-    /// When a peer was last connected, and when this process last woke from a long stillness: see `numberTaken`.
-    var inTouchAt: Instant
-    var wokeAt: Instant?
     /// Age of this node's oldest unfinished sync, at the last look.
     var ownSyncAge: Nanoseconds = 0
     package internal(set) var disk = DiskHealth()
     var diskAccount: OwnFaultAccount
     var clockAccount: OwnFaultAccount
     var clockCheck = ClockCheck()
-    /// When the journal last said that something is durable.
-    var lastJournalled: Instant
-    var memory: RunMemory
-    /// Enough others have noted this run: it may vote, acknowledge and open sessions.
-    var isProven = false
-    /// Nothing that this node says counts any more: it has to begin anew.
-    var isDiskLost = false
     /// This disk is an older copy of itself, and what to do about that is not decided yet.
     var rollback: Rollback?
     /// This disk went back with a majority of the others, and the groups have not all caught up yet.
     var restoration: Restoration?
-    /// The journal held nothing at the start.
-    let beganEmpty: Bool
-    /// In this run it has been frozen, or cut off from all others, for long enough that another process may have taken its place.
-    var hasLostTouch = false
-    /// Of the cluster's first nodes, and on an empty disk: at the cluster's birth, or where all was wiped.
-    let isNewborn: Bool
     let startedAt: Instant
-    var hasSaidUnproven = false
     var rot = RotRepair()
     var contents = ContentsRecovery()
     /// Another one where `namedSnapshots` may be.
@@ -134,13 +91,6 @@ package final class NodeCore {
     var ledgerCheckedAt = Instant(nanoseconds: 0)
     var confirmations = Confirmations()
     var tails: TailReports
-    var vacancies: [GroupID: Vacancy] = [:]
-    var recordsSeen: RecordsSeen?
-    var areRecordsDue = false
-    /// The last term in which this node looked at the records as the system group's leader.
-    var supervisedTerm: Term = 0
-    /// The last entry by which this node, as the system group's leader, changed the catalog's records.
-    var lastDecision: (index: LogIndex, term: Term)?
 
     /// - Parameter recovered: what the journal held, by group; groups it does not name begin empty.
     package init(
@@ -150,29 +100,24 @@ package final class NodeCore {
         self.configuration = configuration
         self.now = now
         self.random = Random(seed: configuration.seed)
-        self.journalBytes = configuration.journalBytes
+        self.journal = JournalBatcher(bytes: configuration.journalBytes, now: now)
         self.incidents = IncidentTracker(
             me: configuration.me.node, run: configuration.run, file: configuration.openIncidents,
             boot: configuration.boot, now: now, wall: configuration.wall)
         self.incidentFile = IncidentFile(after: configuration.openIncidents.number)
         self.detector = detector
         self.answersJudgedAt = now
-        self.tickedAt = now
-        self.awakeSince = now
-        self.inTouchAt = now
+        self.presence = Presence(now: now)
         self.diskAccount = OwnFaultAccount(me: configuration.me.node, run: configuration.run, first: 1 << 19)
         self.clockAccount = OwnFaultAccount(me: configuration.me.node, run: configuration.run, first: 3 << 18)
-        self.lastJournalled = now
-        self.memory = RunMemory(configuration.peerRuns)
+        self.runMemory = RunMemory(configuration.peerRuns)
         self.tails = TailReports(kept: configuration.keptTails)
         self.startedAt = now
         let isEmpty = recovered.values.allSatisfy {
             $0.hardState == .initial && $0.snapshot == nil && $0.entries.isEmpty && $0.isWhole && !$0.isDropped
         }
-        self.beganEmpty = isEmpty
+        self.identity = DiskIdentity(configuration, beganEmpty: isEmpty)
         self.restoration = configuration.restoration
-        self.isNewborn =
-            isEmpty && !configuration.peerRuns.isComplete && configuration.founders.contains(configuration.me)
         self.register = configuration.register ?? NodeRegister(founders: configuration.founders)
         self.peers = self.register.nodes.filter { $0.node != configuration.me.node }.map { Peer(member: $0.member) }
         // So that a late answer to an earlier run's question is no answer to one of this run.
@@ -186,11 +131,11 @@ package final class NodeCore {
             self.open(
                 id, .cache, id == .default ? configuration.strategy : .consensus, founders: configuration.founders)
         }
-        self.meet(self.group(.system)!.replica.membership)
+        self.meet(self.wake(.system)!.replica.membership)
         self.resumeRollback()
     }
 
-    /// To be looked at. Who gives it something to do takes it by `group(.system)`.
+    /// To be looked at. Who gives it something to do takes it by `wake(.system)`.
     var system: Group { self.groups[0] }
 
     /// This node's copy of the catalog, as far as it is applied.
@@ -257,6 +202,9 @@ package final class NodeCore {
         self.tickIncidents()
         self.reportTails()
         self.copyTails()
+        #if DEBUG
+            self.clients.checkInvariants()
+        #endif
     }
 
     /// Where nothing is under way, nothing is looked after more than a few times a second, unless a time has come.
@@ -343,7 +291,7 @@ package final class NodeCore {
         if group.effects.hasStanding {
             group.effects.hasStanding = false
             self.tellStanding(of: group)
-            self.areRecordsDue = true
+            self.controller.requestReview()
         }
         if let index = group.effects.tail {
             group.effects.tail = nil
@@ -353,8 +301,8 @@ package final class NodeCore {
         group.effects.snapshotsNeeded.empty()
     }
 
-    /// The group that something has come for: it has a part in this turn. O(log groups).
-    func group(_ id: GroupID) -> Group? {
+    /// Finds a group, and schedules it for this turn. O(log groups).
+    func wake(_ id: GroupID) -> Group? {
         let at = self.groupIDs.place(of: id) { $0 }
         guard at < self.groupIDs.count, self.groupIDs[at] == id else { return nil }
         let group = self.groups[at]
@@ -363,7 +311,7 @@ package final class NodeCore {
     }
 
     /// All of them, where something concerns each.
-    func everyGroup() -> [Group] {
+    func wakeAll() -> [Group] {
         for group in self.groups { group.isDue = true }
         return self.groups
     }
@@ -392,7 +340,7 @@ package final class NodeCore {
     private func continueStop() {
         guard !self.isStopped else { return }
         var leads = false
-        for group in self.everyGroup() where group.isLeader && !self.peers.isEmpty && !group.isOnlyCopy {
+        for group in self.wakeAll() where group.isLeader && !self.peers.isEmpty && !group.isOnlyCopy {
             leads = true
             if !group.replica.isTransferring {
                 _ = group.replica.transfer(
@@ -402,11 +350,11 @@ package final class NodeCore {
         if self.incidents.hasReports(evenIfNotNoted: false) || self.incidents.hasUnsaved { self.tickIncidents() }
         // The account of this stop is worth a moment, not more: where all nodes stop at once nobody is left to take it.
         let isAccountKept =
-            (self.group(.system)!.origin.isEmpty && !self.incidents.awaitsHandOver)
+            (self.wake(.system)!.origin.isEmpty && !self.incidents.awaitsHandOver)
             || self.now - self.stopBegan >= Self.patienceForAccount
         let isQuiet =
             self.groups.allSatisfy { $0.id == .system || $0.origin.isEmpty } && self.guests.allSatisfy(\.origin.isEmpty)
-            && (self.awaitingJournal.isEmpty || !self.disk.isWell)
+            && (self.journal.isIdle || !self.disk.isWell)
         if (!leads && isQuiet && isAccountKept) || self.now - self.stopBegan >= Self.patienceForRequests {
             self.isStopped = true
         }

@@ -58,9 +58,7 @@ final class Group: Entrance {
     var lastTimeIndex: LogIndex = 0
     /// The last entry with a client's or a run's doing in it, to know whether a checkpoint has anything new.
     var lastEffectiveIndex: LogIndex = 0
-    var checkpoint = Checkpoint()
-    /// Of the newest snapshot that the journal durably names; 0: none.
-    var namedIndex: LogIndex = 0
+    var checkpoint = Checkpointer()
     var incoming: IncomingSnapshot?
     /// Its snapshot file is bad, and something is done about it.
     var healing: SnapshotHealing?
@@ -90,9 +88,6 @@ final class Group: Entrance {
     var setPenalties: [SetPenalty] = []
     /// Since when writes are held for a change of strategy, and until when that is left alone.
     var conversion = (heldSince: Instant(nanoseconds: 0), pausedUntil: Instant(nanoseconds: 0))
-    /// Files of snapshots before this one are obsolete; and those of them that are kept for peers that are being sent them.
-    var obsoleteBelow: LogIndex = 0
-    var keptSnapshots: [LogIndex] = []
     /// Peers that need a snapshot while there is none to send, and when to look again; the soonest first.
     var withheld: [(member: MemberID, until: Instant)] = []
     /// Suspicions told to the replica and not yet taken back: the run that was suspected, and the group's term then.
@@ -152,53 +147,6 @@ final class Group: Entrance {
     var isOnlyCopy: Bool { self.host != nil && self.replica.membership.voters.count == 1 }
     /// A state, and a log without holes.
     var isSound: Bool { self.hasState && self.replica.isWhole }
-}
-
-struct PendingSnapshot {
-    var mark: SnapshotMark
-    var size: Int
-    var pages: StoredPages?
-    /// When the checkpoint began.
-    var began: Instant
-}
-
-/// Snapshots of a group's state: the one being taken, and the newest that is durable.
-struct Checkpoint {
-    /// Being serialised or written.
-    var running: SnapshotMark?
-    var isSerialised = false
-    /// At no checkpoint of the log: nobody else has one there, to say that it is right.
-    var isForced = false
-    var blocksInFlight = 0
-    /// Durable here, oldest first, and not yet known to be what a majority has: they do not count so far.
-    var pending: [PendingSnapshot] = []
-    /// When the checkpoint of the first of them began, or of those before it that are gone.
-    var waitsSince = Instant(nanoseconds: 0)
-    /// The newest that counts: the journal names it.
-    var durable: SnapshotMark?
-    /// Of `durable`, and of what the log has made of it since. Before the first snapshot the state is made of nothing else.
-    var standing = SnapshotStanding.confirmed
-    /// Of `durable`, where it names any.
-    var pages: StoredPages?
-    /// Bytes of `running` so far, and of `durable`.
-    var runningSize = 0
-    var durableSize = 0
-    /// Bytes of log applied since the last checkpoint entry, about as they lie in memory.
-    var bytesSince = 0
-    /// `NodeCore.journalBytes` then.
-    var journalBytes = 0
-    /// A follower asked the leader for one.
-    var askedAt: Instant?
-    var lastAt = Instant(nanoseconds: 0)
-    var lastIndex: LogIndex = 0
-    /// It waits in the node's `CheckpointQueue`.
-    var isQueued = false
-    /// The leader has proposed one that is not applied yet.
-    var isProposed = false
-    /// Somebody needs one now: a peer that could not read the newest file, or whose journal is long.
-    var isWanted = false
-    /// Somebody outside waits for the next one, who is told so by its entry; and for the one that runs.
-    var (isNextAwaited, isAwaited) = (false, false)
 }
 
 /// A snapshot on its way from the leader.

@@ -19,7 +19,7 @@ extension NodeCore {
             let entry = group.replica.entry(at: group.appliedIndex + 1)
             guard self.apply(entry, to: group) else { break }
             budget -= entry.payload.count + 512
-            group.checkpoint.bytesSince += entry.payload.count + 256
+            group.checkpoint.applied(entry)
         }
         // Replies may have let held requests in.
         if group.servedBy != nil {
@@ -116,14 +116,14 @@ extension NodeCore {
 
     /// The group's log has a session of a later run of this node.
     private func foundLaterSession(_ run: Run) {
-        guard !self.isDiskLost else { return }
+        guard !self.identity.isLost else { return }
         if self.configuration.founders.contains(self.configuration.me) {
             var runs = PeerRuns()
             runs.add(self.configuration.me, RunMark(run: run, token: 0))
             self.loseDisk(seenBy: self.configuration.me.node, runs)
         } else {
             // The former disk's.
-            self.isDiskLost = true
+            self.identity.lose()
             self.effects.events.append(.runBehind(run))
         }
     }

@@ -87,14 +87,7 @@ extension NodeCore {
     private func journalSince(_ group: Group) -> Int { self.journalBytes - group.checkpoint.journalBytes }
 
     func beginCheckpoint(_ group: Group, at entry: Entry) {
-        group.checkpoint.isProposed = false
-        group.checkpoint.isWanted = false
-        group.checkpoint.isNextAwaited = false
-        group.checkpoint.isAwaited = entry.kind == .checkpoint && !entry.payload.isEmpty
-        group.checkpoint.bytesSince = 0
-        group.checkpoint.journalBytes = self.journalBytes
-        group.checkpoint.lastAt = self.now
-        group.checkpoint.lastIndex = entry.index
+        group.checkpoint.reached(entry, now: self.now, journalBytes: self.journalBytes)
         // One at a time: where the disk is so slow that the last is not done, this one is left out.
         guard group.checkpoint.running == nil else { return }
         // A state that is made anew has to show itself at one checkpoint; no other is to be under way then.
@@ -102,11 +95,7 @@ extension NodeCore {
         let mark = SnapshotMark(
             index: entry.index, term: entry.term, hash: entry.hash, time: entry.time,
             membership: group.replica.membership(at: entry.index))
-        group.checkpoint.running = mark
-        group.checkpoint.isSerialised = false
-        group.checkpoint.isForced = false
-        group.checkpoint.runningSize = 0
-        group.checkpoint.blocksInFlight = 0
+        group.checkpoint.begin(mark)
         self.effects.events.append(.checkpointBegun(group.id, entry.index))
         self.effects.snapshots.append(.begin(group.id, mark))
         // First the sessions. They are small, as a rule, and they change with every entry.
@@ -125,7 +114,7 @@ extension NodeCore {
         let block = group.machine.nextBlock(maxBytes: self.configuration.snapshotBlockBytes)
         if !block.bytes.isEmpty { self.hand(block.bytes, of: group) }
         if block.isLast {
-            group.checkpoint.isSerialised = true
+            group.checkpoint.serialised()
             self.effects.snapshots.append(.finish(group.id))
         } else if self.mayPump(group) {
             self.effects.wantsTurn = true
@@ -149,7 +138,7 @@ extension NodeCore {
             !(group.checkpoint.running.map { group.digests.isDisputed(at: $0.index) } ?? false)
         else { return .max }
         // Nothing is written before it is done.
-        if group.paged != nil, self.countedMemory >= self.configuration.maxMemory { return .max }
+        if group.paged != nil, self.memory.states >= self.configuration.maxMemory { return .max }
         let time = max(1, self.configuration.checkpointInterval / 4, Nanoseconds(stateBytes) * Self.quietPace)
         let byTime = Double(self.now - group.checkpoint.lastAt) / Double(time)
         let byLog = Double(group.bytesSinceCheckpoint) / Double(max(1, self.logDistance(of: group) / 2))
@@ -169,17 +158,15 @@ extension NodeCore {
     }
 
     private func hand(_ action: SnapshotAction, bytes: Int, of group: Group) {
-        group.checkpoint.blocksInFlight += 1
-        group.checkpoint.runningSize += bytes
+        group.checkpoint.handed(bytes: bytes)
         self.effects.snapshots.append(action)
     }
 
     // MARK: Inputs from the snapshot files
 
     package func snapshotBlockWritten(_ id: GroupID) {
-        guard let group = self.group(id) else { return }
-        // The last ones of a snapshot that failed come when the next may have begun.
-        group.checkpoint.blocksInFlight = max(0, group.checkpoint.blocksInFlight - 1)
+        guard let group = self.wake(id) else { return }
+        group.checkpoint.blockWritten()
     }
 
     /// What is being serialised or written is of a state that goes.
@@ -189,15 +176,14 @@ extension NodeCore {
             group.machine.cancelCheckpoint()
             self.effects.snapshots.append(.abandon(group.id))
         }
-        group.checkpoint.running = nil
-        group.checkpoint.isSerialised = true
+        group.checkpoint.end()
     }
 
     /// The file is durable: it counts when it is known to be what a majority has (`NodeCore+Divergence`).
     /// - Parameter digest: of the state in it.
     package func snapshotDurable(_ id: GroupID, index: LogIndex, digest: Hash128, pages: StoredPages? = nil) {
-        guard let group = self.group(id), let mark = group.checkpoint.running, mark.index == index else { return }
-        group.checkpoint.running = nil
+        guard let group = self.wake(id), let mark = group.checkpoint.running, mark.index == index else { return }
+        group.checkpoint.end()
         self.snapshotTried(group, isDurable: true)
         let pending = PendingSnapshot(
             mark: mark, size: group.checkpoint.runningSize, pages: pages, began: group.checkpoint.lastAt)
@@ -208,10 +194,9 @@ extension NodeCore {
 
     /// The disk refused. The log stays as it is; the next checkpoint tries again, and one is asked for (`considerTryingAgain`).
     package func snapshotFailed(_ id: GroupID, index: LogIndex) {
-        guard let group = self.group(id), let mark = group.checkpoint.running, mark.index == index else { return }
+        guard let group = self.wake(id), let mark = group.checkpoint.running, mark.index == index else { return }
         if !group.checkpoint.isSerialised { group.machine.cancelCheckpoint() }
-        group.checkpoint.running = nil
-        group.checkpoint.isSerialised = true
+        group.checkpoint.end()
         self.snapshotTried(group, isDurable: false)
     }
 
@@ -219,7 +204,7 @@ extension NodeCore {
     func adopt(_ mark: SnapshotMark, _ standing: SnapshotStanding, of group: Group) {
         self.name(mark, standing, of: group)
         self.effects.records.append(.snapshot(group.id, mark, standing))
-        self.newMarks.append((group.id, mark.index))
+        self.journal.addMark(of: group.id, at: mark.index)
         group.replica.compact(through: self.compactionIndex(of: group, mark), mark: mark)
         self.considerAttaching(group, after: mark)
         self.restOnSnapshot(group)
@@ -241,7 +226,7 @@ extension NodeCore {
         for pending in group.checkpoint.pending where pending.mark.index > index {
             self.effects.snapshots.append(.drop(group.id, index: pending.mark.index))
         }
-        group.checkpoint.pending.removeAll { $0.mark.index > index }
+        group.checkpoint.dropPending { $0 > index }
     }
 
     /// Bytes of log before a snapshot that are kept for peers at most.

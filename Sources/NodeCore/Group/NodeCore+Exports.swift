@@ -15,12 +15,12 @@ extension NodeCore {
     /// Whether a read here shows how far this node's own copy is.
     package func answersFromCopy(_ id: GroupID) -> Bool { self.guests[id] == nil }
 
-    package func appliedIndex(of id: GroupID) -> LogIndex? { self.group(id)?.appliedIndex }
+    package func appliedIndex(of id: GroupID) -> LogIndex? { self.wake(id)?.appliedIndex }
 
     /// The newest snapshot that counts, if it holds the entry at `index`. Where there is none, and none is on its way, one is
     /// asked for: to be called again and again.
     package func snapshot(of id: GroupID, holding index: LogIndex) -> SnapshotOutlook {
-        guard let group = self.group(id) else { return .gone }
+        guard let group = self.wake(id) else { return .gone }
         if let mark = group.checkpoint.durable, mark.index >= index { return .ready(mark) }
         if group.divergence != nil || group.bound.failures > 0 { return .hindered }
         let isUnderWay =

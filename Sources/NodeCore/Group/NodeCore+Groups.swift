@@ -51,9 +51,11 @@ extension NodeCore {
         self.hasPlacedSpaces = false
         for space in catalog.spaces.spaces {
             if let placement = space.placement {
-                (self.hasPlacedSpaces, self.mayRetire, self.areRecordsDue) = (true, true, true)
+                self.hasPlacedSpaces = true
+                self.departures.mayRetire = true
+                self.controller.requestReview()
                 self.follow(placement, of: space)
-            } else if self.group(space.group.id) == nil, !(self.recovered[space.group.id]?.isDropped ?? false) {
+            } else if self.wake(space.group.id) == nil, !(self.recovered[space.group.id]?.isDropped ?? false) {
                 self.open(space)
             }
         }
@@ -63,7 +65,7 @@ extension NodeCore {
         // While it changes the space has the next one already.
         let strategy = self.catalog.records[space.group.id]?.strategy ?? space.strategy
         self.open(space.group.id, space.kind, strategy, founders: space.group.members, placement: space.placement)
-        self.welcome(self.group(space.group.id)!)
+        self.welcome(self.wake(space.group.id)!)
     }
 
     func firstStream(into id: GroupID) -> OriginStream {
@@ -101,24 +103,21 @@ extension NodeCore {
         self.groups.insert(group, at: self.groups.place(of: id))
         group.agenda = self.agenda
         self.agenda.add(group)
-        self.recordsSeen = nil
-        group.replica.abstain(!self.isProven)
+        self.controller.groupOpened()
+        group.replica.abstain(!self.identity.isProven)
         group.replica.roundTrip = self.roundTrip
         group.namedMembers.formUnion(founders)
         group.namedMembers.formUnion(group.replica.membership(at: group.replica.log.baseIndex).all)
         group.persistedIndex = group.replica.lastIndex
-        group.checkpoint.lastAt = self.now
         // Of what the journal held before, nothing is a new group's.
-        if recovered == nil, id.rawValue > GroupID.default.rawValue {
-            group.checkpoint.journalBytes = self.journalBytes
-        }
+        let isNew = recovered == nil && id > .default
+        group.checkpoint.open(now: self.now, journalBytes: isNew ? self.journalBytes : 0)
         self.beginHoleRepair(of: group)
         group.confirmedAt = self.now
         if let mark = recovered?.snapshot, let standing = recovered?.standing {
             // The state at the mark comes block by block from its file: see `snapshotLoaded`.
             self.name(mark, standing, of: group)
-            group.namedIndex = mark.index
-            group.checkpoint.lastIndex = mark.index
+            group.checkpoint.recovered(at: mark.index)
             group.incoming = IncomingSnapshot(
                 mark: mark, from: me, term: 0, size: 0, lastHeard: self.now, standing: standing)
             self.beginRestore(of: group)
@@ -157,7 +156,7 @@ extension NodeCore {
                 peer.member.node, isMute: peer.isMute, isDeaf: peer.isDeaf, now: self.now, into: &group.effects)
         }
         // Somebody has to be the first to stand, and nobody need wait for that: who makes the space, where it has a copy.
-        var first = self.group(.system)!.replica.leader?.node
+        var first = self.wake(.system)!.replica.leader?.node
         if let wanted = group.placement?.wanted, !wanted.contains(where: { $0 == first }) {
             first = wanted.first(where: self.isUp)
         }
@@ -217,18 +216,18 @@ extension NodeCore {
             for item in batch.items[batch.next...] { self.deliver(.notRead, to: item.client, of: .read) }
             group.reads.removeFirst()
         }
-        for wait in self.waits where wait.group == group.id {
+        for wait in self.waits.all where wait.group == group.id {
             self.deliver(.copies(wait.best), to: wait.client, of: .wait)
         }
-        self.waits.removeAll { $0.group == group.id }
-        self.vacancies[group.id] = nil
+        self.waits.removeAll(in: group.id)
+        self.controller.groupDropped(group.id)
         self.effects.events.append(.groupClosed(group.id))
     }
 
     /// Its journal says that it is gone, then its files go.
     func forget(_ id: GroupID) {
         self.effects.records.append(.drop(id))
-        self.newMarks.append((id, .max))
+        self.journal.addMark(of: id, at: .max)
         var dropped = RecoveredGroup(group: id)
         dropped.isDropped = true
         self.recovered[id] = dropped

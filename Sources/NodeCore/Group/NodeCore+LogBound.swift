@@ -35,22 +35,12 @@ extension NodeCore {
     /// How often a leader that refuses writes says so, and how long it is believed.
     static let announcement = Nanoseconds.milliseconds(500)
 
-    /// The logs of all spaces have one limit, and each has as much of it as it has of their bytes: so each is at three quarters of its
-    /// own when all are at three quarters of the node's. One that is short beside the longest has up to a quarter more, so that who
-    /// fills the logs waits first. And each has a floor, all together a quarter of the limit, so that a log that cannot be shortened
-    /// stops no other. The system's log has a limit of its own.
     func maxLogBytes(of group: Group) -> Int {
-        let limit = group.replica.configuration.maxLogBytes
-        let own = group.replica.logBytes
-        let others = self.countedLogs - group.countedLog
-        guard group.id != .system, others > 0 else { return limit }
-        let allowance = 1.25 - 0.25 * Double(own) / Double(max(own, self.longestLog))
-        let share = Int(Double(limit) * allowance * Double(own) / Double(own + others))
-        return min(limit, max(share, limit / (4 * (self.groups.count - 1))))
+        self.memory.maxLogBytes(of: group, spaces: self.groups.count - 1)
     }
 
     /// From then on a space whose log grows is looked after at each tick.
-    var areLogsLong: Bool { self.countedLogs >= self.configuration.maxLogBytes / 4 }
+    var areLogsLong: Bool { self.memory.logs >= self.configuration.maxLogBytes / 4 }
 
     /// Whether a write would find no room: here, or at the leader.
     func refusesWrites(_ group: Entrance) -> Bool {
@@ -136,7 +126,7 @@ extension NodeCore {
         guard self.mayTry(group), group.appliedIndex > group.replica.log.baseIndex else { return }
         group.bound.triedAt = self.now
         self.beginCheckpoint(group, at: group.replica.log.entry(at: group.appliedIndex))
-        group.checkpoint.isForced = true
+        group.checkpoint.force()
     }
 
     // MARK: Leading

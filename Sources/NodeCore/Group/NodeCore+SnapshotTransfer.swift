@@ -36,7 +36,7 @@ extension NodeCore {
     package func snapshotRead(
         _ id: GroupID, index: LogIndex, offset: UInt64, size: UInt64, bytes: [UInt8]?, for member: MemberID
     ) {
-        guard let group = self.group(id),
+        guard let group = self.wake(id),
             let at = group.outgoing.firstIndex(where: { $0.to == member && $0.mark.index == index }),
             group.isLeader || group.outgoing[at].isLent
         else { return }
@@ -54,7 +54,7 @@ extension NodeCore {
     }
 
     func receiveSnapshotReply(_ reply: SnapshotReply, from member: MemberID) {
-        guard let group = self.group(reply.group),
+        guard let group = self.wake(reply.group),
             let at = group.outgoing.firstIndex(where: { $0.to == member && $0.mark.index == reply.index }),
             group.isLeader || group.outgoing[at].isLent
         else { return }
@@ -119,9 +119,10 @@ extension NodeCore {
         }
         // One that gives a group its state back may be older than what the journal named last.
         if group.incoming == nil,
-            group.keptSnapshots.contains(where: { kept in !group.outgoing.contains { $0.mark.index == kept } })
+            group.checkpoint.keptSnapshots.contains(where: { kept in !group.outgoing.contains { $0.mark.index == kept }
+            })
         {
-            self.removeObsoleteSnapshots(of: group, below: group.obsoleteBelow)
+            self.removeObsoleteSnapshots(of: group, below: group.checkpoint.obsoleteBelow)
         }
         let now = self.now
         while let first = group.withheld.first, first.until <= now || !group.isLeader {
@@ -140,20 +141,15 @@ extension NodeCore {
     /// transfer that began anew with each checkpoint might never end. They go when their transfers have ended, one way or
     /// another. What came between such a one and the newest is nobody's.
     func removeObsoleteSnapshots(of group: Group, below index: LogIndex) {
-        group.obsoleteBelow = index
-        group.keptSnapshots = []
-        for outgoing in group.outgoing
-        where outgoing.mark.index < index && !group.keptSnapshots.contains(outgoing.mark.index) {
-            group.keptSnapshots.append(outgoing.mark.index)
-        }
-        self.effects.obsoleteSnapshots.append((group.id, below: index, keeping: group.keptSnapshots))
+        group.checkpoint.makeObsolete(below: index, sending: group.outgoing)
+        self.effects.obsoleteSnapshots.append((group.id, below: index, keeping: group.checkpoint.keptSnapshots))
     }
 
     // MARK: Receiving
 
     func receiveSnapshot(_ piece: SnapshotPiece, from member: MemberID) {
         // A sick disk takes no snapshot; the leader sends again.
-        guard self.disk.isWell, let group = self.group(piece.group) else { return }
+        guard self.disk.isWell, let group = self.wake(piece.group) else { return }
         let isTaken =
             piece.term == 0
             ? self.borrows(piece.mark, group)
@@ -197,7 +193,7 @@ extension NodeCore {
 
     /// A piece is staged. `isWhole`: all bytes are there, checked and durable. `isDamaged`: they are there and wrong.
     package func snapshotStaged(_ id: GroupID, index: LogIndex, nextOffset: UInt64, isWhole: Bool, isDamaged: Bool) {
-        guard let group = self.group(id), group.incoming?.mark.index == index, group.incoming?.isStaging == true,
+        guard let group = self.wake(id), group.incoming?.mark.index == index, group.incoming?.isStaging == true,
             let from = group.incoming?.from
         else { return }
         group.incoming?.isStaging = false
@@ -218,7 +214,7 @@ extension NodeCore {
 
     /// Our own disk did not take a piece. The leader hears nothing, and tries again in a while: its file may be good.
     package func snapshotNotStaged(_ id: GroupID, index: LogIndex) {
-        guard let group = self.group(id), group.incoming?.mark.index == index, group.incoming?.isStaging == true else {
+        guard let group = self.wake(id), group.incoming?.mark.index == index, group.incoming?.isStaging == true else {
             return
         }
         group.incoming = nil
@@ -289,7 +285,7 @@ extension NodeCore {
         _ id: GroupID, number: UInt64, block: UnsafeRawBufferPointer, isLast: Bool, digest: Hash128?,
         pages: StoredPages? = nil
     ) throws(SnapshotUnreadable) {
-        guard let group = self.group(id), let incoming = group.incoming, incoming.loadNumber == number,
+        guard let group = self.wake(id), let incoming = group.incoming, incoming.loadNumber == number,
             let machine = incoming.machine
         else { return }
         if block.count > 0 {
@@ -344,9 +340,7 @@ extension NodeCore {
         group.appliedIndex = incoming.mark.index
         group.isMidEntry = false
         group.appliedTime = incoming.mark.time
-        group.checkpoint.lastIndex = incoming.mark.index
-        group.checkpoint.bytesSince = 0
-        group.checkpoint.durableSize = incoming.loadedBytes
+        group.checkpoint.loaded(incoming)
         group.incoming = nil
         let isRestart = incoming.from == self.configuration.me
         // What the journal holds at a start is counted until the next checkpoint.
@@ -361,13 +355,13 @@ extension NodeCore {
                 group.replica.compact(through: incoming.mark.index, mark: incoming.mark)
             }
             self.name(incoming.mark, incoming.standing, of: group)
-            group.checkpoint.pending.removeAll { $0.mark.index <= incoming.mark.index }
+            group.checkpoint.dropPending { $0 <= incoming.mark.index }
             self.effects.records.append(.snapshot(group.id, incoming.mark, incoming.standing))
-            self.newMarks.append((group.id, incoming.mark.index))
+            self.journal.addMark(of: group.id, at: incoming.mark.index)
             // The leader counts this replica up to the mark: only once the journal knows of the file too.
             let reply = SnapshotReply(
                 group: group.id, index: incoming.mark.index, nextOffset: incoming.size, verdict: .installed)
-            self.afterJournal.append((incoming.from.node, .snapshotReply(reply)))
+            self.journal.sendWhenDurable(.snapshotReply(reply), to: incoming.from.node)
             self.answerFromSession(of: group)
         }
         if group.checkpoint.durable?.index == incoming.mark.index { group.checkpoint.pages = group.paged?.stored }

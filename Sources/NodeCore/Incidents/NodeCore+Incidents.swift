@@ -68,7 +68,7 @@ extension NodeCore {
         self.tickDiskAccount(serving: peers + 1)
         self.tickClockAccount(serving: peers + 1)
         let serving = peers + (isAsked && self.groups.allSatisfy(\.isSound) && !self.lacksContents ? 1 : 0)
-        let system = self.group(.system)!
+        let system = self.wake(.system)!
         let spaces = self.catalog.spaces
         self.incidents.dropped { spaces.hasDropped($0) }
         self.incidents.tick(

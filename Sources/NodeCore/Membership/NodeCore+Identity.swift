@@ -25,13 +25,13 @@ extension NodeCore {
         var rivals = self.vouchedFor(member.node).filter { $0 != run.token }
         if self.peers[at].isThere(now: self.now) { rivals.append(self.peers[at].history.last.token) }
         if !rivals.isEmpty {
-            let isNoted = self.memory.runs[member]?.marks.contains(run) ?? false
+            let isNoted = self.runMemory.runs[member]?.marks.contains(run) ?? false
             if isNoted, rivals.allSatisfy(history.marks.map(\.token).contains) { return .unclear }
             self.peers[at].rivalSeenAt = self.now
             return .taken
         }
         // One that nothing is known of could be a second one; those who know are heard within a few beats.
-        return self.memory.runs[member]?.marks == [run] || self.hasHeardAround(member.node) ? .free : .unclear
+        return self.runMemory.runs[member]?.marks == [run] || self.hasHeardAround(member.node) ? .free : .unclear
     }
 
     /// Tokens of the processes under a number of which others say that they answer.
@@ -79,29 +79,14 @@ extension NodeCore {
         guard let at = self.peers.firstIndex(where: { $0.member.node == node }) else { return }
         self.peers[at].refusedUsAt = self.now
         let count = self.peers.count(where: { peer in peer.refusedUsAt.map { self.now - $0 < Self.memory } ?? false })
-        if self.isProven, self.wasAway, count * 2 > self.peers.count + 1 || count == self.peers.count {
+        if self.identity.isProven, self.presence.wasAway(now: self.now),
+            count * 2 > self.peers.count + 1 || count == self.peers.count
+        {
             self.end(.superseded)
         }
     }
 
     private static let memory = Nanoseconds.seconds(3)
-    /// Less than what peers wait for before they let another process in.
-    private static let absence = Nanoseconds.seconds(1)
-
-    private var wasAway: Bool {
-        self.now - self.inTouchAt >= Self.absence || self.now - self.tickedAt >= Self.absence
-            || self.wokeAt.map { self.now - $0 < Self.memory } ?? false
-    }
-
-    /// Whether peers may have let another process take this one's place. They do so only after a silence.
-    var mayHaveBeenReplaced: Bool { self.hasLostTouch || self.wasAway }
-
-    /// At each tick, so long after the one before.
-    func noteTouch(after pause: Nanoseconds) {
-        if pause >= Self.absence { self.wokeAt = self.now }
-        if self.peers.contains(where: \.isConnected) { self.inTouchAt = self.now }
-        if self.isProven, self.wasAway || self.peers.allSatisfy(\.isUnreachable) { self.hasLostTouch = true }
-    }
 
     /// This process counts for nothing any more, as a later one has taken over, or the node was removed. It ends, and moves no
     /// file:
@@ -110,9 +95,9 @@ extension NodeCore {
     /// 2. The first machine wakes, hears of the later run, and takes its disk for an old copy.
     /// 3. It would put aside the very files that the other one works on.
     func end(_ reason: NodeEvent) {
-        guard !self.isDiskLost else { return }
-        self.isDiskLost = true
-        for group in self.everyGroup() { group.replica.abstain(true) }
+        guard !self.identity.isLost else { return }
+        self.identity.lose()
+        for group in self.wakeAll() { group.replica.abstain(true) }
         self.effects.events.append(reason)
     }
 }

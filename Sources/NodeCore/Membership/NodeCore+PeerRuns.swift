@@ -2,50 +2,6 @@ import Catalog
 import Formats
 package import Replication
 
-/// What this node remembers of others' runs, and how much of it is in its file.
-struct RunMemory {
-    var runs: PeerRuns
-    /// What is in the file.
-    private(set) var durable: PeerRuns
-    /// Counts changes of `runs`.
-    private(set) var version: UInt64 = 0
-    private(set) var durableVersion: UInt64 = 0
-    /// The version on its way to the file, and what it holds.
-    private var writing: UInt64?
-    private var pending = PeerRuns()
-    private var failedAt: Instant?
-
-    init(_ runs: PeerRuns) {
-        self.runs = runs
-        self.durable = runs
-    }
-
-    mutating func changed() { self.version += 1 }
-
-    /// What is to be written now, and under which number. One write at a time; after one that failed a second's pause.
-    mutating func takeWrite(now: Instant) -> (bytes: [UInt8], version: UInt64)? {
-        guard self.version > self.durableVersion, self.writing == nil else { return nil }
-        if let failedAt, now - failedAt < .seconds(1) { return nil }
-        self.writing = self.version
-        self.pending = self.runs
-        return (self.runs.file, self.version)
-    }
-
-    mutating func written(_ version: UInt64) {
-        guard self.writing == version else { return }
-        self.writing = nil
-        self.failedAt = nil
-        self.durableVersion = version
-        self.durable = self.pending
-    }
-
-    mutating func failed(_ version: UInt64, now: Instant) {
-        guard self.writing == version else { return }
-        self.writing = nil
-        self.failedAt = now
-    }
-}
-
 /// Whether this node's disk is the one that made its promises.
 ///
 /// A run is *noted* by a peer when the peer has it in its file. A peer notes the run only of a disk whose history has
@@ -58,7 +14,7 @@ struct RunMemory {
 /// 3. Had A noted run 5 in memory alone, and lost its power, B would vote again in a term in which it has voted.
 extension NodeCore {
     /// What is remembered of others' runs, for a hello to be judged by.
-    package func isRetired(_ member: MemberID) -> Bool { self.memory.runs.isRetired(member) }
+    package func isRetired(_ member: MemberID) -> Bool { self.runMemory.runs.isRetired(member) }
 
     /// Whether any group counts this node's incarnation as a voter.
     var isMember: Bool {
@@ -74,16 +30,16 @@ extension NodeCore {
     func meet(_ at: Int, with history: RunHistory) {
         let member = self.peers[at].member
         self.peers[at].history = history
-        self.peers[at].isStale = !self.memory.runs.knows(member, as: history)
-        if !self.peers[at].isStale, self.memory.runs.note(member, history.last) { self.memory.changed() }
+        self.peers[at].isStale = !self.runMemory.runs.knows(member, as: history)
+        if !self.peers[at].isStale, self.runMemory.runs.note(member, history.last) { self.runMemory.changed() }
         // It hears what we know in either case.
-        self.peers[at].owesVersion = self.memory.version
-        if self.memory.runs.isRetired(member) { self.effects.events.append(.retiredPeer(member)) }
+        self.peers[at].owesVersion = self.runMemory.version
+        if self.runMemory.runs.isRetired(member) { self.effects.events.append(.retiredPeer(member)) }
     }
 
     /// A peer's memory has come: of this node's own disk among others.
     func receiveRuns(_ runs: PeerRuns, from at: Int) {
-        guard !self.isDiskLost else { return }
+        guard !self.identity.isLost else { return }
         let me = self.configuration.me
         for known in runs.members where known.member != me { self.learn(known) }
         if !runs.knows(me, as: self.configuration.history) {
@@ -91,14 +47,14 @@ extension NodeCore {
         }
         let others = runs.members.filter { $0.member.node == me.node && $0.member != me }
         // Somebody was here before, under this number.
-        if self.isNewborn, !others.isEmpty { return self.loseDisk(seenBy: self.peers[at].member.node, runs) }
+        if self.identity.isNewborn, !others.isEmpty { return self.loseDisk(seenBy: self.peers[at].member.node, runs) }
         if !self.isMember, others.contains(where: { ($0.marks.last?.run ?? 0) >= self.configuration.run }) {
-            self.isDiskLost = true
-            return self.effects.events.append(.runBehind(self.memory.runs.latestRun(of: me.node)))
+            self.identity.lose()
+            return self.effects.events.append(.runBehind(self.runMemory.runs.latestRun(of: me.node)))
         }
         self.peers[at].hasNoted = runs[me]?.marks == [self.configuration.history.last]
         self.peers[at].remembersAll = runs.isComplete
-        self.peers[at].heardVersion = self.memory.version
+        self.peers[at].heardVersion = self.runMemory.version
     }
 
     /// Somebody else's knowledge of a member. Of one that has shown its history here, only what that does not have is
@@ -108,21 +64,21 @@ extension NodeCore {
         let at = self.peers.firstIndex { $0.member == known.member && !$0.history.marks.isEmpty }
         for mark in known.marks {
             if let at, self.peers[at].history.covers(mark) { continue }
-            guard self.memory.runs.add(known.member, mark) else { continue }
-            self.memory.changed()
+            guard self.runMemory.runs.add(known.member, mark) else { continue }
+            self.runMemory.changed()
             guard let at else { continue }
             if mark.run <= self.peers[at].history.last.run { self.peers[at].isStale = true }
-            self.peers[at].owesVersion = self.memory.version
+            self.peers[at].owesVersion = self.runMemory.version
         }
         if known.isRetired { self.retire(known.member) }
     }
 
     func retire(_ member: MemberID) {
-        guard self.memory.runs.retire(member) else { return }
-        self.memory.changed()
+        guard self.runMemory.runs.retire(member) else { return }
+        self.runMemory.changed()
         for at in self.peers.indices where self.peers[at].member == member {
             self.peers[at].isStale = true
-            self.peers[at].owesVersion = self.memory.version
+            self.peers[at].owesVersion = self.runMemory.version
             if self.peers[at].isConnected { self.effects.events.append(.retiredPeer(member)) }
         }
     }
@@ -143,7 +99,7 @@ extension NodeCore {
         if group.contradicting.term != term { group.contradicting = (term, []) }
         group.contradicting.members.insert(member)
         if Quorum.decides(group.replica.membership, { group.contradicting.members.contains($0) }) {
-            self.loseDisk(seenBy: member.node, self.memory.runs)
+            self.loseDisk(seenBy: member.node, self.runMemory.runs)
         } else if group.replica.hasCommittedInTerm {
             self.effects.messages.append((member.node, .contradiction(group: group.id, term: term)))
         }
@@ -154,44 +110,44 @@ extension NodeCore {
     /// also where a space went on without it, and then it stays.
     func loseDisk(seenBy node: NodeID, _ runs: PeerRuns) {
         let me = self.configuration.me
-        if self.isProven, runs.latestRun(of: me.node) > self.configuration.run { return self.end(.superseded) }
+        if self.identity.isProven, runs.latestRun(of: me.node) > self.configuration.run { return self.end(.superseded) }
         // Also after a start: the first peer that it reaches may know of the retired disk, and not yet that the node is gone.
         if runs.isRetired(me), self.register.isLeaving(me.node) { return self.end(.removed) }
-        self.isDiskLost = true
-        for group in self.everyGroup() { group.replica.abstain(true) }
-        self.isProven = false
+        self.identity.lose()
+        for group in self.wakeAll() { group.replica.abstain(true) }
+        self.identity.doubt()
         self.effects.events.append(
             .diskLost(
                 seenBy: node,
                 after: max(
                     runs.latestRun(of: self.configuration.me.node),
-                    self.memory.runs.latestRun(of: self.configuration.me.node), self.configuration.run)))
+                    self.runMemory.runs.latestRun(of: self.configuration.me.node), self.configuration.run)))
     }
 
     // MARK: The file
 
     /// The file holds what `effects.peerRuns` asked for under this number.
     package func peerRunsDurable(_ version: UInt64) {
-        self.memory.written(version)
+        self.runMemory.written(version)
         self.effects.wantsTurn = true
     }
 
     /// It could not be written: peers whose runs are not noted are not counted, nor told anything.
-    package func peerRunsFailed(_ version: UInt64) { self.memory.failed(version, now: self.now) }
+    package func peerRunsFailed(_ version: UInt64) { self.runMemory.failed(version, now: self.now) }
 
     /// Once a turn: what is new goes to the file; what is there, to the peers.
     func settleRuns() {
-        guard !self.isDiskLost else { return }
+        guard !self.identity.isLost else { return }
         self.considerProof()
         for at in self.peers.indices where self.peers[at].isConnected {
-            guard let owed = self.peers[at].owesVersion, owed <= self.memory.durableVersion else { continue }
+            guard let owed = self.peers[at].owesVersion, owed <= self.runMemory.durableVersion else { continue }
             self.peers[at].owesVersion = nil
-            var runs = self.memory.durable
+            var runs = self.runMemory.durable
             // A disk that went back has forgotten other nodes' runs too.
             if self.rollback != nil { runs.isComplete = false }
             self.effects.messages.append((self.peers[at].member.node, .runs(runs)))
         }
-        if let write = self.memory.takeWrite(now: self.now) { self.effects.peerRuns = write }
+        if let write = self.runMemory.takeWrite(now: self.now) { self.effects.peerRuns = write }
     }
 
     /// Counts who has noted this run. Of n voters of the system group, and of those before them while these change:
@@ -204,25 +160,25 @@ extension NodeCore {
     ///   Or from all others, whatever they remember: more than all of it there is not.
     /// - Else a majority, itself included, of those whose memory is complete.
     private func considerProof() {
-        guard !self.isProven, self.rollback == nil, !self.waitsForStrangers else { return }
+        guard !self.identity.isProven, self.rollback == nil, !self.waitsForStrangers else { return }
         let me = self.configuration.me.node
-        let heard = self.peers.filter { $0.hasNoted && $0.heardVersion <= self.memory.durableVersion }
+        let heard = self.peers.filter { $0.hasNoted && $0.heardVersion <= self.runMemory.durableVersion }
         let full = heard.filter(\.remembersAll).map(\.member.node)
         let voters = self.systemMembers
-        if !self.memory.runs.isComplete {
+        if !self.runMemory.runs.isComplete {
             guard
                 heard.count == self.peers.count
-                    || (!self.isNewborn && Quorum.decides(voters) { $0.node != me && full.contains($0.node) })
+                    || (!self.identity.isNewborn && Quorum.decides(voters) { $0.node != me && full.contains($0.node) })
             else { return }
-            self.memory.runs.isComplete = true
-            self.memory.changed()
+            self.runMemory.runs.isComplete = true
+            self.runMemory.changed()
             // Those who count only whole memories hear it.
-            for at in self.peers.indices { self.peers[at].owesVersion = self.memory.version }
+            for at in self.peers.indices { self.peers[at].owesVersion = self.runMemory.version }
         } else {
             guard Quorum.decides(voters, { $0.node == me || full.contains($0.node) }) else { return }
         }
-        self.isProven = true
-        for group in self.everyGroup() { group.replica.abstain(false) }
+        self.identity.prove()
+        for group in self.wakeAll() { group.replica.abstain(false) }
         self.effects.wantsTurn = true
     }
 
@@ -233,16 +189,16 @@ extension NodeCore {
     ///
     /// They send their beats to it, so a second is enough to hear of them (`discover`).
     private var waitsForStrangers: Bool {
-        self.isNewborn && self.peers.isEmpty && self.now - self.startedAt < .seconds(1)
+        self.identity.isNewborn && self.peers.isEmpty && self.now - self.startedAt < .seconds(1)
     }
 
     /// Says once, after a while, for whom it waits.
     func considerPatience() {
-        guard !self.isProven, self.rollback == nil, !self.hasSaidUnproven, self.now - self.startedAt > .seconds(5)
+        guard !self.identity.isProven, self.rollback == nil, self.now - self.startedAt > .seconds(5),
+            self.identity.takeWarning()
         else { return }
-        self.hasSaidUnproven = true
         let missing = self.peers.filter { !$0.hasNoted }.map(\.member.node)
-        self.effects.events.append(.unproven(missing: missing, isNewborn: self.isNewborn))
+        self.effects.events.append(.unproven(missing: missing, isNewborn: self.identity.isNewborn))
     }
 
     // MARK: Incarnations that are gone
@@ -258,13 +214,13 @@ extension NodeCore {
             guard committed != group.checkedMembership else { continue }
             group.checkedMembership = committed
             group.namedMembers.formUnion(committed.all)
-            self.mayRetire = true
+            self.departures.mayRetire = true
         }
-        let system = self.group(.system)!
+        let system = self.wake(.system)!
         guard system.isLeader, system.replica.hasCommittedInTerm, system.hasState else { return }
         if self.register.version > 0, self.seesAllGroups { self.considerForgetting(system) }
-        guard self.mayRetire, self.seesAllGroups else { return }
-        self.mayRetire = false
+        guard self.departures.mayRetire, self.seesAllGroups else { return }
+        self.departures.mayRetire = false
         var named = Set(self.catalog.spaces.spaces.flatMap { $0.placement?.members.all ?? [] })
         for group in self.groups {
             named.formUnion(group.replica.committedMembership.all)
@@ -273,7 +229,7 @@ extension NodeCore {
         for group in self.groups {
             for member in group.namedMembers.subtracting(named).sorted() {
                 group.namedMembers.remove(member)
-                guard !self.catalog.retired.contains(member), self.toldRetired.insert(member).inserted else { continue }
+                guard !self.catalog.retired.contains(member), self.departures.retire(member) else { continue }
                 CatalogCommand.retire(member).encoded().withUnsafeBytes {
                     system.origin.append($0, for: 0, now: self.now)
                 }

@@ -21,11 +21,11 @@ extension NodeCore {
         let gone = self.peers.map(\.member.node).filter { register[$0] == nil }
         for node in gone {
             if self.peers.contains(where: { $0.member.node == node && $0.isConnected }) { self.tellNodes(to: node) }
-            for group in self.everyGroup() { group.replica.disconnected(node, now: self.now, into: &group.effects) }
+            for group in self.wakeAll() { group.replica.disconnected(node, now: self.now, into: &group.effects) }
         }
         self.peers.removeAll { gone.contains($0.member.node) }
         for node in gone {
-            self.voteless[node] = nil
+            self.departures.forget(node)
             self.endVisits(with: node)
         }
         for node in register.nodes
@@ -41,7 +41,7 @@ extension NodeCore {
     /// Whoever was away may know none of those who are here now, and count by voters who are gone.
     func tellNodes(to node: NodeID) {
         guard self.register.version > 0 else { return }
-        let system = self.group(.system)!
+        let system = self.wake(.system)!
         let message = PeerMessage.nodes(
             self.register.encoded(), system: system.replica.membership, index: system.replica.membershipIndex)
         self.effects.messages.append((node, message))
@@ -57,7 +57,7 @@ extension NodeCore {
     /// 1. Node 3 is away while 4 and 5 take the places of 1 and 2.
     /// 2. It comes back. By its own log 1 or 2 has to have noted its run, and both are gone.
     var systemMembers: Membership {
-        let system = self.group(.system)!
+        let system = self.wake(.system)!
         if let told = self.toldMembers, told.index > system.replica.membershipIndex { return told.membership }
         return system.replica.membership
     }
@@ -66,7 +66,7 @@ extension NodeCore {
     /// tells what there is. Not so one that was removed: its disk is retired.
     package func discover(_ member: MemberID) {
         guard member.node != self.configuration.me.node, !self.isKnown(member.node),
-            !self.memory.runs.isRetired(member)
+            !self.runMemory.runs.isRetired(member)
         else { return }
         self.peers.append(Peer(member: member))
         self.peers.sort { $0.member.node < $1.member.node }
@@ -132,9 +132,8 @@ extension NodeCore {
                 $0.voters.contains(member) || $0.outgoing.contains(member)
             }
         }
-        let since = hasVote ? nil : self.voteless[member.node] ?? self.now
-        self.voteless[member.node] = since
-        return self.isGone(member) || since.map { self.now - $0 >= Self.patienceWithLeavers } ?? false
+        let time = self.departures.timeWithoutVote(of: member.node, hasVote: hasVote, now: self.now)
+        return self.isGone(member) || time >= Self.patienceWithLeavers
     }
 
     private static let patienceWithLeavers = Nanoseconds.seconds(2)
@@ -163,7 +162,8 @@ extension NodeCore {
 
     /// Has the catalog forget those who are gone from all groups.
     func considerForgetting(_ system: Group) {
-        guard self.register.version != self.toldForgotten, self.register.version == self.catalog.register.version
+        guard self.register.version != self.departures.forgottenVersion,
+            self.register.version == self.catalog.register.version
         else { return }
         let leaver = self.register.nodes.first { node in
             node.isLeaving && !self.holdsCopies(node.node)
@@ -172,7 +172,7 @@ extension NodeCore {
                 }
         }
         guard let leaver else { return }
-        self.toldForgotten = self.register.version
+        self.departures.forgottenVersion = self.register.version
         CatalogCommand.changeNodes(.forget(leaver.member), madeOf: self.register.version).encoded().withUnsafeBytes {
             system.origin.append($0, for: 0, now: self.now)
         }
@@ -181,7 +181,7 @@ extension NodeCore {
 
     /// Other nodes that the system group has, whether they are there or not. One that was added and never came does not count.
     var countedPeers: Int {
-        let membership = self.group(.system)!.replica.membership
+        let membership = self.wake(.system)!.replica.membership
         return self.peers.count { membership.names($0.member.node) }
     }
 }

@@ -62,7 +62,7 @@ extension NodeCore {
     ///   entries, where an earlier disk of its node votes (whose place it takes by itself), and where nobody would be left
     ///   to vote.
     package func setVoting(_ member: MemberID, _ votes: Bool, in id: GroupID) -> Bool {
-        guard let group = self.group(id), group.isLeader, group.replica.hasCommittedInTerm,
+        guard let group = self.wake(id), group.isLeader, group.replica.hasCommittedInTerm,
             !group.replica.isMembershipChanging, !group.replica.isTransferring, !self.isStopping
         else { return false }
         let membership = group.replica.membership
@@ -89,7 +89,7 @@ extension NodeCore {
 
     func mayJoin(_ peer: Peer) -> Bool {
         peer.isConnected && !peer.isUnreachable && !peer.isStale && self.now - peer.connectedAt >= Self.settledAfter
-            && !self.memory.runs.isRetired(peer.member)
+            && !self.runMemory.runs.isRetired(peer.member)
     }
 
     @discardableResult
@@ -131,11 +131,11 @@ extension NodeCore {
 
     /// The leader of the system group books each node whose disk is not the one that the groups count.
     func bookLostDisks() {
-        guard let system = self.group(.system), system.isLeader, system.replica.hasCommittedInTerm else { return }
+        guard let system = self.wake(.system), system.isLeader, system.replica.hasCommittedInTerm else { return }
         for peer in self.peers where peer.isConnected && (peer.isStale || self.isDisplacing(peer.member)) {
             // The last run of the disk that is gone.
             var run: Run = 0
-            for known in self.memory.runs.members where known.member.node == peer.member.node {
+            for known in self.runMemory.runs.members where known.member.node == peer.member.node {
                 if peer.isStale || known.member != peer.member { run = max(run, known.marks.last?.run ?? 0) }
             }
             self.incidents.diskLost(

@@ -13,19 +13,18 @@ package import Replication
 extension NodeCore {
     func considerSpares() {
         guard let patience = self.configuration.replaceAfter else { return }
-        let system = self.group(.system)!
+        let system = self.wake(.system)!
         // One that was added and has not come yet is not lost.
         let lost = system.replica.membership.voters.filter { !self.isUp($0.node) }
         guard lost.count == 1, let node = lost.first?.node, self.register.version == 0 || self.register.wants(node)
         else {
-            self.soleLoss = nil
-            return
+            return self.controller.endSoleLoss()
         }
-        if self.soleLoss?.node != node { self.soleLoss = (node, self.now) }
-        guard self.now - self.soleLoss!.since >= patience, system.isLeader, system.replica.hasCommittedInTerm,
+        guard self.controller.soleLoss(of: node, now: self.now) >= patience, system.isLeader,
+            system.replica.hasCommittedInTerm,
             system.hasState, system.appliedIndex == system.replica.commitIndex,
             self.register.version == self.catalog.register.version,
-            !self.register.nodes.contains(where: self.isHandingOver), !self.hasUndecided(system),
+            !self.register.nodes.contains(where: self.isHandingOver), !self.controller.hasUndecided(system),
             let spare = self.register.nodes.first(where: { $0.part == .spare && self.isUp($0.node) })
         else { return }
         self.decide(.changeNodes(.replace(node, by: spare.node), madeOf: self.register.version), in: system)
@@ -48,17 +47,11 @@ extension NodeCore {
 
     // MARK: Decisions
 
-    /// One decision at a time, as the next one is made of what comes of it.
-    func hasUndecided(_ system: Group) -> Bool {
-        guard let last = self.lastDecision else { return false }
-        return last.term == system.replica.term && last.index > system.appliedIndex
-    }
-
     func decide(_ command: CatalogCommand, in system: Group) {
         let result = system.replica.propose(
             .decision, payload: command.encoded(), wall: self.time(of: system), now: self.now, into: &system.effects)
         guard case .accepted(let index) = result else { return }
-        self.lastDecision = (index, system.replica.term)
+        self.controller.decided(at: index, in: system.replica.term)
         system.isDue = true
         self.effects.wantsTurn = true
     }

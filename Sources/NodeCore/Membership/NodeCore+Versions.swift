@@ -22,9 +22,9 @@ extension NodeCore {
 
     func considerVersion() {
         guard self.agreedVersion != self.configuration.version, self.knows(self.agreedVersion) else { return }
-        let system = self.group(.system)!
+        let system = self.wake(.system)!
         guard system.isLeader, system.replica.hasCommittedInTerm, system.hasState,
-            system.appliedIndex == system.replica.commitIndex, !self.hasUndecided(system)
+            system.appliedIndex == system.replica.commitIndex, !self.controller.hasUndecided(system)
         else { return }
         if self.isVersionAboutToRise { self.decide(.raise(to: self.commonVersion), in: system) }
     }
@@ -41,7 +41,7 @@ extension NodeCore {
 
     /// Whoever has to follow the logs.
     private var knownNodes: Set<NodeID> {
-        let system = self.group(.system)!
+        let system = self.wake(.system)!
         return Set((system.replica.membership.all + self.catalog.register.nodes.map(\.member)).map(\.node))
     }
 

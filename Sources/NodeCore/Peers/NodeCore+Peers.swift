@@ -93,14 +93,14 @@ extension NodeCore {
             return self.receiveNodes(register, system: members, index: index)
         }
         // Of a disk in whose place another has come only that counts.
-        guard !self.memory.runs.isRetired(member), !self.isDiskLost else { return }
+        guard !self.runMemory.runs.isRetired(member), !self.identity.isLost else { return }
         switch message {
         case .runs, .nodes:
             break
         case .replica(let message):
             // A message is its sender's only if the connection says so too.
             guard message.from == member, message.to == self.configuration.me else { return }
-            guard let group = self.group(message.group) else { return self.keepEarly(message) }
+            guard let group = self.wake(message.group) else { return self.keepEarly(message) }
             group.replica.receive(message, now: self.now, into: &group.effects)
         case .guest(let message):
             self.receive(message, fromPeer: at)
@@ -112,16 +112,16 @@ extension NodeCore {
             else { return }
             group.origin.answered(asked: asked, through: through)
         case .advanceTime(let id):
-            guard let group = self.group(id), group.isLeader else { return }
+            guard let group = self.wake(id), group.isLeader else { return }
             group.wantsTime = true
         case .copies(let id, let index, let ticket):
-            guard let group = self.group(id), group.isLeader else { return }
+            guard let group = self.wake(id), group.isLeader else { return }
             let count = self.copies(of: index, in: group)
             self.effects.messages.append((member.node, .copiesReply(ticket: ticket, count: UInt32(count))))
         case .copiesReply(let ticket, let count):
             self.answerWait(ticket, copies: Int(count))
         case .transfer(let id, let to):
-            guard let group = self.group(id), group.isLeader else { return }
+            guard let group = self.wake(id), group.isLeader else { return }
             _ = group.replica.transfer(to: to.rawValue == 0 ? nil : to, now: self.now, into: &group.effects)
         case .snapshot(let piece):
             self.receiveSnapshot(piece, from: member)
@@ -140,12 +140,12 @@ extension NodeCore {
         case .suspicion(let node, let run, let isLost):
             self.receiveSuspicion(of: node, run: run, isLost: isLost, from: at)
         case .contradiction(let id, let term):
-            guard let group = self.group(id), group.replica.term == term else { return }
+            guard let group = self.wake(id), group.replica.term == term else { return }
             if group.isLeader {
                 self.judgeContradiction(in: group, with: member)
             } else if group.replica.leader == member {
                 self.effects.events.append(.diverged(id, group.replica.commitIndex, member.node))
-                self.loseDisk(seenBy: member.node, self.memory.runs)
+                self.loseDisk(seenBy: member.node, self.runMemory.runs)
             }
         case .quarantine(let transfer):
             self.receive(transfer, from: member.node)
@@ -162,7 +162,7 @@ extension NodeCore {
 
     private func receiveForward(_ forward: Forward) {
         // Where we do not lead, the origin finds out by itself and sends again: nothing to say.
-        guard let group = self.group(forward.group), group.isLeader, !group.replica.isRecovering else { return }
+        guard let group = self.wake(forward.group), group.isLeader, !group.replica.isRecovering else { return }
         let block = forward.block
         if block.count == 0 {
             if block.firstSequence > 0 {
@@ -226,7 +226,7 @@ extension NodeCore {
         self.peers[at].lastGood = self.now
         self.tellNodes(to: member.node)
         self.meet(at, with: history)
-        for group in self.everyGroup() {
+        for group in self.wakeAll() {
             if !isSame { group.replica.restarted(member) }
             group.replica.connected(member, now: self.now, into: &group.effects)
             self.resumeSending(group, to: member)
@@ -237,7 +237,7 @@ extension NodeCore {
         }
         self.endVisits(with: member.node)
         self.peers[at].isFull = false
-        if self.isFull { self.send(.isFull(true), of: .system, to: member.node) }
+        if self.memory.isFull { self.send(.isFull(true), of: .system, to: member.node) }
         self.tellDigests(to: member.node)
         if self.peers[at].isMissed {
             self.peers[at].isMissed = false
@@ -247,7 +247,7 @@ extension NodeCore {
         self.tellSuspicions(to: member.node)
         self.peers[at].logReport = nil
         if self.restoration != nil { self.sendLogReport(to: at) }
-        self.areRecordsDue = true
+        self.controller.requestReview()
         self.reconsiderSuspicions()
     }
 
@@ -256,7 +256,7 @@ extension NodeCore {
         self.peers[at].isConnected = false
         self.peers[at].awaited.disconnected(now: self.now)
         self.endVisits(with: node)
-        for group in self.everyGroup() { group.replica.disconnected(node, now: self.now, into: &group.effects) }
+        for group in self.wakeAll() { group.replica.disconnected(node, now: self.now, into: &group.effects) }
     }
 
     /// The connection ended, and nobody listens where the peer did.
@@ -325,7 +325,7 @@ extension NodeCore {
 
     private func suspect(_ node: NodeID, run: Run, _ cause: SuspicionCause) {
         self.effects.events.append(.suspected(node, cause))
-        for group in self.everyGroup() {
+        for group in self.wakeAll() {
             if !group.suspected.contains(where: { $0.node == node }) {
                 group.suspected.append((node, run, group.replica.term))
             }
@@ -333,7 +333,7 @@ extension NodeCore {
         }
         self.noteSuspicion(of: node, run: run, cause)
         self.tellSuspicion(of: node, run: run, isLost: true)
-        self.areRecordsDue = true
+        self.controller.requestReview()
     }
 
     /// Takes suspicions back where the peer is there again.

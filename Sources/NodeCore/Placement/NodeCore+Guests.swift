@@ -57,7 +57,7 @@ extension NodeCore {
     }
 
     /// Where this node's clients' requests for a group go.
-    func entrance(_ id: GroupID) -> Entrance? { self.guest(id) ?? self.group(id) }
+    func entrance(_ id: GroupID) -> Entrance? { self.guest(id) ?? self.wake(id) }
 
     func send(_ body: GuestMessage.Body, of group: GroupID, to node: NodeID) {
         if self.isWithinReach(node) { self.effects.messages.append((node, .guest(GuestMessage(group, body)))) }
@@ -186,7 +186,7 @@ extension NodeCore {
                     return self.endVisit(of: guest)
                 }
                 for frame in frames { self.receive(frame, from: member.node, at: guest) }
-            } else if let group = self.group(id), let visitor = group.visitor(from: member.node),
+            } else if let group = self.wake(id), let visitor = group.visitor(from: member.node),
                 visitor.channel.number == number
             {
                 guard let frames = visitor.channel.receive(bytes, at: offset, acknowledging: received) else {

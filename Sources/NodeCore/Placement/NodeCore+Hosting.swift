@@ -85,7 +85,7 @@ extension NodeCore {
     }
 
     func beginVisit(_ number: UInt64, in term: Term, from bookmark: Bookmark, to id: GroupID) {
-        guard let group = self.group(id), let host = group.host, host.reception?.term == term else {
+        guard let group = self.wake(id), let host = group.host, host.reception?.term == term else {
             return self.send(.end(number: number), of: id, to: bookmark.node)
         }
         if let before = group.visitor(from: bookmark.node) { self.endVisit(of: before, to: group) }

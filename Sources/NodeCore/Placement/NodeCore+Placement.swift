@@ -65,10 +65,8 @@ extension NodeCore {
     /// - Returns: whether it did.
     func offerCopy(of guest: Guest, to host: NodeID) -> Bool {
         let me = self.configuration.me.node
-        func isOfSpace(_ mark: (group: GroupID, index: LogIndex)) -> Bool { mark.group == guest.id }
         guard guest.placement.wants(me), !guest.placement.holders.contains(me), self.followed.isCurrent,
-            !self.newMarks.contains(where: isOfSpace),
-            !self.awaitingJournal.contains(where: { $0.marks.contains(where: isOfSpace) })
+            !self.journal.hasPendingMark(of: guest.id)
         else { return false }
         self.send(.ready(version: guest.placement.version), of: guest.id, to: host)
         return true
@@ -130,7 +128,7 @@ extension NodeCore {
     // MARK: The group's leader
 
     func acceptCopy(of id: GroupID, at node: NodeID, madeOf version: UInt64) {
-        guard let group = self.group(id), let placement = group.placement, group.isLeader,
+        guard let group = self.wake(id), let placement = group.placement, group.isLeader,
             placement.version == version, group.replica.term >= placement.floor.term
         else { return }
         self.tell(.take(node), of: group, placement)
@@ -162,7 +160,7 @@ extension NodeCore {
 
     /// One word at a time.
     private func tell(_ change: SpacePlacement.Change, of group: Group, _ placement: SpacePlacement) {
-        let system = self.group(.system)!
+        let system = self.wake(.system)!
         guard let host = group.host, system.origin.isEmpty || system.origin.firstUnapplied > host.lastWord else {
             return
         }
@@ -183,9 +181,9 @@ extension NodeCore {
 
     /// Wants copies elsewhere where nodes come or go, or a space is to have more or fewer. O(nodes) where nothing has changed.
     func considerPlacements() {
-        let system = self.group(.system)!
+        let system = self.wake(.system)!
         guard self.hasPlacedSpaces, system.isLeader, system.replica.hasCommittedInTerm, self.isCatalogCurrent,
-            system.appliedIndex == system.replica.commitIndex, !self.hasUndecided(system),
+            system.appliedIndex == system.replica.commitIndex, !self.controller.hasUndecided(system),
             self.register.version == self.catalog.register.version
         else { return }
         let nodes = self.candidates(in: self.register)

@@ -56,7 +56,7 @@ extension NodeCore {
 
     /// At each tick. While the clock is off another node leads, where one can.
     func superviseClock() {
-        let voters = self.group(.system)!.replica.membership.voters
+        let voters = self.wake(.system)!.replica.membership.voters
         // An incident that is open is followed to its end, also by a node that has lost its vote, or all peers but one.
         let isJudged = voters.count > 2 && voters.contains(self.configuration.me) || self.clockCheck.ahead != nil
         guard self.ticks % 16 == 0, isJudged else { return }
@@ -77,7 +77,7 @@ extension NodeCore {
         let last = self.clockCheck.handedOverAt
         guard self.clockCheck.ahead != nil, last.map({ self.now - $0 >= .seconds(60) }) ?? true else { return }
         self.clockCheck.handedOverAt = self.now
-        for group in self.everyGroup() where group.isLeader && !group.replica.isTransferring {
+        for group in self.wakeAll() where group.isLeader && !group.replica.isTransferring {
             _ = group.replica.transfer(to: nil, now: self.now, into: &group.effects)
         }
     }

@@ -60,7 +60,7 @@ extension NodeCore {
         let (voters, version) = self.agreedNodes
         let expected = self.peers.filter { peer in
             self.isUp(peer.member.node) || !self.register.isLeaving(peer.member.node)
-                || self.now - max(peer.lastGood, self.awakeSince) < Self.leaverTimeout
+                || self.now - max(peer.lastGood, self.presence.awakeSince) < Self.leaverTimeout
         }
         return ContentsView(
             round: self.contents.round, voters: voters, votersVersion: version,

@@ -19,16 +19,11 @@ extension NodeCore {
 
     /// Of everything up to `ticket` the hard states are durable, and nothing else is known to be: votes leave.
     package func journalPromised(_ ticket: UInt64) {
-        for at in self.awaitingJournal.indices where self.awaitingJournal[at].ticket <= ticket {
-            self.awaitingJournal[at].messages.removeAll { to, message in
-                guard case .replica(let vote) = message, case .voteReply = vote.body else { return false }
-                self.effects.messages.append((to, message))
-                return true
-            }
-            for (id, write) in self.awaitingJournal[at].tickets {
-                guard let group = self.group(id) else { continue }
-                group.replica.promised(write, now: self.now, into: &group.effects)
-            }
+        let promised = self.journal.takeVotes(through: ticket)
+        self.effects.messages.append(contentsOf: promised.messages)
+        for (id, write) in promised.tickets {
+            guard let group = self.wake(id) else { continue }
+            group.replica.promised(write, now: self.now, into: &group.effects)
         }
     }
 
@@ -38,8 +33,8 @@ extension NodeCore {
     /// 1. A laptop with the whole cluster on it sleeps for an hour, each node's disk with a write under way.
     /// 2. It wakes. No disk has taken an hour, and none is to be called stuck before it has had time to answer.
     package func judgeOwnDisk(syncAge: Nanoseconds) {
-        let isPaused = self.now - self.tickedAt > Self.longestTurn
-        let syncAge = min(syncAge, isPaused ? 0 : self.now - self.awakeSince)
+        let isPaused = self.presence.isPaused(now: self.now)
+        let syncAge = min(syncAge, isPaused ? 0 : self.now - self.presence.awakeSince)
         self.ownSyncAge = syncAge
         self.changeDisk { $0.judge(syncAge: syncAge, sickAfter: self.detector.sickAfter) }
     }
@@ -48,7 +43,7 @@ extension NodeCore {
         let before = self.disk
         change(&self.disk)
         guard self.disk != before else { return }
-        for group in self.everyGroup() { group.replica.fit(self.disk.fitness, now: self.now, into: &group.effects) }
+        for group in self.wakeAll() { group.replica.fit(self.disk.fitness, now: self.now, into: &group.effects) }
         if let fault = self.disk.fault, before.fault != fault {
             self.effects.events.append(.diskFailed(fault))
             self.noteOwnDisk(fault)
@@ -61,7 +56,7 @@ extension NodeCore {
     /// As long as the disk is sick this node tries to hand over what it leads.
     func superviseDisk() {
         guard !self.disk.isWell, !self.peers.isEmpty else { return }
-        for group in self.everyGroup() where group.isLeader && !group.replica.isTransferring {
+        for group in self.wakeAll() where group.isLeader && !group.replica.isTransferring {
             _ = group.replica.transfer(to: nil, now: self.now, into: &group.effects)
         }
     }
@@ -107,14 +102,14 @@ extension NodeCore {
         guard fault != .stuck || self.peers.isEmpty else { return }
         let led = self.groups.filter(\.isLeader).map { ($0.id, $0.replica.term) }
         self.diskAccount.failed(
-            fault.cause, lastGood: self.lastJournalled, led: self.peers.isEmpty ? [] : led, now: self.now,
+            fault.cause, lastGood: self.journal.completedAt, led: self.peers.isEmpty ? [] : led, now: self.now,
             wall: self.wall)
     }
 
     func tickDiskAccount(serving: Int) {
         guard self.diskAccount.isOpen else { return }
         let isBack =
-            self.disk.isWell && self.awaitingJournal.isEmpty
+            self.disk.isWell && self.journal.isIdle
             && self.groups.allSatisfy {
                 $0.servedBy != nil && $0.incoming == nil && $0.isSound && !$0.replica.isDetached
             }

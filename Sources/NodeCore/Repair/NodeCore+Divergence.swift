@@ -101,7 +101,7 @@ extension NodeCore {
     }
 
     func receiveStateDigest(_ said: StateDigest, from member: MemberID) {
-        guard let group = self.group(said.group) else { return }
+        guard let group = self.wake(said.group) else { return }
         group.digests.note(said, of: member)
         if said.standing != .confirmed, let own = group.digests[self.configuration.me, said.index],
             own.standing == .confirmed
@@ -117,8 +117,7 @@ extension NodeCore {
     func noteSnapshot(_ pending: PendingSnapshot, digest: Hash128, of group: Group) {
         let isAgain = group.divergence.map { $0.stage == .replaying && $0.index == pending.mark.index } ?? false
         let isSame = group.divergence?.doubted == digest
-        if group.checkpoint.pending.isEmpty { group.checkpoint.waitsSince = pending.began }
-        group.checkpoint.pending.append(pending)
+        group.checkpoint.awaitConfirmation(of: pending)
         let isCopy = group.checkpoint.standing == .lent
         group.toldDigestsAt = self.now
         self.noteOwn(
@@ -133,7 +132,7 @@ extension NodeCore {
         if self.now - group.checkpoint.waitsSince >= Self.patienceForConfirmation {
             self.adoptUnconfirmed(pending, of: group)
         } else {
-            group.checkpoint.pending.removeFirst()
+            group.checkpoint.dropOldestPending()
             self.effects.snapshots.append(.drop(group.id, index: waiting[0].mark.index))
         }
     }
@@ -147,9 +146,7 @@ extension NodeCore {
     }
 
     private func adoptPending(_ pending: PendingSnapshot, _ standing: SnapshotStanding, of group: Group) {
-        group.checkpoint.pending.removeAll { $0.mark.index <= pending.mark.index }
-        group.checkpoint.durableSize = pending.size
-        group.checkpoint.pages = pending.pages
+        group.checkpoint.adopt(pending)
         self.adopt(pending.mark, standing, of: group)
         self.healedByCheckpoint(group, at: pending.mark.index)
         self.effects.events.append(.checkpointDone(group.id, pending.mark.index))
@@ -319,7 +316,7 @@ extension NodeCore {
         if hadFile || durable?.index == divergence.index {
             self.effects.snapshots.append(.setAside(group.id, index: divergence.index))
         }
-        group.checkpoint.pending.removeAll()
+        group.checkpoint.dropPending { _ in true }
         let isGood = self.canReplay(group)
         group.digests.forget(
             self.configuration.me, after: min(durable?.index ?? 0, divergence.index - 1))

@@ -14,7 +14,7 @@ package struct CopyStatus: Sendable {
 /// person may say that it is to do (`kintsugi space recover`).
 extension NodeCore {
     package func copy(of id: GroupID) -> CopyStatus? {
-        guard let group = self.group(id) else {
+        guard let group = self.wake(id) else {
             return self.guests[id].map { _ in CopyStatus(leads: false, term: 0, index: 0, isWhole: false) }
         }
         return CopyStatus(
@@ -32,7 +32,7 @@ extension NodeCore {
     /// This node's copy is to be the first of a new era.
     /// - Parameter compared: nodes whose copies are no better.
     package func recovery(of space: Space, compared: [NodeID]) throws(CatalogRefusal) -> Recovery {
-        guard let group = self.group(space.group.id) else {
+        guard let group = self.wake(space.group.id) else {
             throw CatalogRefusal("node \(self.configuration.me.node) keeps no copy of '\(space.name)'")
         }
         let record = self.catalog.records[group.id] ?? .ofVotingGroup

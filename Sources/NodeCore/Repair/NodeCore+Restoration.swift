@@ -42,7 +42,7 @@ extension NodeCore {
     }
 
     func superviseRestoration() {
-        guard let restoration = self.restoration, self.isProven, self.isCatalogCurrent,
+        guard let restoration = self.restoration, self.identity.isProven, self.isCatalogCurrent,
             self.agreedVersion >= WireCodec.recoveryVersion
         else { return }
         self.incidents.damaged(.rolledBack, run: self.configuration.run, window: 0, now: self.now, wall: self.wall)

@@ -74,7 +74,7 @@ extension NodeCore {
 
     /// The one place where that changes, but for a group's end.
     func name(_ mark: SnapshotMark, _ standing: SnapshotStanding, of group: Group) {
-        (group.checkpoint.durable, group.checkpoint.standing) = (mark, standing)
+        group.checkpoint.name(mark, standing)
         self.namedSnapshotsVersion += 1
     }
 
@@ -82,7 +82,7 @@ extension NodeCore {
     package func rotten(_ rot: Rot, window: Nanoseconds) {
         switch rot {
         case .snapshot(let id, let index, let reason):
-            guard let group = self.group(id), group.healing == nil else { return }
+            guard let group = self.wake(id), group.healing == nil else { return }
             self.snapshotRotten(id, index: index, reason: reason)
             if group.healing != nil {
                 group.healing?.isScrubbed = true
@@ -106,8 +106,8 @@ extension NodeCore {
         case .identityA, .identityB, .seedA, .seedB: self.effects.rewrites.append(file)
         case .peerRunsA, .peerRunsB:
             // Both are replaced, by what is known now.
-            self.memory.changed()
-            self.rot.peerRunsVersion = self.memory.version
+            self.runMemory.changed()
+            self.rot.peerRunsVersion = self.runMemory.version
         case .incidentsA, .incidentsB: break  // `saveIncidents` sees to it.
         }
     }
@@ -123,9 +123,9 @@ extension NodeCore {
     }
 
     private func settlePeerRuns() {
-        guard let version = self.rot.peerRunsVersion, self.memory.durableVersion >= version else { return }
+        guard let version = self.rot.peerRunsVersion, self.runMemory.durableVersion >= version else { return }
         self.rot.peerRunsVersion = nil
-        let bytes = self.memory.durable.file.count
+        let bytes = self.runMemory.durable.file.count
         for file in [NodeFile.peerRunsA, .peerRunsB] where self.rot.files.contains(file) {
             self.fileRewritten(file, bytes: bytes)
         }
@@ -201,12 +201,12 @@ extension NodeCore {
     private func dropCovered(_ segment: inout RotRepair.Segment) {
         func drop(_ ranges: inout [JournalRot.Range]) {
             for at in ranges.indices {
-                guard let group = self.group(ranges[at].group) else {
+                guard let group = self.wake(ranges[at].group) else {
                     // Of a dropped group nothing is needed. Another is yet to be opened.
                     if self.recovered[ranges[at].group]?.isDropped ?? false { ranges[at].last = 0 }
                     continue
                 }
-                ranges[at].first = max(ranges[at].first, group.namedIndex + 1)
+                ranges[at].first = max(ranges[at].first, group.checkpoint.namedIndex + 1)
                 ranges[at].last = min(ranges[at].last, group.replica.log.lastIndex)
             }
             ranges.removeAll { $0.first > $0.last }
@@ -219,7 +219,7 @@ extension NodeCore {
     private func rewriteStretch(of segment: inout RotRepair.Segment) {
         var bytes = 0
         for at in segment.pending.indices {
-            guard let group = self.group(segment.pending[at].group), group.replica.log.isWhole else { continue }
+            guard let group = self.wake(segment.pending[at].group), group.replica.log.isWhole else { continue }
             guard segment.pending[at].first >= group.replica.log.firstIndex else { continue }
             while segment.pending[at].first <= segment.pending[at].last, bytes < Self.stretch {
                 let entry = group.replica.log.entry(at: segment.pending[at].first)

@@ -63,7 +63,7 @@ extension NodeCore {
 
     /// A file could not be read back, whole or in part, by the reading with this number.
     package func snapshotUnreadable(_ id: GroupID, number: UInt64, reason: String) {
-        guard let group = self.group(id), let incoming = group.incoming, incoming.loadNumber == number,
+        guard let group = self.wake(id), let incoming = group.incoming, incoming.loadNumber == number,
             incoming.machine != nil
         else { return }
         let index = incoming.mark.index
@@ -87,7 +87,7 @@ extension NodeCore {
 
     /// The scrubber found a finished file bad.
     package func snapshotRotten(_ id: GroupID, index: LogIndex, reason: String) {
-        guard let group = self.group(id), group.healing == nil, group.incoming == nil,
+        guard let group = self.wake(id), group.healing == nil, group.incoming == nil,
             let mark = group.checkpoint.durable, mark.index == index
         else { return }
         self.beginHealing(group, mark, lacksState: false, reason: reason)
@@ -144,7 +144,7 @@ extension NodeCore {
 
     /// The rebuilding of a file has come as far as `frame`, and needs a peer's bytes from `offset` on.
     package func snapshotRepairNeeds(_ id: GroupID, index: LogIndex, frame: UInt64, offset: UInt64) {
-        guard let group = self.group(id), let healing = group.healing, healing.mark.index == index,
+        guard let group = self.wake(id), let healing = group.healing, healing.mark.index == index,
             healing.stage == .rebuilding
         else { return }
         group.healing!.isWithDisk = false
@@ -182,7 +182,7 @@ extension NodeCore {
     func receiveSnapshotBlocks(
         _ id: GroupID, index: LogIndex, offset: UInt64, bytes: [UInt8], from member: MemberID
     ) {
-        guard let group = self.group(id), let healing = group.healing, healing.stage == .rebuilding,
+        guard let group = self.wake(id), let healing = group.healing, healing.stage == .rebuilding,
             !healing.isWithDisk, healing.mark.index == index, healing.asked?.member == member,
             healing.offset == offset
         else { return }
@@ -197,7 +197,7 @@ extension NodeCore {
     /// A peer wants bytes of a file: any replica may have it.
     func receiveSnapshotBlocksWanted(_ id: GroupID, index: LogIndex, offset: UInt64, from member: MemberID) {
         guard self.entrance(id) != nil else { return }
-        guard let group = self.group(id), self.mayLendBlocks(index, of: group) else {
+        guard let group = self.wake(id), self.mayLendBlocks(index, of: group) else {
             return self.snapshotLent(id, index: index, offset: offset, bytes: nil, for: member)
         }
         self.effects.snapshots.append(.lend(id, index: index, offset: offset, to: member))
@@ -212,7 +212,7 @@ extension NodeCore {
 
     /// The file is whole and durable again.
     package func snapshotRepaired(_ id: GroupID, index: LogIndex, bytes: Int) {
-        guard let group = self.group(id), let healing = group.healing, healing.mark.index == index,
+        guard let group = self.wake(id), let healing = group.healing, healing.mark.index == index,
             healing.stage == .rebuilding, group.incoming?.machine == nil
         else { return }
         self.incidents.repaired(
@@ -233,7 +233,7 @@ extension NodeCore {
 
     /// The disk refused the new file.
     package func snapshotRepairFailed(_ id: GroupID, index: LogIndex) {
-        guard let group = self.group(id), let healing = group.healing, healing.mark.index == index,
+        guard let group = self.wake(id), let healing = group.healing, healing.mark.index == index,
             healing.stage == .rebuilding
         else { return }
         self.beginStage(.replacing, of: group)
@@ -272,13 +272,13 @@ extension NodeCore {
         group.replica.isReluctant = true
         self.abandonCheckpoint(of: group)
         // That one's file is the one that has come.
-        group.checkpoint.pending.removeAll { $0.mark.index == mark.index }
+        group.checkpoint.dropPending { $0 == mark.index }
         self.dropPendingSnapshots(of: group, after: 0)
     }
 
     /// A replica has lost its state, or entries that nobody has in its log any more.
     func receiveSnapshotWanted(_ id: GroupID, atLeast: LogIndex, from member: MemberID) {
-        guard let group = self.group(id), !group.outgoing.contains(where: { $0.to == member }) else { return }
+        guard let group = self.wake(id), !group.outgoing.contains(where: { $0.to == member }) else { return }
         guard group.isLeader, !group.replica.isRecovering else {
             return self.lendSnapshot(of: group, atLeast: atLeast, to: member)
         }
@@ -291,7 +291,7 @@ extension NodeCore {
     }
 
     func receiveCheckpointWanted(_ id: GroupID) {
-        guard let group = self.group(id), group.isLeader else { return }
+        guard let group = self.wake(id), group.isLeader else { return }
         group.checkpoint.isWanted = true
     }
 

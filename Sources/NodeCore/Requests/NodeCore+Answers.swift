@@ -47,16 +47,16 @@ extension NodeCore {
         let patience = awaited.patience(now: self.now)
         let isMute = self.peers[at].run != 0 && awaited.isOverdue(now: self.now)
         // It waits for us, as it said last. Time in which this process was frozen says nothing about the link.
-        let isDeaf = min(self.peers[at].waitedForUs, self.now - self.awakeSince) >= patience
+        let isDeaf = min(self.peers[at].waitedForUs, self.now - self.presence.awakeSince) >= patience
         guard isMute != self.peers[at].isMute || isDeaf != self.peers[at].isDeaf else { return }
         self.peers[at].isMute = isMute
         self.peers[at].isDeaf = isDeaf
         let node = self.peers[at].member.node
-        for group in self.everyGroup() {
+        for group in self.wakeAll() {
             group.replica.doubt(node, isMute: isMute, isDeaf: isDeaf, now: self.now, into: &group.effects)
         }
         self.tellSuspicion(of: node, run: self.peers[at].run, isLost: self.peers[at].isUnreachable)
-        self.areRecordsDue = true
+        self.controller.requestReview()
         self.effects.wantsTurn = true
     }
 

@@ -10,9 +10,10 @@ import Replication
 /// Log, sessions and digests know nothing of them. The last reads of a pipeline, and long ones, go by the read index.
 extension NodeCore {
     /// How many held reads of a client may go with the write behind them; nil: none now.
-    func readsToAttach(_ at: Dictionary<ClientID, Client>.Index, in group: Group) -> Int? {
-        let client = self.clients.values[at]
-        guard client.group == group.id, client.reads == 0, !client.isWaiting, !group.isLeaving else { return nil }
+    func readsToAttach(of id: ClientID, in group: Group) -> Int? {
+        guard let client = self.clients[id], client.group == group.id, client.reads == 0, !client.isWaiting,
+            !group.isLeaving
+        else { return nil }
         return client.held.readsBeforeWrite(in: group.id) { group.machine.isQuick($0) }
     }
 

@@ -24,7 +24,7 @@ extension NodeCore {
     func awaitTurn(of client: ClientID, in group: Entrance) {
         guard !group.largeWrites.contains(where: { $0.client == client }) else { return }
         let until = self.now + self.configuration.requestTimeout
-        let bytes = group.origin.outstandingBytes + self.held.bytes
+        let bytes = group.origin.outstandingBytes + self.clients.held.bytes
         group.largeWrites.append((client, until + UInt64(bytes) * OriginStream.allowancePerByte))
     }
 

@@ -29,7 +29,7 @@ extension NodeCore {
             isAnyUnreachable = isAnyUnreachable || isUnreachable
         }
         let hasMajority = !isAnyUnreachable || self.canDecide(self.system)
-        if hasMajority, self.isProven { self.isolation.hasHadMajority = true }
+        if hasMajority, self.identity.isProven { self.isolation.hasHadMajority = true }
         self.isolation.since = hasMajority ? nil : self.isolation.since ?? self.now
         guard self.isolation.hasHadMajority, isAnyUnreachable || self.outage != Outage() else { return }
 
@@ -44,7 +44,7 @@ extension NodeCore {
         }
         guard outage != self.outage else { return }
         self.isolation.outage = outage
-        for group in self.everyGroup() { group.wasQuiet = false }
+        for group in self.wakeAll() { group.wasQuiet = false }
         self.effects.events.append(.outageChanged)
     }
 
@@ -52,7 +52,7 @@ extension NodeCore {
     func isUnreachable(_ peer: Peer, for length: Nanoseconds) -> Bool { self.hasLasted(peer.unreachableSince, length) }
 
     private func hasLasted(_ since: Instant?, _ length: Nanoseconds) -> Bool {
-        since.map { self.now - max($0, self.awakeSince) >= length } ?? false
+        since.map { self.now - max($0, self.presence.awakeSince) >= length } ?? false
     }
 
     private func reaches(_ member: MemberID) -> Bool {
@@ -86,7 +86,8 @@ extension NodeCore {
                 return true
             }
             let hasLeader = self.peers.first { $0.member.node == entrance.servedBy?.leader }.map { !$0.isUnreachable }
-            return entrance.isOutOfReach || !self.isProven || self.isolation.since != nil && !self.canDecide(entrance)
+            return entrance.isOutOfReach || !self.identity.isProven
+                || self.isolation.since != nil && !self.canDecide(entrance)
                 || !(hasLeader ?? (entrance.servedBy != nil)) || self.lacksCopies(entrance) || self.lacksDisks(entrance)
                 || !(entrance.copy?.hasState ?? true)
         }

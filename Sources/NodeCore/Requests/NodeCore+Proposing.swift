@@ -9,7 +9,8 @@ extension NodeCore {
         group.origin.seal(now: self.now)
         // A run that is not noted could be begun a second time, and its session with it.
         // And what no connection takes has not left this node: it may still end as "nothing was written".
-        guard let served = group.servedBy, self.isProven, self.isWithinReach(served.leader), !group.isOutOfReach,
+        guard let served = group.servedBy, self.identity.isProven, self.isWithinReach(served.leader),
+            !group.isOutOfReach,
             !group.awaitsStreamEnd
         else { return }
         let me = self.configuration.me.node

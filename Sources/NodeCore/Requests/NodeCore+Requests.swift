@@ -2,83 +2,6 @@ import DequeModule
 import Formats
 package import Replication
 
-/// A client's connection, as far as the order of its requests goes.
-struct Client {
-    /// Where its requests under way go. Those for another group wait for their answers, so replies and effects keep their
-    /// order.
-    var group = GroupID.default
-    /// In the stream and not yet applied.
-    var writes = 0
-    /// In the read queue and not yet answered.
-    var reads = 0
-    var isWaiting = false
-    /// Entry of its last write in `group`, for WAIT.
-    var lastWriteIndex: LogIndex = 0
-    /// Waits for its earlier requests of the other kind.
-    var held = HeldRequests()
-
-    /// Whether a request of this kind may start beside those under way.
-    func admits(_ kind: RequestKind, in group: GroupID) -> Bool {
-        guard group == self.group || (self.writes == 0 && self.reads == 0 && !self.isWaiting) else { return false }
-        return switch kind {
-        case .read: !self.isWaiting && self.writes == 0
-        case .write: !self.isWaiting && self.reads == 0
-        case .wait: !self.isWaiting && self.writes == 0 && self.reads == 0
-        }
-    }
-}
-
-/// Requests of one client that may not go on yet. Oldest first.
-struct HeldRequests {
-    private var bytes: [UInt8] = []
-    private var start = 0
-    private var requests: Deque<(kind: RequestKind, group: GroupID, count: Int)> = []
-    private var writes = 0
-
-    var isEmpty: Bool { self.requests.isEmpty }
-    var first: (kind: RequestKind, group: GroupID)? { self.requests.first.map { ($0.kind, $0.group) } }
-    var firstBytes: Int? { self.requests.first?.count }
-    var count: Int { self.requests.count }
-    var byteCount: Int { self.bytes.count - self.start }
-
-    mutating func append(_ kind: RequestKind, _ command: UnsafeRawBufferPointer, for group: GroupID) {
-        self.bytes.append(contentsOf: command)
-        self.requests.append((kind, group, command.count))
-        if kind == .write { self.writes += 1 }
-    }
-
-    /// How many reads stand before the first write, where nothing else does; nil where no write has come yet, or one of the
-    /// reads is not quick.
-    func readsBeforeWrite(in group: GroupID, _ isQuick: (UnsafeRawBufferPointer) -> Bool) -> Int? {
-        guard self.writes > 0, let at = self.requests.firstIndex(where: { $0.kind != .read || $0.group != group }),
-            self.requests[at].kind == .write, self.requests[at].group == group
-        else { return nil }
-        var offset = self.start
-        let areQuick = self.bytes.withUnsafeBytes { bytes in
-            self.requests.prefix(at).allSatisfy { request in
-                defer { offset += request.count }
-                return isQuick(UnsafeRawBufferPointer(rebasing: bytes[offset..<offset + request.count]))
-            }
-        }
-        return areQuick ? at : nil
-    }
-
-    mutating func removeFirst() -> (kind: RequestKind, command: [UInt8])? {
-        guard let request = self.requests.popFirst() else { return nil }
-        if request.kind == .write { self.writes -= 1 }
-        let command = Array(self.bytes[self.start..<self.start + request.count])
-        self.start += request.count
-        if self.requests.isEmpty {
-            self.bytes.removeAll(keepingCapacity: self.bytes.capacity <= 1 << 16)
-            self.start = 0
-        } else if self.start > 1 << 16, self.start * 2 > self.bytes.count {
-            self.bytes.removeSubrange(..<self.start)
-            self.start = 0
-        }
-        return (request.kind, command)
-    }
-}
-
 /// Requests of clients. Commands of one connection take effect in the order sent: a read waits until the connection's
 /// earlier writes are applied, a write until its earlier reads are answered; a run of either kind goes at full speed.
 /// So a read that has no answer may always be asked again. Reads between two writes go with the second
@@ -96,54 +19,44 @@ extension NodeCore {
             guard !self.lacksDisks(group) || group.machine.freesDisk(command) else { throw .disksFull }
             guard !self.refusesWrites(group) else { throw .logFull }
             guard !self.lacksCopies(group) else { throw .tooFewCopies }
-            guard group.origin.outstandingCommands + self.held.count < self.configuration.maxOutstandingCommands,
-                group.origin.outstandingBytes + self.held.bytes < self.configuration.maxOutstandingBytes
+            guard
+                group.origin.outstandingCommands + self.clients.held.count < self.configuration.maxOutstandingCommands,
+                group.origin.outstandingBytes + self.clients.held.bytes < self.configuration.maxOutstandingBytes
             else { throw .busy }
             guard command.count <= self.configuration.maxCommandBytes else { throw .tooLarge }
             let growth = try group.machine.growth(by: command)
             if growth > 0, !self.hasRoom(for: growth, in: group) { throw .outOfMemory }
         case .read, .wait:
-            guard group.reads.count + self.held.count < self.configuration.maxWaitingReads,
-                group.reads.byteCount + self.held.bytes < self.configuration.maxOutstandingBytes
+            guard group.reads.count + self.clients.held.count < self.configuration.maxWaitingReads,
+                group.reads.byteCount + self.clients.held.bytes < self.configuration.maxOutstandingBytes
             else { throw .busy }
         }
-        let slot = self.clients[client, default: Client()]
-        if slot.held.isEmpty, slot.admits(kind, in: id), kind != .write || self.hasTurn(command.count, in: group) {
+        if self.clients.mayStart(kind, from: client, in: id), kind != .write || self.hasTurn(command.count, in: group) {
             self.start(kind, command, from: client, in: group)
         } else {
-            self.clients[client, default: Client()].held.append(kind, command, for: id)
-            self.held.count += 1
-            self.held.bytes += command.count
+            self.clients.hold(kind, command, from: client, for: id)
             if kind == .write { self.release(client) }
         }
     }
 
     /// The client is gone. What it sent still takes effect; nobody wants the replies.
     package func closed(_ client: ClientID) {
-        guard let slot = self.clients.removeValue(forKey: client) else { return }
-        self.held.count -= slot.held.count
-        self.held.bytes -= slot.held.byteCount
+        guard let slot = self.clients.remove(client) else { return }
         if slot.writes > 0 { self.entrance(slot.group)?.origin.forget(client) }
-        self.waits.removeAll { $0.client == client }
+        self.waits.cancel(client)
     }
 
     private func start(
         _ kind: RequestKind, _ command: UnsafeRawBufferPointer, from client: ClientID, in group: Entrance
     ) {
-        if self.clients[client, default: Client()].group != group.id {
-            self.clients[client, default: Client()].group = group.id
-            self.clients[client, default: Client()].lastWriteIndex = 0
-        }
+        self.clients.start(kind, from: client, in: group.id)
         switch kind {
         case .write:
-            self.clients[client, default: Client()].writes += 1
             group.origin.append(
                 command, for: client, replyBytes: group.machine.expectedReplyBytes(command), now: self.now)
         case .read:
-            self.clients[client, default: Client()].reads += 1
             group.reads.append(command, for: client, now: self.now)
         case .wait:
-            self.clients[client, default: Client()].isWaiting = true
             self.startWait(command, from: client)
         }
     }
@@ -154,20 +67,9 @@ extension NodeCore {
         _ bytes: UnsafeRawBufferPointer, to client: ClientID, of kind: RequestKind?, index: LogIndex,
         outcome: Reply.Outcome = .answered
     ) {
-        guard client != 0, let at = self.clients.index(forKey: client) else { return }
+        guard client != 0, let hasHeld = self.clients.finish(kind, of: client, index: index) else { return }
         self.reply(bytes, to: client, outcome)
-        switch kind {
-        case .write:
-            self.clients.values[at].writes -= 1
-            if index > 0 { self.clients.values[at].lastWriteIndex = index }
-        case .read:
-            self.clients.values[at].reads -= 1
-        case .wait:
-            self.clients.values[at].isWaiting = false
-        case nil:
-            break
-        }
-        if !self.clients.values[at].held.isEmpty { self.release(client) }
+        if hasHeld { self.release(client) }
     }
 
     func reply(_ bytes: UnsafeRawBufferPointer, to client: ClientID, _ outcome: Reply.Outcome) {
@@ -177,20 +79,20 @@ extension NodeCore {
     }
 
     func release(_ client: ClientID) {
-        while let at = self.clients.index(forKey: client), let first = self.clients.values[at].held.first {
+        while let first = self.clients.firstHeld(of: client) {
             let group = self.entrance(first.group)
             var reads: [[UInt8]] = []
-            if !self.clients.values[at].admits(first.kind, in: first.group) {
-                guard let group = group?.copy, first.kind == .read, let count = self.readsToAttach(at, in: group) else {
+            if !first.mayStart {
+                guard let group = group?.copy, first.kind == .read,
+                    let count = self.readsToAttach(of: client, in: group)
+                else {
                     return
                 }
-                for _ in 0..<count { reads.append(self.removeFirstHeld(at).command) }
-            } else if first.kind == .write, let group, let bytes = self.clients.values[at].held.firstBytes,
-                !self.hasTurn(bytes, in: group)
-            {
+                for _ in 0..<count { reads.append(self.clients.removeFirstHeld(of: client).command) }
+            } else if first.kind == .write, let group, !self.hasTurn(first.bytes, in: group) {
                 return self.awaitTurn(of: client, in: group)
             }
-            let request = self.removeFirstHeld(at)
+            let request = self.clients.removeFirstHeld(of: client)
             guard let group else {
                 // Dropped meanwhile.
                 let outcome: Reply.Outcome = first.kind == .write ? .notWritten : .notRead
@@ -205,16 +107,9 @@ extension NodeCore {
 
     /// It waited for too long, and has not left this node.
     func refuseFirstHeld(of client: ClientID) {
-        guard let at = self.clients.index(forKey: client), !self.clients.values[at].held.isEmpty else { return }
-        _ = self.removeFirstHeld(at)
+        guard self.clients.firstHeld(of: client) != nil else { return }
+        _ = self.clients.removeFirstHeld(of: client)
         self.reply(UnsafeRawBufferPointer(start: nil, count: 0), to: client, .notWritten)
-    }
-
-    private func removeFirstHeld(_ at: Dictionary<ClientID, Client>.Index) -> (kind: RequestKind, command: [UInt8]) {
-        let request = self.clients.values[at].held.removeFirst()!
-        self.held.count -= 1
-        self.held.bytes -= request.command.count
-        return request
     }
 
     /// Hands over what became of a request that the state machine did not answer.
@@ -227,19 +122,13 @@ extension NodeCore {
     /// After this long a question to a leader is asked again. A primary's answer needs a confirmation first.
     var patienceForAnswer: Nanoseconds { .milliseconds(500) + 8 * self.roundTrip }
 
-    /// Between two ticks; longer than that this node stood still.
-    static let longestTurn = Nanoseconds.milliseconds(500)
-
     /// The age of a request counts only time in which this node ran:
     ///
     /// 1. A laptop with the whole cluster and its clients on it sleeps for an hour.
     /// 2. It wakes. What was under way is an hour old, and nothing has happened to it.
     func takeOffPause() {
-        let late = self.now - self.tickedAt
-        self.tickedAt = self.now
-        self.noteTouch(after: late)
-        guard late > Self.longestTurn else { return }
-        self.awakeSince = self.now
+        let pause = self.presence.tick(now: self.now, peers: self.peers, isProven: self.identity.isProven)
+        guard let late = pause else { return }
         for group in self.groups as [Entrance] + self.guests {
             group.origin.postpone(by: late)
             for at in group.reads.batches.indices {

@@ -1,20 +1,6 @@
 import Formats
 package import Replication
 
-/// A client that waits until other nodes hold its writes (the Redis command WAIT).
-struct Wait {
-    var client: ClientID
-    var group: GroupID
-    var replicas: Int
-    var deadline: Instant
-    var index: LogIndex
-    /// Under which the leader was asked last; 0 where this node leads.
-    var ticket: UInt64
-    var asked: Instant
-    /// The most nodes, beside one, that were known to hold the writes.
-    var best = 0
-}
-
 extension NodeCore {
     /// Delivered as an integer reply once `replicas` nodes other than one hold the client's earlier writes durably, or in
     /// time with as many as do. 0 milliseconds: no limit.
@@ -37,7 +23,7 @@ extension NodeCore {
         }
         // A hundred years stand for no limit.
         let limit = milliseconds == 0 ? .seconds(3_153_600_000) : min(milliseconds, 3_153_600_000_000) * 1_000_000
-        self.waits.append(
+        self.waits.add(
             Wait(
                 client: client, group: self.clients[client]?.group ?? .default,
                 replicas: Int(truncatingIfNeeded: replicas), deadline: self.now + limit,
@@ -54,37 +40,29 @@ extension NodeCore {
     }
 
     func answerWait(_ ticket: UInt64, copies: Int) {
-        guard let at = self.waits.firstIndex(where: { $0.ticket == ticket }) else { return }
-        self.waits[at].best = max(self.waits[at].best, copies - 1)
-        self.finishWaits()
+        if self.waits.answer(ticket, copies: copies) { self.finishWaits() }
     }
 
     /// Looks again at who holds what; asks the leader at most every 2 ms.
     func considerWaits() {
-        guard !self.waits.isEmpty else { return }
-        for at in self.waits.indices {
-            guard let group = self.entrance(self.waits[at].group) else { continue }
+        guard !self.waits.all.isEmpty else { return }
+        for at in self.waits.all.indices {
+            let wait = self.waits.all[at]
+            guard let group = self.entrance(wait.group) else { continue }
             if let group = group.copy, group.isLeader {
-                self.waits[at].best = max(0, self.copies(of: self.waits[at].index, in: group) - 1)
-            } else if let served = group.servedBy, self.now - self.waits[at].asked > .milliseconds(2) {
-                self.lastCopiesTicket += 1
-                self.waits[at].ticket = self.lastCopiesTicket
-                self.waits[at].asked = self.now
+                self.waits.count(at, copies: self.copies(of: wait.index, in: group))
+            } else if let served = group.servedBy, self.now - wait.asked > .milliseconds(2) {
+                let ticket = self.waits.ask(at, now: self.now)
                 self.effects.messages.append(
-                    (
-                        served.leader,
-                        .copies(group: group.id, index: self.waits[at].index, ticket: self.lastCopiesTicket)
-                    ))
+                    (served.leader, .copies(group: group.id, index: wait.index, ticket: ticket)))
             }
         }
         self.finishWaits()
     }
 
     private func finishWaits() {
-        for at in self.waits.indices.reversed() {
-            let wait = self.waits[at]
-            guard wait.best >= wait.replicas || self.now >= wait.deadline else { continue }
-            self.waits.remove(at: at)
+        for at in self.waits.all.indices.reversed() {
+            guard let wait = self.waits.removeIfFinished(at, now: self.now) else { continue }
             self.deliver(.copies(wait.best), to: wait.client, of: .wait)
         }
     }

@@ -20,13 +20,11 @@ extension NodeCore {
     func followRecords() {
         let system = self.system
         guard system.hasState else { return }
-        let seen = RecordsSeen(
-            state: system.stateVersion, revision: self.catalog.records.revision)
-        guard seen != self.recordsSeen else { return }
-        self.recordsSeen = seen
-        self.areRecordsDue = true
+        guard self.controller.follow(state: system.stateVersion, revision: self.catalog.records.revision) else {
+            return
+        }
         for (id, record) in self.catalog.records.all {
-            guard let group = self.group(id) else { continue }
+            guard let group = self.wake(id) else { continue }
             if let space = self.catalog.spaces[id] { group.replica.maxLag = space.maxLag }
             group.replica.configure(record.appointment(for: self.present), now: self.now, into: &group.effects)
             self.effects.wantsTurn = true
@@ -35,26 +33,19 @@ extension NodeCore {
         for peer in self.peers where peer.isConnected { self.tellSuspicions(to: peer.member.node) }
     }
 
-    struct RecordsSeen: Equatable {
-        var state: UInt64
-        var revision: UInt64
-    }
-
     /// At the end of a turn: at once where somebody was lost or found, a record changed, or this node has come to lead the
     /// system group. Each tick besides, for what time alone brings about.
     func superviseRecords(isTick: Bool) {
         let system = self.system
-        let isNewLeader = system.isLeader && self.supervisedTerm != system.replica.term
-        guard isTick || self.areRecordsDue || isNewLeader else { return }
-        self.areRecordsDue = false
+        guard self.controller.takeReview(leading: system.isLeader ? system.replica.term : nil) || isTick else { return }
         guard !self.catalog.records.all.isEmpty else { return }
         for group in self.groups { self.superviseSet(of: group) }
         // What it decides by has to be the newest there is.
         guard system.isLeader, system.replica.hasCommittedInTerm, system.hasState,
             system.appliedIndex == system.replica.commitIndex
         else { return }
-        self.supervisedTerm = system.replica.term
-        if self.hasUndecided(system) { return }
+        self.controller.reviewed(in: system.replica.term)
+        if self.controller.hasUndecided(system) { return }
         var changes: [GroupRecords.Change] = []
         for (id, record) in self.catalog.records.all where record.strategy.isAppointed {
             if let recovery = self.inheritance(of: record, id) { return self.decide(.recover(recovery), in: system) }
@@ -77,7 +68,7 @@ extension NodeCore {
     /// decided it for the groups that do not vote, too: their records name disks of the old cluster alone.
     private func inheritance(of record: GroupRecord, _ id: GroupID) -> Recovery? {
         guard self.isAlone, !record.copies.contains(self.configuration.me),
-            let group = self.group(id), group.isSound
+            let group = self.wake(id), group.isSound
         else { return nil }
         return Recovery(
             group: id, madeOf: record.version, primary: self.present,
@@ -136,7 +127,7 @@ extension NodeCore {
     /// Whoever is there, of those whose copies count: this node first, as a primary asks it whether it still leads.
     private func successor(by record: GroupRecord, of id: GroupID) -> GroupRecord.Primary? {
         if record.counting.contains(self.configuration.me), self.disk.isWell, !self.isStopping,
-            self.group(id)?.isSound ?? false
+            self.wake(id)?.isSound ?? false
         {
             return self.present
         }
@@ -173,25 +164,9 @@ extension NodeCore {
 
     /// What the copies have said in a term that nobody leads, and for how long this node has been listening.
     func standings(of id: GroupID, in term: Term) -> (heard: [Standing], waited: Nanoseconds) {
-        let vacancy = self.vacancy(of: id, in: term)
-        let since = vacancy.since ?? self.now
-        self.vacancies[id]!.since = since
-        let heard = (self.group(id)?.replica.standings(in: term) ?? []) + vacancy.standings
-        return (heard.filter { $0.term == term }, self.now - since)
-    }
-
-    /// A term that nobody leads.
-    struct Vacancy {
-        var term: Term
-        /// At the system group's leader: when it began to look for somebody.
-        var since: Instant?
-        /// As far as they were not told to a replica here.
-        var standings: [Standing] = []
-    }
-
-    private func vacancy(of id: GroupID, in term: Term) -> Vacancy {
-        if self.vacancies[id].map({ $0.term < term }) ?? true { self.vacancies[id] = Vacancy(term: term) }
-        return self.vacancies[id]!
+        let vacancy = self.controller.search(id, in: term, now: self.now)
+        let heard = (self.wake(id)?.replica.standings(in: term) ?? []) + vacancy.standings
+        return (heard.filter { $0.term == term }, vacancy.waited)
     }
 
     /// Whoever appoints may keep no copy of a placed space.
@@ -206,10 +181,7 @@ extension NodeCore {
     }
 
     func hear(_ standing: Standing, of id: GroupID) {
-        guard self.guests[id] != nil, self.vacancy(of: id, in: standing.term).term == standing.term else { return }
-        self.vacancies[id]!.standings.removeAll { $0.member == standing.member }
-        self.vacancies[id]!.standings.append(standing)
-        self.areRecordsDue = true
+        if self.guests[id] != nil { self.controller.hear(standing, of: id) }
     }
 
     /// Nil: it is not there.
@@ -273,7 +245,7 @@ extension NodeCore {
                 self.peers[accused].awaited.probe(now: self.now)
             }
         }
-        self.areRecordsDue = true
+        self.controller.requestReview()
     }
 
     /// Whether a majority of the voters cannot reach the peer. The word of a node that this one cannot reach may be out of date.

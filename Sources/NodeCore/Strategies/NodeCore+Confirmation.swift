@@ -89,7 +89,7 @@ extension NodeCore {
 
     private func confirm(_ question: Confirmations.Question) {
         if question.group == .system { (self.catalogQuestion, self.effects.wantsTurn) = (.answered, true) }
-        guard let group = self.group(question.group), let record = self.catalog.records[question.group],
+        guard let group = self.wake(question.group), let record = self.catalog.records[question.group],
             record.primary == self.present, record.term == group.replica.term
         else { return }
         group.replica.confirmed(question.number, now: self.now, into: &group.effects)

@@ -27,7 +27,7 @@ extension NodeCore {
 
     func superviseSet(of group: Group) {
         guard group.isLeader, let appointment = group.replica.appointment else { return }
-        let system = self.group(.system)!
+        let system = self.wake(.system)!
         if let request = group.setRequest {
             guard system.origin.isEmpty || system.origin.firstUnapplied > request.sequence else { return }
             group.setRequest = nil
@@ -92,7 +92,7 @@ extension NodeCore {
     }
 
     func request(_ change: GroupRecord.Change, of group: Group, _ record: GroupRecord) {
-        let system = self.group(.system)!
+        let system = self.wake(.system)!
         var request = SetRequest(sequence: system.origin.nextSequence)
         switch change {
         case .admit(let member): request.admitting = member

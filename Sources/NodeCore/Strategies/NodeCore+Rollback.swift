@@ -37,20 +37,23 @@ extension NodeCore {
     func foundRollback(seenBy node: NodeID, _ runs: PeerRuns) {
         let me = self.configuration.me
         let mayBeReplaced =
-            self.isProven && self.mayHaveBeenReplaced && runs.latestRun(of: me.node) > self.configuration.run
-        guard !self.beganEmpty, !runs.isRetired(me), !mayBeReplaced else { return self.loseDisk(seenBy: node, runs) }
+            self.identity.isProven && self.presence.mayHaveBeenReplaced(now: self.now)
+            && runs.latestRun(of: me.node) > self.configuration.run
+        guard !self.identity.beganEmpty, !runs.isRetired(me), !mayBeReplaced else {
+            return self.loseDisk(seenBy: node, runs)
+        }
         // Remembered, so that a restart among nodes that do not know of it changes nothing.
         for mark in runs[me]?.marks ?? [] where !self.configuration.history.covers(mark) {
-            if self.memory.runs.add(me, mark) { self.memory.changed() }
+            if self.runMemory.runs.add(me, mark) { self.runMemory.changed() }
         }
         guard self.rollback == nil else { return }
         self.rollback = Rollback(seenBy: node)
-        self.isProven = false
-        for group in self.everyGroup() { group.replica.abstain(true) }
-        for at in self.peers.indices { self.peers[at].owesVersion = self.memory.version }
+        self.identity.doubt()
+        for group in self.wakeAll() { group.replica.abstain(true) }
+        for at in self.peers.indices { self.peers[at].owesVersion = self.runMemory.version }
         // Other old copies have elected it. A new run leads nothing.
         if self.groups.contains(where: \.isLeader) {
-            self.isDiskLost = true
+            self.identity.lose()
             self.effects.events.append(.runBehind(self.configuration.run))
         }
     }
@@ -58,7 +61,7 @@ extension NodeCore {
     /// At the start: goes on with what an earlier run found out or decided.
     func resumeRollback() {
         let me = self.configuration.me
-        if !self.memory.runs.knows(me, as: self.configuration.history) { self.rollback = Rollback(seenBy: me.node) }
+        if !self.runMemory.runs.knows(me, as: self.configuration.history) { self.rollback = Rollback(seenBy: me.node) }
         for member in self.restoration?.absent ?? [] { self.retire(member) }
     }
 
@@ -81,7 +84,8 @@ extension NodeCore {
     func sendLogReport(to at: Int) {
         guard self.peers[at].isConnected, self.peers[at].version >= WireCodec.recoveryVersion else { return }
         let state: LogReport.State =
-            self.rollback.map { $0.isLossAccepted ? .acceptsLoss : .rolledBack } ?? (self.isProven ? .sound : .unproven)
+            self.rollback.map { $0.isLossAccepted ? .acceptsLoss : .rolledBack }
+            ?? (self.identity.isProven ? .sound : .unproven)
         let report = LogReport(
             state, members: self.system.replica.membership, membersIndex: self.system.replica.membershipIndex,
             logs: self.diskLogs, restoration: self.restoration)
@@ -113,7 +117,7 @@ extension NodeCore {
     /// Nil where the voter's disk is gone, has gone back, or has not reported.
     private func intactState(of voter: MemberID) -> LogReport.State? {
         guard let peer = self.reporter(for: voter), peer.member == voter, let report = peer.logReport,
-            self.memory.runs.knows(voter, as: peer.history), !report.isRolledBack, report.restoration == nil
+            self.runMemory.runs.knows(voter, as: peer.history), !report.isRolledBack, report.restoration == nil
         else { return nil }
         return report.state
     }
@@ -121,7 +125,7 @@ extension NodeCore {
     private var absentVoters: [MemberID] {
         let voters = self.systemMembers.voters + self.systemMembers.outgoing
         return Set(voters).sorted().filter {
-            $0.node != self.configuration.me.node && self.reporter(for: $0) == nil && !self.memory.runs.isRetired($0)
+            $0.node != self.configuration.me.node && self.reporter(for: $0) == nil && !self.runMemory.runs.isRetired($0)
         }
     }
 
@@ -133,7 +137,7 @@ extension NodeCore {
     }
 
     func superviseRollback() {
-        guard let rollback = self.rollback, !self.isDiskLost else { return }
+        guard let rollback = self.rollback, !self.identity.isLost else { return }
         let (me, voters) = (self.configuration.me, self.systemMembers)
         if rollback.askedAt.map({ self.now - $0 >= Self.reportInterval }) ?? true {
             self.rollback!.askedAt = self.now
@@ -141,7 +145,7 @@ extension NodeCore {
         }
         let cannotAsk = self.peers.contains { $0.isConnected && $0.version < WireCodec.recoveryVersion }
         if cannotAsk || Quorum.decides(voters, { self.intactState(of: $0) == .sound }) {
-            return self.loseDisk(seenBy: rollback.seenBy, self.memory.runs)
+            return self.loseDisk(seenBy: rollback.seenBy, self.runMemory.runs)
         }
         let absent = self.absentVoters
         // Nodes that are only starting will be a sound majority in a moment.
@@ -154,9 +158,9 @@ extension NodeCore {
         let restoration = Restoration(
             logs: self.diskLogs + reports.flatMap(\.1.logReport!.logs), restored: (restored + [me]).sorted(),
             absent: absent)
-        self.isDiskLost = true
+        self.identity.lose()
         self.effects.events.append(
-            .diskRestored(restoration, after: self.memory.runs.latestRun(of: me.node) + Self.runMargin))
+            .diskRestored(restoration, after: self.runMemory.runs.latestRun(of: me.node) + Self.runMargin))
     }
 
     private func sayThatItWaits() {

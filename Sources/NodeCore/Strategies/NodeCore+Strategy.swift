@@ -29,7 +29,7 @@ extension NodeCore {
             group.conversion.heldSince = self.now
         }
         // Each acknowledgement may be the last one.
-        self.areRecordsDue = true
+        self.controller.requestReview()
         group.replica.isHandingOver = true
         if votes || !space.strategy.isAppointed, !group.replica.hasSealed(record.version) {
             let isSealed = group.replica.seal(

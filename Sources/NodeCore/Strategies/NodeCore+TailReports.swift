@@ -64,7 +64,7 @@ extension NodeCore {
         }
         if words.isEmpty {
             for (id, record) in self.catalog.records.all where record.silent.contains(where: { $0.member == me }) {
-                guard let group = self.group(id), !group.replica.isParting, group.replica.leader != nil,
+                guard let group = self.wake(id), !group.replica.isParting, group.replica.leader != nil,
                     group.replica.isOfLeader(through: group.replica.lastIndex)
                 else { continue }
                 words.append(.settled(id, me))

@@ -47,7 +47,7 @@ extension NodeCore {
 
     /// The file is durable, or the disk refused it.
     package func tailKept(_ id: GroupID, after index: LogIndex, isDurable: Bool) {
-        guard let group = self.group(id), let tail = group.tail, tail.after == index else { return }
+        guard let group = self.wake(id), let tail = group.tail, tail.after == index else { return }
         guard isDurable else {
             group.tail?.failedAt = self.now
             return
@@ -85,7 +85,7 @@ extension NodeCore {
         group.noticedIndex = min(group.noticedIndex, index)
         group.lastEffectiveIndex = min(group.lastEffectiveIndex, index)
         group.lastTimeIndex = min(group.lastTimeIndex, index)
-        group.checkpoint.lastIndex = min(group.checkpoint.lastIndex, index)
+        group.checkpoint.truncated(after: index)
         group.persistedIndex = min(group.persistedIndex, index)
         group.proposedIndex = min(group.proposedIndex, index)
         if let running = group.checkpoint.running, running.index > index { self.abandonCheckpoint(of: group) }

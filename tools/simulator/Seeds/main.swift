@@ -13,9 +13,10 @@ else {
     exit(64)
 }
 var failed = 0
+var traceHash: UInt64 = 0
 for _ in 0..<runs {
     do {
-        _ = try World.run(draws ? options.drawing() : options)
+        traceHash = try (traceHash &* 31) ^ World.run(draws ? options.drawing() : options).traceHash
     } catch {
         failed += 1
         print(runs == 1 ? error.description : "\(error.token): \(error.invariant): \(error.detail)")
@@ -23,5 +24,5 @@ for _ in 0..<runs {
     }
     options.seed &+= 1
 }
-print("\(failed) of \(runs) runs failed")
+print("\(failed) of \(runs) runs failed; trace hash \(String(traceHash, radix: 16))")
 exit(failed == 0 ? 0 : 1)

@@ -1,0 +1,142 @@
+import Formats
+import PageStore
+import Replication
+
+struct PendingSnapshot {
+    var mark: SnapshotMark
+    var size: Int
+    var pages: StoredPages?
+    /// When the checkpoint began.
+    var began: Instant
+}
+
+/// Snapshots of a group's state: the one being taken, and the newest that is durable.
+struct Checkpointer {
+    /// Being serialised or written.
+    private(set) var running: SnapshotMark?
+    private(set) var isSerialised = false
+    /// At no checkpoint of the log: nobody else has one there, to say that it is right.
+    private(set) var isForced = false
+    private(set) var blocksInFlight = 0
+    /// Durable here, oldest first, and not yet known to be what a majority has: they do not count so far.
+    private(set) var pending: [PendingSnapshot] = []
+    /// When the checkpoint of the first of them began, or of those before it that are gone.
+    private(set) var waitsSince = Instant(nanoseconds: 0)
+    /// The newest that counts: the journal names it.
+    private(set) var durable: SnapshotMark?
+    /// Of `durable`, and of what the log has made of it since. Before the first snapshot the state is made of nothing else.
+    private(set) var standing = SnapshotStanding.confirmed
+    /// Of `durable`, where it names any.
+    var pages: StoredPages?
+    /// Bytes of `running` so far, and of `durable`.
+    private(set) var runningSize = 0
+    private(set) var durableSize = 0
+    /// Bytes of log applied since the last checkpoint entry, about as they lie in memory.
+    private(set) var bytesSince = 0
+    /// `NodeCore.journalBytes` then.
+    var journalBytes = 0
+    /// A follower asked the leader for one.
+    var askedAt: Instant?
+    private(set) var lastAt = Instant(nanoseconds: 0)
+    private(set) var lastIndex: LogIndex = 0
+    /// It waits in the node's `CheckpointQueue`.
+    var isQueued = false
+    /// The leader has proposed one that is not applied yet.
+    var isProposed = false
+    /// Somebody needs one now: a peer that could not read the newest file, or whose journal is long.
+    var isWanted = false
+    /// Somebody outside waits for the next one, who is told so by its entry; and for the one that runs.
+    var (isNextAwaited, isAwaited) = (false, false)
+    /// The newest snapshot that the journal durably names, or 0.
+    private(set) var namedIndex: LogIndex = 0
+    /// Snapshot files before this index are obsolete, except those that are being sent to peers.
+    private(set) var obsoleteBelow: LogIndex = 0
+    private(set) var keptSnapshots: [LogIndex] = []
+
+    // MARK: Following the log
+
+    mutating func open(now: Instant, journalBytes: Int) { (self.lastAt, self.journalBytes) = (now, journalBytes) }
+
+    /// The journal named this snapshot at startup.
+    mutating func recovered(at index: LogIndex) { (self.namedIndex, self.lastIndex) = (index, index) }
+
+    mutating func loaded(_ snapshot: IncomingSnapshot) {
+        self.lastIndex = snapshot.mark.index
+        self.bytesSince = 0
+        self.durableSize = snapshot.loadedBytes
+    }
+
+    mutating func applied(_ entry: Entry) { self.bytesSince += entry.payload.count + 256 }
+
+    mutating func truncated(after index: LogIndex) { self.lastIndex = min(self.lastIndex, index) }
+
+    /// A checkpoint is due at this entry. The next is measured from here, even if this one is skipped.
+    mutating func reached(_ entry: Entry, now: Instant, journalBytes: Int) {
+        self.isProposed = false
+        self.isWanted = false
+        self.isNextAwaited = false
+        self.isAwaited = entry.kind == .checkpoint && !entry.payload.isEmpty
+        self.bytesSince = 0
+        self.journalBytes = journalBytes
+        self.lastAt = now
+        self.lastIndex = entry.index
+    }
+
+    // MARK: Writing a snapshot
+
+    mutating func begin(_ mark: SnapshotMark) {
+        invariant(self.running == nil, "a second snapshot begins at \(mark.index)")
+        self.running = mark
+        self.isSerialised = false
+        self.isForced = false
+        self.runningSize = 0
+        self.blocksInFlight = 0
+    }
+
+    mutating func force() { self.isForced = true }
+
+    mutating func handed(bytes: Int) {
+        self.blocksInFlight += 1
+        self.runningSize += bytes
+    }
+
+    mutating func blockWritten() {
+        // The last ones of a snapshot that failed come when the next may have begun.
+        self.blocksInFlight = max(0, self.blocksInFlight - 1)
+    }
+
+    mutating func serialised() { self.isSerialised = true }
+
+    /// The running snapshot is durable, has failed or is abandoned.
+    mutating func end() { (self.running, self.isSerialised) = (nil, true) }
+
+    // MARK: Finished snapshots
+
+    mutating func awaitConfirmation(of snapshot: PendingSnapshot) {
+        if self.pending.isEmpty { self.waitsSince = snapshot.began }
+        self.pending.append(snapshot)
+    }
+
+    mutating func dropOldestPending() { self.pending.removeFirst() }
+
+    mutating func dropPending(where matches: (LogIndex) -> Bool) { self.pending.removeAll { matches($0.mark.index) } }
+
+    mutating func adopt(_ snapshot: PendingSnapshot) {
+        self.dropPending { $0 <= snapshot.mark.index }
+        (self.durableSize, self.pages) = (snapshot.size, snapshot.pages)
+    }
+
+    mutating func name(_ mark: SnapshotMark, _ standing: SnapshotStanding) {
+        (self.durable, self.standing) = (mark, standing)
+    }
+
+    mutating func journalled(_ index: LogIndex) { self.namedIndex = max(self.namedIndex, index) }
+
+    mutating func makeObsolete(below index: LogIndex, sending transfers: [OutgoingSnapshot]) {
+        self.obsoleteBelow = index
+        self.keptSnapshots = []
+        for sent in transfers.map(\.mark.index) where sent < index && !self.keptSnapshots.contains(sent) {
+            self.keptSnapshots.append(sent)
+        }
+    }
+}

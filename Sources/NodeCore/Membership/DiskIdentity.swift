@@ -1,0 +1,36 @@
+import Formats
+import Replication
+
+/// Whether this node's disk is known to be the one that made its promises (`NodeCore+PeerRuns`).
+struct DiskIdentity {
+    /// The journal was empty at startup.
+    let beganEmpty: Bool
+    /// A founder on an empty disk: the cluster is new, or the disk was wiped.
+    let isNewborn: Bool
+    /// Enough peers have recorded this run, so it may vote, acknowledge and open sessions.
+    private(set) var isProven = false
+    /// This run must end. Nothing reverses that.
+    private(set) var isLost = false
+    private var hasWarned = false
+
+    init(_ configuration: NodeConfiguration, beganEmpty: Bool) {
+        self.beganEmpty = beganEmpty
+        self.isNewborn =
+            beganEmpty && !configuration.peerRuns.isComplete && configuration.founders.contains(configuration.me)
+    }
+
+    mutating func prove() {
+        invariant(!self.isLost, "a lost disk is proven")
+        self.isProven = true
+    }
+
+    mutating func doubt() { self.isProven = false }
+
+    mutating func lose() { self.isLost = true }
+
+    /// True only once, so that a long wait for proof is logged once.
+    mutating func takeWarning() -> Bool {
+        defer { self.hasWarned = true }
+        return !self.hasWarned
+    }
+}

@@ -1,0 +1,43 @@
+import Replication
+
+/// Whether this process has been frozen, or cut off from all peers.
+struct Presence {
+    /// A longer time between two ticks means that the process was frozen.
+    static let longestTurn = Nanoseconds.milliseconds(500)
+    /// Less than peers wait before they admit another process under this node's number.
+    private static let absence = Nanoseconds.seconds(1)
+    private static let afterWaking = Nanoseconds.seconds(3)
+
+    /// The end of the last freeze, or startup.
+    private(set) var awakeSince: Instant
+    private var tickedAt: Instant
+    private var connectedAt: Instant
+    /// The end of the last freeze that lasted `absence`.
+    private var wokeAt: Instant?
+    private var hasLostTouch = false
+
+    init(now: Instant) { (self.awakeSince, self.tickedAt, self.connectedAt) = (now, now, now) }
+
+    /// - Returns: the time since the last tick, if the process was frozen.
+    mutating func tick(now: Instant, peers: [Peer], isProven: Bool) -> Nanoseconds? {
+        let pause = now - self.tickedAt
+        self.tickedAt = now
+        if pause >= Self.absence { self.wokeAt = now }
+        if peers.contains(where: \.isConnected) { self.connectedAt = now }
+        if isProven, self.wasAway(now: now) || peers.allSatisfy(\.isUnreachable) { self.hasLostTouch = true }
+        guard pause > Self.longestTurn else { return nil }
+        self.awakeSince = now
+        return pause
+    }
+
+    /// The process was frozen, and has not ticked since.
+    func isPaused(now: Instant) -> Bool { now - self.tickedAt > Self.longestTurn }
+
+    func wasAway(now: Instant) -> Bool {
+        now - self.connectedAt >= Self.absence || now - self.tickedAt >= Self.absence
+            || self.wokeAt.map { now - $0 < Self.afterWaking } ?? false
+    }
+
+    /// Peers admit another process in this one's place only after a silence.
+    func mayHaveBeenReplaced(now: Instant) -> Bool { self.hasLostTouch || self.wasAway(now: now) }
+}

@@ -1,0 +1,160 @@
+import DequeModule
+import Replication
+
+/// Keeps the requests of each client in order: which are in flight, and which wait for those.
+struct ClientRequests {
+    private var clients: [ClientID: Client] = [:]
+    /// The total of requests that wait for earlier ones of the same client.
+    private(set) var held = (count: 0, bytes: 0)
+
+    subscript(client: ClientID) -> Client? { self.clients[client] }
+
+    func mayStart(_ kind: RequestKind, from client: ClientID, in group: GroupID) -> Bool {
+        guard let slot = self.clients[client] else { return true }
+        return slot.held.isEmpty && slot.admits(kind, in: group)
+    }
+
+    mutating func start(_ kind: RequestKind, from client: ClientID, in group: GroupID) {
+        self.clients[client, default: Client()].start(kind, in: group)
+    }
+
+    /// - Returns: whether the client has held requests, or nil if it is gone.
+    mutating func finish(_ kind: RequestKind?, of client: ClientID, index: LogIndex) -> Bool? {
+        guard let at = self.clients.index(forKey: client) else { return nil }
+        return self.clients.values[at].finish(kind, index: index)
+    }
+
+    mutating func hold(
+        _ kind: RequestKind, _ command: UnsafeRawBufferPointer, from client: ClientID, for group: GroupID
+    ) {
+        self.clients[client, default: Client()].held.append(kind, command, for: group)
+        self.held.count += 1
+        self.held.bytes += command.count
+    }
+
+    func firstHeld(of client: ClientID) -> (kind: RequestKind, group: GroupID, bytes: Int, mayStart: Bool)? {
+        guard let slot = self.clients[client], let first = slot.held.first, let bytes = slot.held.firstBytes else {
+            return nil
+        }
+        return (first.kind, first.group, bytes, slot.admits(first.kind, in: first.group))
+    }
+
+    mutating func removeFirstHeld(of client: ClientID) -> (kind: RequestKind, command: [UInt8]) {
+        let request = self.clients[client]!.held.removeFirst()!
+        self.held.count -= 1
+        self.held.bytes -= request.command.count
+        return request
+    }
+
+    mutating func remove(_ client: ClientID) -> Client? {
+        guard let slot = self.clients.removeValue(forKey: client) else { return nil }
+        self.held.count -= slot.held.count
+        self.held.bytes -= slot.held.byteCount
+        return slot
+    }
+
+    /// O(clients).
+    func checkInvariants() {
+        let total = self.clients.values.reduce((0, 0)) { ($0.0 + $1.held.count, $0.1 + $1.held.byteCount) }
+        invariant(total == self.held, "clients hold \(total), but \(self.held) are counted")
+    }
+}
+
+/// A client's connection, as far as the order of its requests goes.
+struct Client {
+    /// Where its requests under way go. Those for another group wait for their answers, so replies and effects keep their
+    /// order.
+    var group = GroupID.default
+    /// In the stream and not yet applied.
+    var writes = 0
+    /// In the read queue and not yet answered.
+    var reads = 0
+    var isWaiting = false
+    /// Entry of its last write in `group`, for WAIT.
+    var lastWriteIndex: LogIndex = 0
+    /// Waits for its earlier requests of the other kind.
+    var held = HeldRequests()
+
+    fileprivate mutating func start(_ kind: RequestKind, in group: GroupID) {
+        if self.group != group { (self.group, self.lastWriteIndex) = (group, 0) }
+        switch kind {
+        case .write: self.writes += 1
+        case .read: self.reads += 1
+        case .wait: self.isWaiting = true
+        }
+    }
+
+    /// - Returns: whether requests are held.
+    fileprivate mutating func finish(_ kind: RequestKind?, index: LogIndex) -> Bool {
+        switch kind {
+        case .write:
+            self.writes -= 1
+            if index > 0 { self.lastWriteIndex = index }
+        case .read: self.reads -= 1
+        case .wait: self.isWaiting = false
+        case nil: break
+        }
+        return !self.held.isEmpty
+    }
+
+    /// Whether a request of this kind may start beside those under way.
+    func admits(_ kind: RequestKind, in group: GroupID) -> Bool {
+        guard group == self.group || (self.writes == 0 && self.reads == 0 && !self.isWaiting) else { return false }
+        return switch kind {
+        case .read: !self.isWaiting && self.writes == 0
+        case .write: !self.isWaiting && self.reads == 0
+        case .wait: !self.isWaiting && self.writes == 0 && self.reads == 0
+        }
+    }
+}
+
+/// Requests of one client that may not go on yet. Oldest first.
+struct HeldRequests {
+    private var bytes: [UInt8] = []
+    private var start = 0
+    private var requests: Deque<(kind: RequestKind, group: GroupID, count: Int)> = []
+    private var writes = 0
+
+    var isEmpty: Bool { self.requests.isEmpty }
+    var first: (kind: RequestKind, group: GroupID)? { self.requests.first.map { ($0.kind, $0.group) } }
+    var firstBytes: Int? { self.requests.first?.count }
+    var count: Int { self.requests.count }
+    var byteCount: Int { self.bytes.count - self.start }
+
+    mutating func append(_ kind: RequestKind, _ command: UnsafeRawBufferPointer, for group: GroupID) {
+        self.bytes.append(contentsOf: command)
+        self.requests.append((kind, group, command.count))
+        if kind == .write { self.writes += 1 }
+    }
+
+    /// How many reads stand before the first write, where nothing else does; nil where no write has come yet, or one of the
+    /// reads is not quick.
+    func readsBeforeWrite(in group: GroupID, _ isQuick: (UnsafeRawBufferPointer) -> Bool) -> Int? {
+        guard self.writes > 0, let at = self.requests.firstIndex(where: { $0.kind != .read || $0.group != group }),
+            self.requests[at].kind == .write, self.requests[at].group == group
+        else { return nil }
+        var offset = self.start
+        let areQuick = self.bytes.withUnsafeBytes { bytes in
+            self.requests.prefix(at).allSatisfy { request in
+                defer { offset += request.count }
+                return isQuick(UnsafeRawBufferPointer(rebasing: bytes[offset..<offset + request.count]))
+            }
+        }
+        return areQuick ? at : nil
+    }
+
+    mutating func removeFirst() -> (kind: RequestKind, command: [UInt8])? {
+        guard let request = self.requests.popFirst() else { return nil }
+        if request.kind == .write { self.writes -= 1 }
+        let command = Array(self.bytes[self.start..<self.start + request.count])
+        self.start += request.count
+        if self.requests.isEmpty {
+            self.bytes.removeAll(keepingCapacity: self.bytes.capacity <= 1 << 16)
+            self.start = 0
+        } else if self.start > 1 << 16, self.start * 2 > self.bytes.count {
+            self.bytes.removeSubrange(..<self.start)
+            self.start = 0
+        }
+        return (request.kind, command)
+    }
+}

@@ -1,0 +1,50 @@
+import Replication
+
+/// A client that waits until other nodes hold its writes (the Redis command WAIT).
+struct Wait {
+    var client: ClientID
+    var group: GroupID
+    var replicas: Int
+    var deadline: Instant
+    var index: LogIndex
+    /// Under which the leader was asked last; 0 where this node leads.
+    var ticket: UInt64
+    var asked: Instant
+    /// The most nodes, beside one, that were known to hold the writes.
+    var best = 0
+}
+
+/// The WAIT commands in progress, oldest first.
+struct Waits {
+    private(set) var all: [Wait] = []
+    private var lastTicket: UInt64 = 0
+
+    mutating func add(_ wait: Wait) { self.all.append(wait) }
+
+    mutating func cancel(_ client: ClientID) { self.all.removeAll { $0.client == client } }
+
+    mutating func removeAll(in group: GroupID) { self.all.removeAll { $0.group == group } }
+
+    /// This node leads, and has counted the copies itself.
+    mutating func count(_ at: Int, copies: Int) { self.all[at].best = max(0, copies - 1) }
+
+    /// - Returns: the ticket for a question to the leader.
+    mutating func ask(_ at: Int, now: Instant) -> UInt64 {
+        self.lastTicket += 1
+        self.all[at].ticket = self.lastTicket
+        self.all[at].asked = now
+        return self.lastTicket
+    }
+
+    /// - Returns: whether a client waits for this answer.
+    mutating func answer(_ ticket: UInt64, copies: Int) -> Bool {
+        guard let at = self.all.firstIndex(where: { $0.ticket == ticket }) else { return false }
+        self.all[at].best = max(self.all[at].best, copies - 1)
+        return true
+    }
+
+    mutating func removeIfFinished(_ at: Int, now: Instant) -> Wait? {
+        let wait = self.all[at]
+        return wait.best >= wait.replicas || now >= wait.deadline ? self.all.remove(at: at) : nil
+    }
+}
