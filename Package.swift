@@ -83,6 +83,7 @@ let package = Package(
         layer("TLS", ["COpenSSL"]),
         layer("Listening", ["TLS"] + nio),
         layer("Platform", ["CKintsugi", "Replication"]),
+        layer("Telemetry", ["AdminAPI", "Platform"]),
         layer("Client", ["AdminAPI", "ByteText", "Digests", "Platform", "TLS"]),
         layer("Journal", ["Formats", "PageStore", "Platform", "Replication", "CKintsugi"]),
         layer(
@@ -94,7 +95,7 @@ let package = Package(
             "Node",
             [
                 "AdminAPI", "ByteText", "CKintsugi", "Catalog", "Formats", "Journal", "Listening", "NodeCore",
-                "Platform", "Replication", "TLS", "Transport", logging,
+                "Platform", "Replication", "Telemetry", "TLS", "Transport", logging,
             ] + nio),
 
         // Services, which plug into the node.
@@ -102,7 +103,7 @@ let package = Package(
             "RedisServer",
             [
                 "AdminAPI", "Cache", "CKintsugi", "Formats", "Journal", "Listening", "Node", "NodeCore", "Platform",
-                "Replication", "TLS", logging,
+                "Replication", "Telemetry", "TLS", logging,
             ] + nio + collections),
         layer(
             "Chunks",
@@ -112,7 +113,7 @@ let package = Package(
             "S3Server",
             [
                 "ByteText", "Chunks", "Files", "Digests", "Formats", "Journal", "Listening", "Node", "Replication",
-                "AdminAPI", "TLS", logging,
+                "AdminAPI", "Platform", "Telemetry", "TLS", logging,
                 .product(name: "NIOHTTP1", package: "swift-nio"),
             ] + nio),
         .systemLibrary(name: "CSQLite", providers: [.apt(["libsqlite3-dev"])]),
@@ -121,7 +122,7 @@ let package = Package(
             "PostgresServer",
             [
                 "CKintsugi", "CPCRE", "CUTF8Proc", "Database", "Journal", "Pages", "PostgresLanguage", "Replication",
-                "AdminAPI", "Digests", "Formats", "Node", "Platform", "SQLText", "TLS", logging,
+                "AdminAPI", "Digests", "Formats", "Node", "Platform", "SQLText", "Telemetry", "TLS", logging,
             ] + nio),
 
         // The command line and the library.
@@ -129,21 +130,30 @@ let package = Package(
         layer(
             "LocalCluster",
             ["ByteText", "CKintsugi", "Catalog", "Client", "Formats", "Platform", "Replication", "Terminal", "TLS"]),
+        .target(name: "ConsoleAssets", exclude: ["web"]),
+        layer(
+            "Console",
+            [
+                "AdminAPI", "ByteText", "Client", "ConsoleAssets", "Digests", "Listening", "Platform", "Telemetry",
+                "Terminal", "TLS", logging,
+                .product(name: "NIOHTTP1", package: "swift-nio"),
+            ] + nio),
         .target(name: "CFuse"),
         layer("Mount", ["Files", "Replication", "CFuse", "Client", "Digests", "Platform"]),
         layer("Bench", ["CKintsugi", "Platform", "TLS", .product(name: "Histogram", package: "hdrhistogram-swift")]),
         layer(
             "Drill",
             [
-                "AdminAPI", "Bench", "ByteText", "CKintsugi", "Client", "Formats", "Journal", "LocalCluster",
+                "AdminAPI", "Bench", "ByteText", "CKintsugi", "Client", "Console", "Formats", "Journal", "LocalCluster",
                 "Platform", "Replication", "Terminal",
-            ]),
+            ] + nio),
         layer(
             "KintsugiCommand",
             [
-                "AdminAPI", "Bench", "ByteText", "CKintsugi", "Cache", "Catalog", "Client", "Database", "Drill",
+                "AdminAPI", "Bench", "ByteText", "CKintsugi", "Cache", "Catalog", "Client", "Console", "Database",
+                "Drill",
                 "Formats", "Journal", "Listening", "LocalCluster", "Mount", "Node", "Platform", "PostgresServer",
-                "RedisServer", "Replication", "S3Server", "Simulation", "Terminal", "TLS", logging,
+                "RedisServer", "Replication", "S3Server", "Simulation", "Telemetry", "Terminal", "TLS", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ]),
         .executableTarget(name: "kintsugi", dependencies: ["KintsugiCommand"], swiftSettings: settings),
@@ -177,6 +187,7 @@ let package = Package(
         tests(of: "KintsugiNode", ["Formats", "Replication", lifecycle, logging]),
         tests(of: "AdminAPI"),
         tests(of: "Bench"),
+        tests(of: "Console", ["AdminAPI", "Telemetry"] + nio + [.product(name: "NIOEmbedded", package: "swift-nio")]),
         tests(of: "Mount", ["Files", "Fuzzing", "Replication", "CFuse"]),
         tests(
             of: "KintsugiCommand",

@@ -10,7 +10,7 @@ package enum AdminJSON {
         do {
             return Array(try Self.$writesNulls.withValue(true) { try encoder.encode(value) })
         } catch {
-            fatalError("a response holds only text, integers and booleans, yet cannot be encoded: \(error)")
+            fatalError("a response holds only text, finite numbers and booleans, yet cannot be encoded: \(error)")
         }
     }
 

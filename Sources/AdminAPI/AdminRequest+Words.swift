@@ -4,7 +4,9 @@ extension AdminRequest {
         let rest = Array(words.dropFirst())
         switch (words.first?.uppercased(), rest.count) {
         case ("STATUS", 0): self = .status
+        case ("REPORT", 0): self = .report
         case ("INCIDENTS", 0): self = .incidents
+        case ("INCIDENTS", 1) where rest[0].uppercased() == "LATEST": self = .latestIncidents
         case ("SCRUB", 0): self = .scrub(now: false)
         case ("SCRUB", 1) where rest[0].uppercased() == "NOW": self = .scrub(now: true)
         case ("RESUME", 0): self = .resume
@@ -18,7 +20,7 @@ extension AdminRequest {
         case ("FILES", _): self = .files(try FilesRequest(words: rest))
         default:
             throw .refused(
-                "usage: KINTSUGI STATUS | INCIDENTS | FILES … | NODE … | QUARANTINE … | RESUME | SCRUB [NOW] | SPACE … | TRANSFER group [node]"
+                "usage: KINTSUGI STATUS | INCIDENTS [LATEST] | FILES … | NODE … | QUARANTINE … | REPORT | RESUME | SCRUB [NOW] | SPACE … | TRANSFER group [node]"
             )
         }
     }
@@ -26,7 +28,9 @@ extension AdminRequest {
     package var words: [String] {
         switch self {
         case .status: ["STATUS"]
+        case .report: ["REPORT"]
         case .incidents: ["INCIDENTS"]
+        case .latestIncidents: ["INCIDENTS", "LATEST"]
         case .scrub(let now): now ? ["SCRUB", "NOW"] : ["SCRUB"]
         case .resume: ["RESUME"]
         case .transfer(let group, nil): ["TRANSFER", group]

@@ -1,7 +1,10 @@
 /// What an operator can ask of a node. The node checks the values, so every front end refuses the same requests.
 package enum AdminRequest: Codable, Equatable, Sendable {
     case status
+    case report
     case incidents
+    /// Only those that the console shows, which is cheap enough to ask every second.
+    case latestIncidents
     /// `now`: also start a pass.
     case scrub(now: Bool)
     /// Continue with disks that were restored from older copies, without the absent voters.

@@ -1,6 +1,7 @@
 /// The answer to an `AdminRequest`. A client knows what it asked, and decodes that type with `AdminJSON.decode`.
 package enum AdminResponse: Equatable, Sendable {
     case status(NodeStatus)
+    case report(NodeReport)
     case scrub(ScrubStatus)
     case resumed(ResumeOutcome)
     case transfer(TransferOutcome)
@@ -30,6 +31,7 @@ package enum AdminResponse: Equatable, Sendable {
     package var body: [UInt8] {
         switch self {
         case .status(let value): AdminJSON.encode(value)
+        case .report(let value): AdminJSON.encode(value)
         case .scrub(let value): AdminJSON.encode(value)
         case .resumed(let value): AdminJSON.encode(value)
         case .transfer(let value): AdminJSON.encode(value)
@@ -59,7 +61,7 @@ package enum AdminResponse: Equatable, Sendable {
         case .status(let status): status.groups.count + (status.spaces?.count ?? 0) > Self.maxQuickRows
         case .spaces(let list): list.spaces.count > Self.maxQuickRows
         case .nodes(let list): list.nodes.count > Self.maxQuickRows
-        case .quarantineContents, .filesUsage, .fileCopies, .accessKeys, .snapshots: true
+        case .report, .quarantineContents, .filesUsage, .fileCopies, .accessKeys, .snapshots: true
         case .scrub, .resumed, .transfer, .spaceCopy, .spaceRecovered, .nodePlan, .joinFile, .incidents, .quarantine,
             .replayed, .quarantineDropped, .filesEnvironment, .accessKey, .snapshot:
             false

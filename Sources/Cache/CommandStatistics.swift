@@ -1,7 +1,7 @@
 internal import CKintsugi
 import Glibc
 
-/// What commands took where they ran, for INFO, LATENCY and SLOWLOG. It belongs to a node and not to the state: nothing of it
+/// What commands took where they ran, for INFO and SLOWLOG. It belongs to a node and not to the state: nothing of it
 /// reaches another replica or a checkpoint, and a machine without one reads no clock.
 ///
 /// A write counts at each node, as each carries it out. Only a command's own work is timed: neither the way to the other nodes
@@ -105,14 +105,19 @@ package final class CommandStatistics {
         }
     }
 
+    package static var maxShownWords: Int { 32 }
+    package static var maxShownBytes: Int { 128 }
+
+    package static func omitted(_ count: Int, _ unit: String) -> [UInt8] { Array("... (\(count) more \(unit))".utf8) }
+
     /// A command's words as SLOWLOG shows them: neither many nor long.
     package static func shown(_ words: [UnsafeRawBufferPointer]) -> [[UInt8]] {
-        let most = 32
+        let (most, longest) = (Self.maxShownWords, Self.maxShownBytes)
         var shown = words.prefix(words.count > most ? most - 1 : most).map { word in
-            word.count <= 128
-                ? Array(word) : Array(word.prefix(128)) + Array("... (\(word.count - 128) more bytes)".utf8)
+            word.count <= longest
+                ? Array(word) : Array(word.prefix(longest)) + Self.omitted(word.count - longest, "bytes")
         }
-        if words.count > most { shown.append(Array("... (\(words.count - most + 1) more arguments)".utf8)) }
+        if words.count > most { shown.append(Self.omitted(words.count - most + 1, "arguments")) }
         return shown
     }
 }

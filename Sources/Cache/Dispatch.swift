@@ -11,7 +11,8 @@ extension CacheMachine {
         if hasFailed, self.long.transaction != nil, self.long.script == nil {
             reply.bytes.withUnsafeBytes { statistics.replied(UnsafeRawBufferPointer(rebasing: $0[start...])) }
         }
-        if let slow { self.noteSlow(id, slow) }
+        // The connection logs all other commands, with the time that its client waited.
+        if let slow, id.blocks || self.long.transaction != nil { self.noteSlow(id, slow) }
         return isDone
     }
 

@@ -380,11 +380,11 @@ package final class CatalogMachine: StateMachine, DigestedState {
 
     /// The ledger as the command line prints it, oldest first.
     /// - Parameter seenHere: what one node sees. It comes last, without a number, where the ledger does not have it.
-    package func incidentsJSON(into out: inout [UInt8], seenHere: [Incident] = []) {
+    package func incidentsJSON(into out: inout [UInt8], seenHere: [Incident] = [], latest: Int = .max) {
         var rows: [String] = []
-        for (at, incident) in self.incidents.enumerated() where !self.isSeenFromACut(at) {
+        for at in self.incidents.indices.suffix(latest) where !self.isSeenFromACut(at) {
             rows.append(
-                incident.json(
+                self.incidents[at].json(
                     id: self.firstNumber &+ UInt64(at), name: { self.spaces[$0]?.name ?? "\($0)" }, loss: self.loss))
         }
         for incident in seenHere where !self.knows(incident.accounts[0]) {

@@ -58,13 +58,15 @@ package struct ClusterView: Sendable {
     private static let distrustful = "TLS "
 
     /// The same question to all, side by side.
-    private func ask(_ addresses: [HostPort], _ request: AdminRequest) -> [RedisReply?] {
+    private func ask(_ addresses: [HostPort], _ request: AdminRequest, patience: Int = Self.patienceMilliseconds)
+        -> [RedisReply?]
+    {
         let replies = Mutex([RedisReply?](repeating: nil, count: addresses.count))
         let threads = addresses.enumerated().map { at, address in
             let thread = JoinableThread()
             let access = self.access
             thread.start(name: "ask") {
-                let reply = Self.ask(address, request, as: access)
+                let reply = Self.ask(address, request, as: access, patience: patience)
                 replies.withLock { $0[at] = reply }
             }
             return thread
@@ -99,6 +101,11 @@ package struct ClusterView: Sendable {
         }
         found.sort { $0.id < $1.id }
         return Self.withOneLeader(found)
+    }
+
+    /// The reports of the nodes that answer. Earlier releases have none.
+    package func reports() -> [NodeReport] {
+        self.ask(self.addresses.map(\.address), .report, patience: 1000).compactMap { $0?.decoded(NodeReport.self) }
     }
 
     /// An `IncidentList` from the node that leads the system group, which has the newest; otherwise from any node.

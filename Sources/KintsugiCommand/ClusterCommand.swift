@@ -68,6 +68,9 @@ struct ClusterCommand: ParsableCommand {
                 note("This cluster was made with \(cluster.nodes.count) nodes; --nodes \(nodes) changes nothing.")
             }
             show(cluster, asJSON: self.directory.json)
+            if !self.directory.json, let console = ClusterView(cluster).reports().compactMap(\.console).first {
+                print("console \(console)")
+            }
             if !self.directory.json, let authority = cluster.clientAccess.tls?.authority {
                 print(
                     "Clients speak TLS: redis-cli -p \(cluster.nodes[0].redisPort) --tls --cacert \(authority.shellQuoted)"

@@ -9,7 +9,8 @@ enum KeptSettings {
     /// Wherever they came from; of the others what was said in flags. A configuration file is read again.
     private static let always: [Setting] =
         [
-            .node, .redisListen, .redisAdvertise, .peerListen, .postgresListen, .s3Listen, .passwordFile,
+            .node, .redisListen, .redisAdvertise, .peerListen, .postgresListen, .s3Listen, .consoleListen,
+            .passwordFile,
         ] + Self.ofTLS
     private static let never: [Setting] = [.dir, .seed, .config]
     private static let ofTLS: [Setting] = [.tls, .tlsCertificate, .tlsKey, .tlsClientAuthority]

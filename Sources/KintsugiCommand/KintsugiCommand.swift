@@ -22,7 +22,8 @@ public struct KintsugiCommand: ParsableCommand {
         version: "0.1.0",
         subcommands: [
             InitCommand.self, ServeCommand.self, ClusterCommand.self, DemoCommand.self, StatusCommand.self,
-            IncidentsCommand.self, SpaceCommand.self, QuarantineCommand.self, NodeCommand.self, FilesCommand.self,
+            TopCommand.self, IncidentsCommand.self, SpaceCommand.self, QuarantineCommand.self, NodeCommand.self,
+            FilesCommand.self,
             MountCommand.self,
             DatabaseCommand.self, ScrubCommand.self, TransferCommand.self, JournalCommand.self, RecoverCommand.self,
             ResumeCommand.self, DoctorCommand.self, DrillCommand.self, BenchCommand.self, CompareCommand.self,

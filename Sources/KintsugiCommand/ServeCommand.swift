@@ -2,6 +2,7 @@ import ArgumentParser
 import ByteText
 import CKintsugi
 import Client
+import Console
 import Dispatch
 import Formats
 import Glibc
@@ -170,6 +171,8 @@ struct ServeCommand: AsyncParsableCommand {
         configuration.tls = try Self.tls(settings)
         configuration.peerEncryption = PeerEncryption(rawValue: settings.text(.peerEncryption)!)!
         configuration.peerAdvertised = moved
+        try configuration.addConsole(
+            at: listener(.consoleListen, ConsoleOptions.portOffset), isRequired: settings.text(.consoleListen) != nil)
         configuration.peersElsewhere = settings.text(.peerFind).flatMap(Setting.nodes) ?? [:]
         return configuration
     }

@@ -21,6 +21,7 @@ enum Setting: String, CaseIterable, Sendable {
     case s3Listen = "s3.listen"
     case s3Domain = "s3.domain"
     case filesListen = "files.listen"
+    case consoleListen = "console.listen"
     case peerAdvertise = "peer.advertise"
     case peerFind = "peer.find"
     case peerEncryption = "peer.encryption"
@@ -64,7 +65,7 @@ enum Setting: String, CaseIterable, Sendable {
         case .peerEncryption: .choice(PeerEncryption.allCases.map(\.rawValue))
         case .tls: .choice(["required", "optional", "off"])
         case .redisListen, .redisAdvertise, .peerListen, .peerAdvertise, .postgresListen, .s3Listen,
-            .filesListen:
+            .filesListen, .consoleListen:
             .address
         case .maxMemory: .bytes((16 << 20)...(1 << 46))
         case .filesMemory: .bytes((16 << 20)...(1 << 40))
@@ -87,7 +88,7 @@ enum Setting: String, CaseIterable, Sendable {
         switch self {
         case .node, .dir, .seed, .config, .passwordFile, .tls, .tlsCertificate, .tlsKey, .tlsClientAuthority,
             .redisListen, .redisAdvertise, .peerListen, .peerAdvertise,
-            .peerFind, .maxMemory, .filesMemory, .postgresListen, .s3Listen, .s3Domain, .filesListen:
+            .peerFind, .maxMemory, .filesMemory, .postgresListen, .s3Listen, .s3Domain, .filesListen, .consoleListen:
             nil
         case .peerEncryption: "auto"
         case .maxClients: "10000"
@@ -128,6 +129,8 @@ enum Setting: String, CaseIterable, Sendable {
         case .s3Listen: "Where S3's clients are served. Default: as Redis's, its port + 300."
         case .s3Domain:
             "The name under which hosts name buckets: with s3.example.com, photos.s3.example.com is the bucket photos; `none` ends it. Default: the first label of any host name, where there is such a bucket."
+        case .consoleListen:
+            "Address for the console, the probes and the metrics. Default: the Redis host, and its port + 400 if that is free."
         case .filesListen:
             "Where other nodes bring and fetch large contents of files. Default: as peer.listen, its port + 400."
         case .peerAdvertise:

@@ -50,6 +50,7 @@ struct SettingFlags: ParsableArguments {
     @Option(name: Setting.s3Listen.flag, help: Setting.s3Listen.help) var s3Listen: String?
     @Option(name: Setting.s3Domain.flag, help: Setting.s3Domain.help) var s3Domain: String?
     @Option(name: Setting.filesListen.flag, help: Setting.filesListen.help) var filesListen: String?
+    @Option(name: Setting.consoleListen.flag, help: Setting.consoleListen.help) var consoleListen: String?
     @Option(name: Setting.peerAdvertise.flag, help: Setting.peerAdvertise.help) var peerAdvertise: String?
     @Option(name: Setting.maxMemory.flag, help: Setting.maxMemory.help) var maxMemory: String?
     @Option(name: Setting.filesMemory.flag, help: Setting.filesMemory.help) var filesMemory: String?
@@ -75,7 +76,7 @@ struct SettingFlags: ParsableArguments {
             .redisAdvertise: self.redisAdvertise, .peerListen: self.peerListen,
             .postgresListen: self.postgresListen,
             .s3Listen: self.s3Listen, .s3Domain: self.s3Domain, .filesListen: self.filesListen,
-            .peerAdvertise: self.peerAdvertise,
+            .consoleListen: self.consoleListen, .peerAdvertise: self.peerAdvertise,
             .maxMemory: self.maxMemory, .filesMemory: self.filesMemory, .maxClients: self.maxClients,
             .requestTimeout: self.requestTimeout,
             .segmentBytes: self.segmentBytes, .checkpointBytes: self.checkpointBytes,

@@ -14,6 +14,7 @@ extension Runtime {
         if self.core.effects.journalTicket > 0 {
             var records: [JournalRecord] = []
             swap(&records, &self.core.effects.records)
+            self.monitoring.journalSubmitted(self.core.effects.journalTicket)
             self.journal.submit(
                 records, ticket: self.core.effects.journalTicket, beginsSegment: self.core.effects.beginsSegment)
         }

@@ -6,6 +6,7 @@ import NIOCore
 import NodeCore
 import Platform
 import Replication
+import Telemetry
 import Transport
 
 /// A running node on its core loop: feeds `NodeCore` with what the sockets, the journal and the heartbeat thread bring,
@@ -54,6 +55,7 @@ final class Runtime {
     /// What the servers were last told.
     var outage = Outage()
     var metrics = NodeMetrics()
+    var monitoring = Monitoring()
 
     private var isTurnScheduled = false
     private var isAnotherTurnScheduled = false
@@ -159,6 +161,7 @@ final class Runtime {
     }
 
     func close() {
+        self.configuration.monitor?.publish(nil)
         self.detachServices()
         self.transport.stop()
     }
@@ -216,6 +219,7 @@ final class Runtime {
         if !self.hasServed, self.core.mayServe {
             self.hasServed = true
             self.tellServices(.beganServing)
+            self.publish()
             self.onReady?()
         }
         if self.core.isStopped { return self.end(.stopped) }
@@ -248,6 +252,7 @@ final class Runtime {
         }
         self.considerAddress()
         self.tellServices(.tick)
+        self.publishIfDue()
         // Where turns outlast ticks one would be due after each, and the loop would never look at its sockets.
         if !self.isAnotherTurnScheduled { self.scheduleTurn() }
     }
@@ -275,6 +280,7 @@ final class Runtime {
         self.begin()
         switch completion {
         case .durable(let ticket, let bytes):
+            self.monitoring.journalCompleted(ticket)
             self.core.journalCompleted(ticket, bytes: bytes)
         case .promised(let ticket):
             self.core.journalPromised(ticket)
@@ -292,6 +298,8 @@ final class Runtime {
     func stop() {
         self.begin()
         self.core.stop()
+        self.monitoring.isStopping = true
+        self.publish()
         self.clients?.drain()
         self.scheduleTurn()
     }

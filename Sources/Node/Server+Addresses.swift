@@ -17,7 +17,7 @@ extension Server {
     }
 
     /// By the address that would be listened on: a name may begin with "127." and lead anywhere.
-    private static func isLoopback(_ host: String) -> Bool { (try? Self.address(host, 0))?.isLoopback ?? false }
+    package static func isLoopback(_ host: String) -> Bool { (try? Self.address(host, 0))?.isLoopback ?? false }
 
     private static func address(_ host: String, _ port: Int) throws -> SocketAddress {
         try (try? SocketAddress(ipAddress: host, port: port)) ?? .makeAddressResolvingHost(host, port: port)

@@ -114,6 +114,7 @@ package final class Server: Sendable {
     ) async throws {
         var directory = try Self.open(self.configuration)
         defer { if !self.configuration.ownsProcess { directory.unlock() } }
+        try await self.configuration.onOpen?(logger)
         while true {
             if let aside = directory.setAside {
                 logger.error(

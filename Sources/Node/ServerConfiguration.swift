@@ -2,6 +2,7 @@ package import Formats
 package import Listening
 package import Logging
 package import TLS
+package import Telemetry
 
 /// Everything `kintsugi serve` was told. The command line checks and fills it; nothing here has a default of its own.
 package struct ServerConfiguration: Sendable {
@@ -16,7 +17,7 @@ package struct ServerConfiguration: Sendable {
     package var peerPort: Int
     /// One for each kind of space that the node serves. Their ports are opened in this order.
     package var services: [any Service]
-    var ports: [ServicePort] { self.services.flatMap(\.ports) }
+    package var ports: [ServicePort] { self.services.flatMap(\.ports) }
     /// Of the default user; nil: clients on loopback only.
     package var password: String?
     /// Nil: clients speak plain text.
@@ -55,6 +56,11 @@ package struct ServerConfiguration: Sendable {
     /// The process exists for this node, so the core loop may take a table of descriptors of its own, which makes its sockets close
     /// sooner when the process is killed. That table would keep open whatever another program has open at the node's start.
     package var ownsProcess = true
+    /// Where the node publishes its state and counts requests; nil if nothing reads them.
+    package var monitor: NodeMonitor?
+    /// Called once, when the node has locked its directory and before it reads its data. Sockets that are opened earlier
+    /// would stay open in the core loop's table of descriptors.
+    package var onOpen: (@Sendable (Logger) async throws -> Void)?
     /// Of the program, for the log.
     package var version: String
 

@@ -54,6 +54,8 @@ package struct ServiceHost {
         self.node.core.spaces.first { $0.number == number }?.group.id
     }
 
+    package func name(of space: GroupID) -> String { self.node.name(of: space) }
+
     package var groups: [GroupStatus] { self.node.core.groupStatus }
     package var peers: [PeerStatus] { self.node.core.peerStatus }
     package var maxCommandBytes: Int { self.node.core.configuration.maxCommandBytes }

@@ -170,9 +170,9 @@ extension NodeCore {
     package func machine(of id: GroupID) -> (any StateMachine)? { self.entrance(id)?.machine }
 
     /// - Parameter withOwn: also what this node alone knows of, as where no majority takes it into the ledger.
-    package func incidentsJSON(withOwn: Bool = false) -> [UInt8] {
+    package func incidentsJSON(withOwn: Bool = false, latest: Int = .max) -> [UInt8] {
         var out: [UInt8] = []
-        self.catalog.incidentsJSON(into: &out, seenHere: withOwn ? self.incidents.unfinished : [])
+        self.catalog.incidentsJSON(into: &out, seenHere: withOwn ? self.incidents.unfinished : [], latest: latest)
         return out
     }
 }

@@ -5,6 +5,7 @@ package import NIOCore
 import NIOPosix
 import Synchronization
 package import TLS
+package import Telemetry
 
 /// The PostgreSQL protocol: a listener, and its clients.
 ///
@@ -18,6 +19,7 @@ package final class PostgresServer: Sendable {
         package var password: String?
         /// Nil: clients speak plain text.
         package var tls: ServerTLS?
+        package var monitor: NodeMonitor?
         package var maxClients = 1000
         /// How long a client has to log in, from when it connects.
         package var loginMilliseconds = 60_000

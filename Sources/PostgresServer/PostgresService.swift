@@ -25,7 +25,7 @@ package struct PostgresService: Service {
                     PostgresSpaces(
                         loop: context.loop, serverLoop: context.serverLoop, views: Self.views, node: identity.node,
                         instance: identity.run, password: configuration.password, tls: configuration.tls,
-                        maxMemory: configuration.maxMemory, logger: context.logger))
+                        maxMemory: configuration.maxMemory, monitor: configuration.monitor, logger: context.logger))
             })
     }
 }

@@ -1,8 +1,10 @@
 import Database
 import Pages
+import Platform
 import PostgresLanguage
 import SQLText
 import TLS
+import Telemetry
 
 /// One client, on a thread of its own: it reads a message, does what it says, and answers.
 final class PostgresSession {
@@ -98,6 +100,8 @@ final class PostgresSession {
     static let maxHeldBytes = 64 << 20
     /// The client was told that it may ask, and has said nothing since.
     private var isBetweenQueries = false
+    /// For the metrics: a request lasts from its first message to ReadyForQuery.
+    private var request: (arrival: UInt64, hasFailed: Bool)?
     /// 3.0.
     private static let protocolVersion: Int32 = 3 << 16
     private static let maxMessageBytes = 128 << 20
@@ -142,6 +146,7 @@ final class PostgresSession {
             while true {
                 let message = try self.read()
                 guard message.kind != UInt8(ascii: "X") else { break }
+                if self.request == nil { self.request = (monotonicNow(), false) }
                 try self.handle(message)
             }
         } catch let error as ProtocolViolation {
@@ -159,6 +164,7 @@ final class PostgresSession {
 
     /// - Throws: what ends the connection: a pool opens another one then, which may find a new database of that name.
     func tell(_ error: any Error) throws {
+        self.request?.hasFailed = true
         if error as? DatabaseError == .dropped || error is LocksLost { throw PostgresError(error) }
         if let lost = error as? TemporaryTablesLost {
             var error = PostgresError(lost.reason)
@@ -236,7 +242,7 @@ final class PostgresSession {
             UInt8(ascii: "H"), UInt8(ascii: "S"):
             try self.extendedQuery(message)
         // What is left of a COPY that ended with an error.
-        case UInt8(ascii: "d"), UInt8(ascii: "c"), UInt8(ascii: "f"): break
+        case UInt8(ascii: "d"), UInt8(ascii: "c"), UInt8(ascii: "f"): if !self.skipsToSync { self.request = nil }
         case UInt8(ascii: "F"):
             PostgresError("0A000", "function calls by message are not supported; SELECT").write(to: &self.out)
             try self.ready()
@@ -267,6 +273,11 @@ final class PostgresSession {
     }
 
     func ready() throws {
+        if let request = self.request.take() {
+            self.server.options.monitor?.record(
+                RequestSource(.postgres, space: self.facts.database), since: request.arrival,
+                hasFailed: request.hasFailed)
+        }
         if self.block == .idle, let mailbox { for notice in mailbox.take() { notice.write(to: &self.out) } }
         self.out.message("Z") { buffer in
             switch self.block {
@@ -365,6 +376,8 @@ final class PostgresSession {
         }
         if let password = self.server.options.password { try self.authenticate(password) }
         self.stream.allowance = nil
+        // Before the database is looked up, as in PostgreSQL: HAProxy's check names none, and reads only this message.
+        self.out.message("R") { $0.int32(0) }
         let name = parameters["database"] ?? user
         let found: Database?
         do { found = try self.server.databases.database(named: name) } catch { throw PostgresError(error) }
@@ -377,7 +390,6 @@ final class PostgresSession {
         }
         self.facts.database = name
         self.open(database)
-        self.out.message("R") { $0.int32(0) }
         try self.takeSettings(parameters)
         self.settings.user = user
         for name in Settings.reported { self.report(name) }

@@ -4,6 +4,7 @@ package import NIOCore
 package import Pages
 package import Replication
 package import TLS
+package import Telemetry
 
 /// PostgreSQL's port of a node: a client names a space of kind `database`, and is served from it. Called on the core loop.
 package final class PostgresSpaces: SpaceServer {
@@ -14,6 +15,7 @@ package final class PostgresSpaces: SpaceServer {
     private let me: Lane.Writer
     private let password: String?
     private let tls: ServerTLS?
+    private let monitor: NodeMonitor?
     private let logger: Logger
     private var running: (server: PostgresServer, databases: SpaceDatabases)?
 
@@ -24,7 +26,7 @@ package final class PostgresSpaces: SpaceServer {
     ///   - maxMemory: the node's, in bytes.
     package init(
         loop: any EventLoop, serverLoop: any EventLoop, views: DatabaseViews, node: NodeID, instance: UInt64,
-        password: String?, tls: ServerTLS?, maxMemory: Int, logger: Logger
+        password: String?, tls: ServerTLS?, maxMemory: Int, monitor: NodeMonitor? = nil, logger: Logger
     ) {
         SQLiteConnection.limitMemory(to: max(maxMemory / 2, 256 << 20))
         self.loop = loop
@@ -33,6 +35,7 @@ package final class PostgresSpaces: SpaceServer {
         self.me = Lane.Writer(node: node, instance: instance)
         self.password = password
         self.tls = tls
+        self.monitor = monitor
         self.logger = logger
     }
 
@@ -43,6 +46,7 @@ package final class PostgresSpaces: SpaceServer {
         let databases = SpaceDatabases(gateway, spaces, loop: self.loop, views: self.views, me: self.me)
         var options = PostgresServer.Options(host: host, port: port, password: self.password)
         options.tls = self.tls
+        options.monitor = self.monitor
         let server = PostgresServer(databases, on: self.serverLoop, options: options, logger: self.logger)
         self.running = (server, databases)
         server.listen().hop(to: self.loop).assumeIsolated().whenComplete(done)

@@ -1,3 +1,4 @@
+package import AdminAPI
 package import Cache
 package import Replication
 
@@ -42,6 +43,9 @@ package protocol RedisBackend: AnyObject {
 
     /// What INFO, ROLE and HELLO say of the node. Not on a hot path.
     func describe() -> RedisNodeDescription
+
+    /// Every space, for INFO. `expiring` counts the keys with a time to live in this node's copy of a cache.
+    func describeSpaces() -> [(space: SpaceInfo, expiring: Int)]
 }
 
 /// Names a client's connection for as long as the process lives.
@@ -135,4 +139,8 @@ package struct RedisNodeDescription: Sendable {
         self.events = events
         self.peers = peers
     }
+}
+
+extension RedisBackend {
+    package func describeSpaces() -> [(space: SpaceInfo, expiring: Int)] { [] }
 }

@@ -80,8 +80,9 @@ extension RedisConnection {
         let begun = CommandStatistics.now
         self.answerLocally(spec, arguments)
         let time = CommandStatistics.now &- begun
-        self.server.statistics.note(
-            spec.id, arguments.count > 1 ? arguments[1] : nil, time, hasFailed: self.local.bytes.first == 0x2d)
+        let (first, hasFailed) = (arguments.count > 1 ? arguments[1] : nil, self.local.bytes.first == 0x2d)
+        self.server.statistics.note(spec.id, first, time, hasFailed: hasFailed)
+        self.server.waits.note(spec.id, first, time, hasFailed: hasFailed)
         // Passwords are nobody's to read.
         if let slow = self.server.statistics.slowFrom, time >= slow, spec.id != .auth, spec.id != .hello {
             let words = CommandStatistics.shown((0..<arguments.count).map { arguments[$0] })

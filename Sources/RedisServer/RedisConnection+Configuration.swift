@@ -66,6 +66,7 @@ extension RedisConnection {
         } else if arguments.isWord(1, "resetstat") {
             self.server.traffic.reset()
             self.server.statistics.reset()
+            self.server.waits.reset()
             self.answer { $0.ok() }
         } else if arguments.isWord(1, "rewrite") {
             self.fail("ERR The server is running without a config file")

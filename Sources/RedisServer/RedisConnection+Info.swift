@@ -1,3 +1,4 @@
+import AdminAPI
 import Cache
 import Glibc
 import NIOCore
@@ -46,12 +47,28 @@ extension RedisConnection {
         section("Latencystats", self.latencyLines, always: false)
         section("Errorstats", self.errorLines)
         section("Cluster", ["cluster_enabled:0"])
-        section(
-            "Keyspace",
-            node.databases.filter { $0.keys > 0 }.map {
-                "db\($0.database):keys=\($0.keys),expires=\($0.expiring),avg_ttl=0"
-            })
+        section("Spaces", self.spaceLines)
+        section("Keyspace", self.keyspaceLines(node))
         self.answer { $0.verbatim(Array(text.utf8)) }
+    }
+
+    private var spaceLines: [String] {
+        (self.server.backend?.describeSpaces() ?? []).map { space, _ in
+            "space_\(space.name):kind=\(space.kind),strategy=\(space.strategy),leader=\(space.leader ?? 0),"
+                + "copies=\(space.copies),survives=\(space.survives),bytes=\(space.bytes)"
+        }
+    }
+
+    /// The databases of `default`, then the other caches, by the numbers that select them.
+    private func keyspaceLines(_ node: RedisNodeDescription) -> [String] {
+        var databases = node.databases
+        for (space, expiring) in self.server.backend?.describeSpaces() ?? [] {
+            guard let number = space.number, !Self.databases.contains(Int64(number)) else { continue }
+            databases.append((number, space.keys ?? 0, expiring))
+        }
+        return databases.filter { $0.keys > 0 }.map {
+            "db\($0.database):keys=\($0.keys),expires=\($0.expiring),avg_ttl=0"
+        }
     }
 
     private func serverLines(_ node: RedisNodeDescription) -> [String] {

@@ -16,7 +16,7 @@ extension RedisConnection {
     func submit(_ kind: OperationKind, _ command: [UInt8], _ purpose: Purpose, to space: GroupID? = nil) {
         guard self.server.backend != nil else { return self.answer { $0.error("ERR the node is stopping") } }
         self.isBlocked = purpose != .command
-        self.owe(purpose, bytes: command.count)
+        self.owe(purpose, for: command)
         if self.hasGivenUp, kind == .write {
             return self.refuse(Self.tooLate, command)
         }
@@ -105,7 +105,10 @@ extension RedisConnection {
     private static let pauseInPipeline = TimeAmount.milliseconds(20)
     private static let longestPipeline = TimeAmount.milliseconds(250)
 
-    private func owe(_ purpose: Purpose, bytes: Int = 0) {
+    private func owe(_ purpose: Purpose, for command: [UInt8] = []) {
+        let bytes = command.count
+        let asked = if case .trial = purpose { self.onTrial } else { command }
+        asked.withUnsafeBytes { self.timed.append($0, to: self.space, arrival: self.lastCommandAt) }
         self.burst = self.owed.isEmpty ? 1 : self.burst + 1
         self.noteAsked(1, bytes: bytes)
         self.owed.append(
@@ -116,6 +119,7 @@ extension RedisConnection {
 
     func refuse(_ text: StaticString, _ command: [UInt8]) {
         self.owed.removeLast()
+        self.measureRefusal()
         self.noteAsked(-1, bytes: -command.count)
         self.isBlocked = false
         self.server.endWaiting(self)

@@ -13,6 +13,7 @@ extension RedisConnection {
         if purpose == .blocking, self.server.goesOnWaiting(self, reply) { return }
         if case .trial(let script) = purpose, self.passes(trial: script, reply) { return }
         self.owed.removeFirst()
+        self.measureReply(hasFailed: reply.first == 0x2d)
         self.noteAsked(-1, bytes: -bytes)
         if purpose != .command { self.isBlocked = false }
         self.server.statistics.replied(reply)

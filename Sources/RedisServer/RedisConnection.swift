@@ -71,6 +71,8 @@ final class RedisConnection: ChannelInboundHandler {
     /// Of the replies that are not all sent.
     var largestReply = 0
     var owed: Deque<Owed> = []
+    /// One for each operation in `owed`.
+    var timed = TimedRequests()
     /// Of local answers that wait behind others.
     var owedBytes = 0
     /// Requests that the node has and has not answered.

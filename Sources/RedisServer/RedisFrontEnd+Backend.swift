@@ -1,3 +1,4 @@
+import AdminAPI
 import Cache
 import Formats
 import Journal
@@ -55,6 +56,13 @@ extension RedisFrontEnd: RedisBackend {
         case .outOfMemory: .outOfMemory
         case .tooLarge: .tooLarge
         case .diverged: .diverged
+        }
+    }
+
+    func describeSpaces() -> [(space: SpaceInfo, expiring: Int)] {
+        self.node.admin.knownSpaces.map { space in
+            let cache = space.number.flatMap { self.space(numbered: UInt32($0)) }.flatMap(self.cache)
+            return (space, cache?.databaseSizes.first?.expiring ?? 0)
         }
     }
 

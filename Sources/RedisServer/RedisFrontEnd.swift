@@ -6,6 +6,7 @@ import Node
 import NodeCore
 import Platform
 import Replication
+import Telemetry
 
 /// Connects a `RedisServer` to its node. Everything happens on the core loop.
 final class RedisFrontEnd {
@@ -40,6 +41,15 @@ final class RedisFrontEnd {
 
     func cache(of space: GroupID) -> CacheMachine? { self.node.machine(of: space) as? CacheMachine }
 
+    /// In batches, so that no lock is on the path of a command.
+    private func publishRequests() {
+        for (group, counts) in self.server.answered {
+            self.context.configuration.monitor?.add(
+                counts, from: RequestSource(.redis, space: self.node.name(of: group)))
+        }
+        self.server.answered.removeAll(keepingCapacity: true)
+    }
+
     /// Commands count in the statistics only once the node serves: at its start it applies the old log again.
     private func measure(_ space: GroupID) {
         if self.node.hasServed { self.cache(of: space)?.statistics = self.server.statistics }
@@ -58,7 +68,9 @@ extension RedisFrontEnd: RunningService {
         case .beganServing:
             for group in self.node.groups { self.measure(group.id) }
             self.server.askPostponed()
-        case .tick: self.server.supervise()
+        case .tick:
+            self.server.supervise()
+            self.publishRequests()
         case .second: self.forgetDepartedSubscribers()
         case .spaceOpened(let group): self.measure(group)
         case .spaceDropped(let group): self.server.spaceDropped(group)

@@ -6,6 +6,7 @@ package import NIOCore
 import NIOPosix
 package import Replication
 package import TLS
+import Telemetry
 
 /// What a Redis listener was told.
 package struct RedisServerOptions: Sendable {
@@ -88,6 +89,10 @@ package final class RedisServer {
     var postponed: [RedisConnection] = []
     /// Of commands at this node, whatever their space.
     package let statistics = CommandStatistics()
+    /// The same for this node's clients only, with the time that they waited.
+    let waits = CommandStatistics()
+    /// Requests that the node's monitor has yet to be told of.
+    var answered: [GroupID: RequestCounts] = [:]
     var slowLog = SlowLog()
     /// Clients of MONITOR.
     var monitors: Set<ConnectionID> = []

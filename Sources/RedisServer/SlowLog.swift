@@ -89,7 +89,7 @@ extension RedisConnection {
 
     /// Percentiles as Redis gives them, to the next power of two: what lies below it is counted together.
     var latencyLines: [String] {
-        self.server.statistics.used.filter { $0.1.calls > 0 }.map { name, command in
+        self.server.waits.used.filter { $0.1.calls > 0 }.map { name, command in
             let shown = [("p50", 0.5), ("p99", 0.99), ("p99.9", 0.999)].map { label, part in
                 var missing = Double(command.calls) * part
                 let bucket = command.buckets.indices.first { at in
@@ -110,7 +110,7 @@ extension RedisConnection {
     /// LATENCY HISTOGRAM: of each command how many calls took no more than so many microseconds.
     func latencyHistogram(_ arguments: RedisArguments) {
         let asked = (2..<arguments.count).map { arguments.text($0).lowercased() }
-        let shown = self.server.statistics.used.filter { $0.1.calls > 0 && (asked.isEmpty || asked.contains($0.name)) }
+        let shown = self.server.waits.used.filter { $0.1.calls > 0 && (asked.isEmpty || asked.contains($0.name)) }
         self.answer { reply in
             reply.map(shown.count)
             for (name, command) in shown {

@@ -13,8 +13,11 @@ final class Exchange {
     let parts: RequestParts
     private let outbound: AnswerParts
     private let version: HTTPVersion
-    private var isKeptAlive: Bool
+    var isKeptAlive: Bool
     private(set) var hasAnswered = false
+    private(set) var hasSucceeded = false
+    /// The name of the request's bucket, if it exists.
+    private(set) var space = ""
     /// The client sends its body only once it is told to.
     private var isAwaited: Bool
     private(set) var payload: Payload?
@@ -39,6 +42,7 @@ final class Exchange {
     func run() async throws -> Bool {
         do {
             try await self.carryOut()
+            self.hasSucceeded = true
         } catch {
             guard let answer = S3Error(answering: error) else { throw error }
             // Half an answer cannot be taken back: the client sees that it is short.
@@ -59,6 +63,7 @@ final class Exchange {
             found = try await self.bucket(self.request.bucket, of: buckets)
         }
         let bucket = found
+        self.space = bucket?.name ?? ""
         if self.request.method == .OPTIONS { return try await self.answerPreflight(of: bucket) }
         if let bucket, let origin = self.request.header("origin") {
             self.commonHeaders =

@@ -30,6 +30,7 @@ package struct FilesService: Service {
         var options = S3ServerOptions(
             node: identity.node.rawValue, run: identity.run, clusterSecret: context.directory.seed.key)
         options.tls = context.configuration.tls
+        options.monitor = context.configuration.monitor
         options.domain = self.domain
         return OpenService(
             makeMachine: { _ in FilesMachine(hashKey: hashKey) }, contents: chunks,

@@ -5,9 +5,11 @@ package import Logging
 package import NIOCore
 import NIOHTTP1
 import NIOPosix
+import Platform
 package import Replication
 import Synchronization
 package import TLS
+package import Telemetry
 
 /// What an S3 server was told.
 package struct S3ServerOptions: Sendable {
@@ -21,6 +23,7 @@ package struct S3ServerOptions: Sendable {
     package var tls: ServerTLS?
     /// In lower case. Hosts under it name a bucket.
     package var domain: String?
+    package var monitor: NodeMonitor?
     package var maxConnections = 2000
     /// A client that neither sends nor reads for so long is let go.
     package var idleTimeout = TimeAmount.seconds(60)
@@ -192,6 +195,13 @@ final class S3Listener: Sendable {
                 while let head = try await parts.head() {
                     let answer = AnswerParts(outbound, connection.channel, watch)
                     let exchange = Exchange(self.service, head, parts, answer)
+                    if let monitor = self.options.monitor, try await exchange.answerProbe(monitor) { break }
+                    let arrival = monotonicNow()
+                    defer {
+                        self.options.monitor?.record(
+                            RequestSource(.s3, space: exchange.space), since: arrival, hasFailed: !exchange.hasSucceeded
+                        )
+                    }
                     if self.isCutOff.load(ordering: .relaxed) { return try await exchange.turnAway() }
                     guard try await exchange.run() else { break }
                 }

@@ -17,7 +17,7 @@ extension AdminService {
         }
     }
 
-    private func nodeList() -> NodeList {
+    func nodeList() -> NodeList {
         let peers = self.core.peerStatus
         let up = peers.filter(\.isUp).map(\.node)
         let spaces = self.core.spaces.count { $0.placement == nil }

@@ -1,4 +1,4 @@
-import AdminAPI
+package import AdminAPI
 import Catalog
 import NodeCore
 import Replication
@@ -45,6 +45,9 @@ extension AdminService {
     }
 
     private func list(_ spaces: [Space]) -> AdminResponse { .spaces(SpaceList(spaces: spaces.map(self.info))) }
+
+    /// By this node's copy of the catalog, which may be behind.
+    package var knownSpaces: [SpaceInfo] { self.core.spaces.map(self.info) }
 
     private func info(_ space: Space) -> SpaceInfo {
         let status = self.core.status(of: space)

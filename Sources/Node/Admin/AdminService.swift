@@ -3,6 +3,7 @@ import Catalog
 import Formats
 import NodeCore
 import Replication
+import Telemetry
 
 /// Who makes an administrative request. The front end has authenticated them.
 package enum AdminCaller: Sendable {
@@ -22,7 +23,13 @@ package struct AdminService {
         self.node.scheduleTurn()
         switch request {
         case .status: completion(.success(.status(self.status())))
+        case .report:
+            guard let report = self.node.configuration.monitor?.snapshot?.report else {
+                return completion(.failure(.timedOut("the node is starting, and has no report yet")))
+            }
+            completion(.success(.report(report)))
         case .incidents: completion(.success(.incidents(json: self.core.incidentsJSON(withOwn: true))))
+        case .latestIncidents: completion(.success(.incidents(json: self.node.latestIncidents())))
         case .scrub(let now): completion(.success(.scrub(self.scrub(now: now))))
         case .resume: completion(self.resume())
         case .transfer(let group, let node): completion(self.transfer(group, to: node))

@@ -47,7 +47,7 @@ extension NodeCore {
 
     /// Nodes in full service as far as this one can tell: they answer, and where this one leads, they are at most 1,000
     /// entries behind.
-    private func isServing(_ peer: Peer) -> Bool {
+    func isServing(_ peer: Peer) -> Bool {
         guard peer.isConnected, !peer.isSuspected, !peer.isStale, self.isInPlace(peer.member) else {
             return false
         }

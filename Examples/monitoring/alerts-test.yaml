@@ -1,0 +1,20 @@
+rule_files: [alerts.yaml]
+evaluation_interval: 15s
+tests:
+  - interval: 15s
+    input_series:
+      - {series: 'kintsugi_failures_tolerated{job="kintsugi",space="default",instance="1"}', values: '1 -1x20'}
+    alert_rule_test:
+      - {eval_time: 15s, alertname: KintsugiWritesStopped, exp_alerts: []}
+      - eval_time: 60s
+        alertname: KintsugiWritesStopped
+        exp_alerts:
+          - exp_labels: {job: kintsugi, space: default, severity: page}
+            exp_annotations: {summary: "kintsugi: no node serves default. The console says what to do."}
+  # A killed leader that is replaced in milliseconds wakes nobody.
+  - interval: 15s
+    input_series:
+      - {series: 'kintsugi_failures_tolerated{job="kintsugi",space="default",instance="1"}', values: '1 0x6 1x20'}
+    alert_rule_test:
+      - {eval_time: 90s, alertname: KintsugiWritesStopped, exp_alerts: []}
+      - {eval_time: 90s, alertname: KintsugiNoNodeToSpare, exp_alerts: []}

@@ -1,0 +1,62 @@
+# Prometheus alert rules. Give each cluster a scrape job whose name starts with "kintsugi".
+groups:
+  - name: kintsugi
+    rules:
+      - alert: KintsugiWritesStopped
+        expr: max by (job, space) (kintsugi_failures_tolerated) < 0
+        for: 30s
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.job }}: no node serves {{ $labels.space }}. The console says what to do."
+      - alert: KintsugiNoNodeAnswers
+        expr: max by (job) (up{job=~"kintsugi.*"}) == 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.job }}: no node answers."
+      - alert: KintsugiWritesLost
+        expr: max by (job) (increase(kintsugi_writes_lost_total[10m])) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.job }}: a failover lost writes. Run kintsugi quarantine list."
+      - alert: KintsugiNodeNotReady
+        expr: kintsugi_ready == 0 or up{job=~"kintsugi.*"} == 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} is not serving clients."
+      - alert: KintsugiNoNodeToSpare
+        expr: max by (job, space) (kintsugi_failures_tolerated) == 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.job }}: one more failure would stop {{ $labels.space }}."
+      - alert: KintsugiDiskFillsUp
+        expr: predict_linear(kintsugi_disk_free_bytes[6h], 86400) < 0 and kintsugi_disk_free_bytes < 0.5 * kintsugi_disk_size_bytes
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }}: the disk will be full within a day."
+      - alert: KintsugiMemoryNearLimit
+        expr: kintsugi_memory_state_bytes > 0.85 * kintsugi_memory_limit_bytes
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} is close to max-memory, where it refuses writes that add data."
+      - alert: KintsugiCorruptionNotRepaired
+        expr: kintsugi_corruptions_open > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} cannot repair corrupt data. Run kintsugi scrub."
+      - alert: KintsugiScrubOverdue
+        expr: kintsugi_unverified_seconds > 1.5 * (kintsugi_scrub_interval_seconds > 0)
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has not verified its data within scrub.interval."
+      - alert: KintsugiCertificateNotRenewed
+        expr: kintsugi_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }}: the certificate expires within a week."

@@ -1,0 +1,66 @@
+/// What one node contributes to the console and to `kintsugi top`. It holds no stored key or value.
+package struct NodeReport: Codable, Equatable, Sendable {
+    package struct Resources: Codable, Equatable, Sendable {
+        package var memory_bytes = 0
+        package var memory_limit_bytes = 0
+        package var disk_free_bytes: Int?
+        package var disk_size_bytes: Int?
+        /// Since the process started.
+        package var sync_p99_ms: Double?
+
+        package init() {}
+    }
+
+    /// Work that keeps the node from full service.
+    package struct Progress: Codable, Equatable, Sendable {
+        /// bytes, entries or chunks.
+        package var unit: String
+        package var done: Int
+        package var total: Int
+        /// At the speed so far.
+        package var seconds_left: Int?
+
+        package init(unit: String, done: Int, total: Int) {
+            self.unit = unit
+            self.done = done
+            self.total = total
+        }
+    }
+
+    /// Client requests in one period.
+    package struct Load: Codable, Equatable, Sendable {
+        /// The period's start, in seconds since 1970.
+        package var time: Int
+        package var requests_per_second = 0.0
+        package var errors_per_second = 0.0
+        package var p99_ms = 0.0
+
+        package init(time: Int) { self.time = time }
+    }
+
+    package var cluster: String
+    package var status: NodeStatus
+    package var nodes: [NodeInfo]
+    package var spaces: [SpaceInfo]
+    package var scrub: ScrubStatus
+    package var has_majority = false
+    /// Why the node would not serve a client; nil if it would.
+    package var not_ready: String?
+    /// For each peer that has been heard, the time since its last heartbeat.
+    package var silence_ms: [Int: Int] = [:]
+    package var resources = Resources()
+    package var progress: Progress?
+    /// The URL of its console.
+    package var console: String?
+    package var load = Load(time: 0)
+    /// One for each minute, oldest first.
+    package var last_hour: [Load] = []
+
+    package init(cluster: String, status: NodeStatus, nodes: [NodeInfo], spaces: [SpaceInfo], scrub: ScrubStatus) {
+        self.cluster = cluster
+        self.status = status
+        self.nodes = nodes
+        self.spaces = spaces
+        self.scrub = scrub
+    }
+}

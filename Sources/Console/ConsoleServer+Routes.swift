@@ -1,0 +1,55 @@
+import ByteText
+import NIOCore
+import NIOHTTP1
+import Telemetry
+
+extension ConsoleServer {
+    private static var notFound: Response {
+        .error(.notFound, "Not found. /api/v1/openapi.yaml lists the API's paths.")
+    }
+    private static var starting: Response { .error(.serviceUnavailable, "The node is starting or stopping.") }
+
+    func respond(to request: HTTPRequestHead, _ send: @escaping (Response) -> Void) {
+        guard request.method == .GET || request.method == .HEAD else {
+            var response = Response.error(.methodNotAllowed, "The console is read-only.")
+            response.headers.add(name: "allow", value: "GET, HEAD")
+            return send(response)
+        }
+        let path = request.uri.cut(at: "?")?.before ?? request.uri
+        if path == "/livez" || path == "/readyz" {
+            let probe = path == "/livez" ? self.monitor.liveness : self.monitor.readiness
+            return send(.json(probe, probe.ok ? .ok : .serviceUnavailable))
+        }
+        if let refusal = self.options.refusal(of: request.headers) { return send(refusal) }
+        if path == "/metrics" {
+            return send(Response(type: "text/plain; version=0.0.4; charset=utf-8", self.metrics()))
+        }
+        let file = ["/": "index.html", "/api/v1/openapi.yaml": "openapi.yaml"][path] ?? path.removing(prefix: "/")
+        if let asset = file.flatMap(Assets.response) { return send(asset) }
+        guard let resource = path.removing(prefix: "/api/v1/") else { return send(Self.notFound) }
+        guard let own = self.monitor.snapshot?.report else { return send(Self.starting) }
+        self.peers.refresh(own).assumeIsolated().whenComplete { _ in
+            send(self.overview().map { self.response(resource, of: $0) } ?? Self.starting)
+        }
+    }
+
+    private func response(_ resource: String, of overview: Overview) -> Response {
+        switch resource {
+        case "overview": return .json(overview)
+        case "nodes": return .json(["nodes": overview.nodes])
+        case "spaces": return .json(["spaces": overview.spaces])
+        case "data": return .json(["data": overview.data])
+        case "incidents": return .json(["incidents": overview.incidents])
+        case "events":
+            guard self.viewers.count < Viewers.limit else {
+                return .error(.serviceUnavailable, "This node has \(Viewers.limit) viewers. Use another node.")
+            }
+            var response = Response(type: "text/event-stream", Self.event(overview))
+            response.isStream = true
+            return response
+        default:
+            return overview.incidents?.first { $0.id != 0 && resource == "incidents/\($0.id)" }.map { .json($0) }
+                ?? Self.notFound
+        }
+    }
+}

@@ -1,0 +1,43 @@
+import Telemetry
+
+/// Turns the ledger, whose entries change and expire, into counters that only grow.
+struct IncidentMetrics {
+    /// R by kind. Only an incident's observer counts it, so a sum over the nodes has each incident once.
+    private(set) var recoveries = [
+        "node": DurationHistogram(), "network": DurationHistogram(), "data": DurationHistogram(),
+    ]
+    /// D of this node's clients.
+    private(set) var delays = DurationHistogram()
+    private(set) var writesLost = 0
+
+    private struct Counted {
+        var recovery = false
+        var delay = false
+        var writesLost = 0
+    }
+
+    private var counted: [Int: Counted] = [:]
+    private let start: String
+
+    /// - Parameter start: the process's, in ISO 8601. Incidents that closed earlier do not count.
+    init(since start: String) { self.start = start }
+
+    mutating func follow(_ ledger: [LedgerEntry], node: Int) {
+        func nanoseconds(_ milliseconds: Double) -> UInt64 { UInt64(exactly: (milliseconds * 1e6).rounded()) ?? .max }
+        for entry in ledger where entry.id != 0 && (entry.closed ?? self.start) >= self.start {
+            var counted = self.counted[entry.id] ?? Counted()
+            if !counted.recovery, entry.isClosed, entry.observer == node, let recovery = entry.recovery_ms?.last {
+                self.recoveries[entry.kind]?.record(nanoseconds: nanoseconds(recovery))
+                counted.recovery = true
+            }
+            if !counted.delay, entry.isClosed, let delay = entry.delay_ms["\(node)"] {
+                self.delays.record(nanoseconds: nanoseconds(delay))
+                counted.delay = true
+            }
+            self.writesLost += max(0, entry.writesLost - counted.writesLost)
+            counted.writesLost = max(counted.writesLost, entry.writesLost)
+            self.counted[entry.id] = counted
+        }
+        if let oldest = ledger.first?.id { self.counted = self.counted.filter { $0.key >= oldest } }
+    }
+}

@@ -1,0 +1,79 @@
+import AdminAPI
+import Telemetry
+
+/// The families of `/metrics`.
+extension PrometheusText {
+    init(_ monitor: NodeMonitor, incidents: IncidentMetrics, version: String, uptimeSeconds: UInt64) {
+        self.init()
+        self.family("build_info", .gauge, "Always 1. The label has the binary's version.")
+        self.sample(1, ["version": version])
+        self.gauge("ready", monitor.readiness.ok ? 1 : 0, "1 if this node would serve a client now.")
+        self.add(monitor.requests)
+        self.add(incidents)
+        guard let snapshot = monitor.snapshot else { return }
+        self.addReplication(snapshot)
+        self.addStorage(snapshot, uptimeSeconds: uptimeSeconds)
+        self.gauge(
+            "certificate_expiry_timestamp_seconds", snapshot.certificateExpiry,
+            "When the certificate for clients expires.")
+        self.family("events_total", .counter, "Events on this node, as in INFO events.")
+        for (name, count) in snapshot.events { self.sample(count, ["event": name]) }
+    }
+
+    private mutating func add(_ requests: [RequestSource: RequestCounts]) {
+        let rows = requests.map { (name: $0.key.clientProtocol.rawValue, space: $0.key.space, counts: $0.value) }
+            .sorted { ($0.name, $0.space) < ($1.name, $1.space) }
+        self.family("requests_total", .counter, "Requests of this node's clients.")
+        for (name, space, counts) in rows {
+            self.sample(counts.total - counts.errors, ["protocol": name, "space": space, "outcome": "ok"])
+            self.sample(counts.errors, ["protocol": name, "space": space, "outcome": "error"])
+        }
+        self.family("request_seconds", .histogram, "Time from a request to its reply, replication included.")
+        for (name, space, counts) in rows { self.histogram(counts.latency, ["protocol": name, "space": space]) }
+    }
+
+    private mutating func add(_ incidents: IncidentMetrics) {
+        self.family("recovery_seconds", .histogram, "R of the closed incidents that this node timed.")
+        for (kind, histogram) in incidents.recoveries.sorted(by: { $0.key < $1.key }) {
+            self.histogram(histogram, ["kind": kind])
+        }
+        self.family(
+            "client_delay_seconds", .histogram, "D: the longest wait of this node's clients in each closed incident.")
+        self.histogram(incidents.delays)
+        self.family("writes_lost_total", .counter, "Acknowledged writes that the cluster's incidents list as lost.")
+        self.sample(incidents.writesLost)
+    }
+
+    private mutating func addReplication(_ snapshot: NodeSnapshot) {
+        let report = snapshot.report
+        self.gauge("recovery_rate", snapshot.recoveryRate, "P_r: the fraction of the nodes in full service.")
+        self.family(
+            "failures_tolerated", .gauge, "How many more nodes may fail; -1 if this node cannot serve the space.")
+        for space in Overview.spaces(of: report) { self.sample(space.failures_tolerated, ["space": space.name]) }
+        self.family("leader", .gauge, "1 if this node leads the space.")
+        for group in report.status.groups { self.sample(group.leads ? 1 : 0, ["space": group.group]) }
+        self.family("replica_lag_entries", .gauge, "Log entries that a replica lacks, reported by its leader.")
+        for lag in snapshot.lags { self.sample(lag.entries, ["space": lag.space, "replica": "\(lag.node)"]) }
+        self.family("apply_lag_entries", .gauge, "Committed entries that this node has yet to apply.")
+        for group in report.status.groups {
+            self.sample(group.commit - min(group.commit, group.applied), ["space": group.group])
+        }
+    }
+
+    private mutating func addStorage(_ snapshot: NodeSnapshot, uptimeSeconds: UInt64) {
+        let (resources, scrub) = (snapshot.report.resources, snapshot.report.scrub)
+        self.family("sync_seconds", .histogram, "Time until a journal batch is durable, sampled one batch at a time.")
+        self.histogram(snapshot.syncs)
+        self.family("space_bytes", .gauge, "Size of a space's state, without chunks of files.")
+        for space in snapshot.report.spaces { self.sample(space.bytes, ["space": space.name]) }
+        self.gauge("memory_state_bytes", resources.memory_bytes, "Memory that counts towards max-memory.")
+        self.gauge("memory_limit_bytes", resources.memory_limit_bytes, "The setting max-memory.")
+        self.gauge("disk_free_bytes", resources.disk_free_bytes, "Free space on the data directory's file system.")
+        self.gauge("disk_size_bytes", resources.disk_size_bytes, "Size of the data directory's file system.")
+        self.gauge(
+            "unverified_seconds", scrub.oldest_unverified_seconds ?? uptimeSeconds,
+            "Age of the oldest check of stored data; the uptime until the first scrub ends.")
+        self.gauge("scrub_interval_seconds", scrub.interval_seconds, "The setting scrub.interval; 0 if it is off.")
+        self.gauge("corruptions_open", scrub.open, "Corrupt items that are not repaired yet.")
+    }
+}

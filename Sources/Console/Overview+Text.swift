@@ -1,0 +1,82 @@
+import AdminAPI
+import Terminal
+
+extension Overview {
+    /// The screen of `kintsugi top`.
+    package var text: String {
+        let sections = [
+            [self.summary.headline], self.answerLines, self.nodeLines, self.spaceLines, self.loadLines,
+            self.incidentLines,
+        ]
+        return sections.filter { !$0.isEmpty }.map { $0.joined(separator: "\n") }.joined(separator: "\n\n")
+    }
+
+    private var answerLines: [String] {
+        let summary = self.summary
+        var answers = [
+            ("Clients", summary.clients), ("Lost", summary.lost), ("Repair", summary.repair),
+            ("Action", summary.action),
+        ]
+        answers += summary.steps.dropFirst().map { ("", $0) }
+        return Self.table(
+            answers.map { name, answer in
+                [name, "\(answer.title). \(answer.detail)\(answer.command.map { " (\($0))" } ?? "")"]
+            })
+    }
+
+    private var nodeLines: [String] {
+        var rows: [[String?]] = [["node", "state", "leads", "sync p99", "disk free", "memory", "scrub", "corrupt"]]
+        for (node, scrub) in zip(self.nodes, self.data) {
+            let memory = node.resources.map { "\(size($0.memory_bytes)) of \(size($0.memory_limit_bytes))" }
+            let sync = node.resources?.sync_p99_ms.map(duration)
+            let disk = node.resources?.disk_free_bytes.map(size)
+            rows.append([
+                "\(node.id)", node.state, "\(node.leads.count)", sync, disk, memory, scrub.state,
+                scrub.open?.description,
+            ])
+        }
+        return Self.table(rows)
+    }
+
+    private var spaceLines: [String] {
+        var rows: [[String?]] = [["space", "kind", "strategy", "leader", "size", "tolerates"]]
+        for space in self.spaces {
+            let tolerates = space.failures_tolerated < 0 ? "unavailable" : counted(space.failures_tolerated, "failure")
+            rows.append([
+                space.name, space.kind, space.strategy, space.leader?.description, size(space.bytes), tolerates,
+            ])
+        }
+        return Self.table(rows)
+    }
+
+    private var loadLines: [String] {
+        let bars = Array("▁▂▃▄▅▆▇█")
+        func row(_ name: String, _ figure: KeyPath<NodeReport.Load, Double>) -> [String?] {
+            let values = self.last_hour.map { max(0, $0[keyPath: figure]) }
+            let top = max(values.max() ?? 0, 1)
+            return [name, fixed(self.load[keyPath: figure], 1), String(values.map { bars[Int($0 / top * 7)] })]
+        }
+        return Self.table([
+            ["", "now", "last hour"], row("requests/s", \.requests_per_second), row("errors/s", \.errors_per_second),
+            row("p99 ms", \.p99_ms),
+        ])
+    }
+
+    private var incidentLines: [String] {
+        var rows: [[String?]] = [["incident", "detected", "node", "kind", "cause", "R", "D", "state"]]
+        for entry in (self.incidents ?? []).suffix(5).reversed() {
+            let recovery = entry.recovery_ms?.last.map(duration)
+            let delay = entry.delay_ms.values.max().map(duration)
+            rows.append([
+                "\(entry.id)", entry.detected, "\(entry.node)", entry.kind, entry.cause, recovery, delay, entry.state,
+            ])
+        }
+        return rows.count > 1 ? Self.table(rows) : []
+    }
+
+    private static func table(_ rows: [[String?]]) -> [String] {
+        let cells = rows.map { row in row.map { $0 ?? "-" } }
+        let widths = cells[0].indices.dropLast().map { column in cells.map { $0[column].count }.max()! + 2 }
+        return cells.map { row in zip(row, widths + [0]).map { $0.padded(to: $1) }.joined() }
+    }
+}

@@ -1,0 +1,118 @@
+package import AdminAPI
+import Client
+
+/// The cluster as one node sees it, with details from the peers that answered. `openapi.yaml` describes the fields.
+package struct Overview: Encodable, Sendable {
+    struct Node: Encodable, Sendable {
+        var id: Int
+        var state: String
+        var address: String
+        var console: String?
+        var leads: [String]
+        var silence_ms: Int?
+        var behind_entries: UInt64?
+        var resources: NodeReport.Resources?
+        var progress: NodeReport.Progress?
+        var certificate_expires: String?
+    }
+
+    struct Space: Encodable, Equatable, Sendable {
+        var name: String
+        var kind: String
+        var strategy: String
+        var nodes: [Int]
+        var leader: Int?
+        var keys: Int?
+        var bytes: Int
+        var failures_tolerated: Int
+    }
+
+    var cluster: String
+    var node: Int
+    var time: Int
+    var summary: Summary
+    var nodes: [Node]
+    var spaces: [Space]
+    var data: [ScrubStatus]
+    var load: NodeReport.Load
+    var last_hour: [NodeReport.Load]
+    /// Nil in an event, if they are the same as in the one before.
+    var incidents: [LedgerEntry]?
+
+    /// - Parameters:
+    ///   - peers: current reports of other nodes.
+    ///   - outdated: the last reports of nodes that no longer answer.
+    ///   - time: in seconds since 1970.
+    package init(
+        _ own: NodeReport, peers: [NodeReport], outdated: [NodeReport] = [], incidents: [LedgerEntry], time: Int
+    ) {
+        let peers = peers.filter { $0.status.id != own.status.id }
+        let up = (own.status.peers ?? []).filter(\.up).map(\.id)
+        // A peer that answers although this node cannot reach it is partitioned, or has only just failed.
+        let current = [own] + peers.filter { up.contains($0.status.id) || !$0.has_majority }
+        let all = [own] + peers + outdated
+        self.cluster = own.cluster
+        self.node = own.status.id
+        self.time = time
+        self.nodes = own.nodes.map { info in
+            var node = Node(info, seenBy: own, report: current.first { $0.status.id == info.id })
+            node.console =
+                all.first { $0.status.id == info.id }.map(\.console) ?? Self.defaultConsole(of: info, like: own)
+            return node
+        }
+        self.spaces = Self.spaces(of: own)
+        self.data = own.nodes.map { info in
+            current.first { $0.status.id == info.id }?.scrub ?? ScrubStatus(id: info.id, state: "unknown")
+        }
+        self.load = Self.sum(current.map(\.load), time: time)
+        let minutes = Dictionary(grouping: all.flatMap(\.last_hour).filter { $0.time > time - 3600 }, by: \.time)
+        self.last_hour = minutes.map { Self.sum($0.value, time: $0.key) }.sorted { $0.time < $1.time }
+        self.incidents = incidents
+        let situation = Situation(
+            own: own, reports: current, nodes: self.nodes, spaces: self.spaces, incidents: incidents,
+            servingPeers: peers.filter { $0.not_ready == nil }.map(\.status.id).sorted())
+        self.summary = situation.summary
+    }
+
+    static func spaces(of report: NodeReport) -> [Space] {
+        let unserved = Set(report.status.unserved ?? [])
+        return report.spaces.map { space in
+            Space(
+                name: space.name, kind: space.kind, strategy: space.strategy, nodes: space.nodes, leader: space.leader,
+                keys: space.keys, bytes: space.bytes,
+                failures_tolerated: unserved.contains(space.name) ? -1 : space.survives)
+        }
+    }
+
+    private static func defaultConsole(of node: NodeInfo, like own: NodeReport) -> String? {
+        HostPort(node.redis).map {
+            ConsoleOptions.url(
+                host: $0.host, port: $0.port + ConsoleOptions.portOffset, isEncrypted: own.status.certificate != nil)
+        }
+    }
+
+    /// Percentiles do not add up, so the slowest node's stands for all.
+    private static func sum(_ loads: [NodeReport.Load], time: Int) -> NodeReport.Load {
+        loads.reduce(into: NodeReport.Load(time: time)) { sum, load in
+            sum.requests_per_second += load.requests_per_second
+            sum.errors_per_second += load.errors_per_second
+            sum.p99_ms = max(sum.p99_ms, load.p99_ms)
+        }
+    }
+}
+
+extension Overview.Node {
+    fileprivate init(_ info: NodeInfo, seenBy own: NodeReport, report: NodeReport?) {
+        let isUp = own.status.peers?.first { $0.id == info.id }?.up ?? true
+        let leads = own.spaces.filter { $0.leader == info.id }.map(\.name)
+        self.init(
+            id: info.id, state: isUp || info.state == "joining" ? info.state : "down", address: info.peer, leads: leads)
+        if !isUp { self.silence_ms = own.silence_ms[info.id] }
+        guard let report else { return }
+        if report.status.state != "up" { self.state = report.status.state }
+        self.behind_entries = report.status.groups.map { $0.commit - min($0.commit, $0.applied) }.max()
+        self.resources = report.resources
+        self.progress = report.progress
+        self.certificate_expires = report.status.certificate?.expires
+    }
+}

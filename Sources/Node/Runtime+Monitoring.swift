@@ -1,0 +1,138 @@
+import AdminAPI
+import Catalog
+import Formats
+import Journal
+import NodeCore
+import Platform
+import Replication
+import TLS
+import Telemetry
+
+/// What a node keeps between two snapshots for its `NodeMonitor`.
+struct Monitoring {
+    static let interval = Nanoseconds.milliseconds(200)
+    /// Encoding the whole ledger would hold up the core loop.
+    static let maxIncidents = 100
+
+    var isStopping = false
+    fileprivate var due = Clock.now
+    fileprivate var secondBegan = Clock.now
+    fileprivate var load = LoadHistory()
+    /// `version` is the catalog's applied index, or nil if the text includes incidents that the catalog lacks.
+    fileprivate var incidents: (json: [UInt8], version: LogIndex?) = ([], nil)
+    fileprivate var firstProgress: (progress: NodeReport.Progress, at: Instant)?
+    fileprivate var syncs = DurationHistogram()
+    /// One batch at a time is timed, which leaves out most of the wait behind other batches.
+    private var timedBatch: (ticket: UInt64, since: Instant)?
+
+    mutating func journalSubmitted(_ ticket: UInt64) {
+        if self.timedBatch == nil { self.timedBatch = (ticket, Clock.now) }
+    }
+
+    mutating func journalCompleted(_ ticket: UInt64) {
+        guard let batch = self.timedBatch, batch.ticket <= ticket else { return }
+        self.syncs.record(nanoseconds: Clock.now - batch.since)
+        self.timedBatch = nil
+    }
+}
+
+extension Runtime {
+    func publishIfDue() {
+        if Clock.now >= self.monitoring.due { self.publish() }
+    }
+
+    /// The cost does not depend on the number of readers. With many spaces the interval grows, up to a second.
+    func publish() {
+        guard let monitor = self.configuration.monitor else { return }
+        let began = Clock.now
+        self.sampleEachSecond(monitor, now: began)
+        var snapshot = NodeSnapshot(self.report(monitor))
+        snapshot.incidentsJSON = self.latestIncidents()
+        snapshot.events = self.metrics.counters
+        snapshot.syncs = self.monitoring.syncs
+        let names = Dictionary(self.core.spaces.map { ($0.group.id, $0.name) }) { first, _ in first }
+        snapshot.lags = self.core.replicaLags.map { (names[$0.group] ?? "\($0.group)", $0.node.number, $0.entries) }
+        snapshot.recoveryRate = self.core.recoveryRate
+        snapshot.certificateExpiry = self.configuration.tls?.expiry?.seconds
+        monitor.publish(snapshot)
+        let pause = Nanoseconds.milliseconds(2) * UInt64(names.count)
+        self.monitoring.due = began + min(max(Monitoring.interval, pause), Nanoseconds.seconds(1))
+    }
+
+    private func sampleEachSecond(_ monitor: NodeMonitor, now: Instant) {
+        let elapsed = now - self.monitoring.secondBegan
+        guard elapsed >= .seconds(1) else { return }
+        self.monitoring.secondBegan = now
+        let requests = monitor.takeRecentRequests(keeping: Set(self.core.spaces.map(\.name)))
+        self.monitoring.load.add(
+            requests, seconds: Double(elapsed) / 1e9, endingAt: Int(Clock.wall.nanoseconds / 1_000_000_000))
+        // Behind a stuck disk these jobs would pile up.
+        guard self.core.disk.fault != .stuck else { return }
+        self.snapshots.perform { [path = self.directory.path] in monitor.disk = Files.space(around: path) }
+    }
+
+    func latestIncidents() -> [UInt8] {
+        let version = self.core.followedIncidents > 0 ? nil : self.core.appliedIndex(of: .system)
+        if version == nil || version != self.monitoring.incidents.version {
+            self.monitoring.incidents = (
+                self.core.incidentsJSON(withOwn: true, latest: Monitoring.maxIncidents), version
+            )
+        }
+        return self.monitoring.incidents.json
+    }
+
+    private func report(_ monitor: NodeMonitor) -> NodeReport {
+        let (admin, now, disk) = (AdminService(node: self), Clock.now, monitor.disk)
+        var report = NodeReport(
+            cluster: "\(self.identity.cluster)", status: admin.status(), nodes: admin.nodeList().nodes,
+            spaces: admin.knownSpaces, scrub: admin.scrub(now: false))
+        report.has_majority = self.core.reachesMajority && !self.core.outage.isCutOff
+        report.not_ready = self.whyNotReady(hasMajority: report.has_majority)
+        for (node, time) in self.heardAt { report.silence_ms[node.number] = Int((now - min(now, time)) / 1_000_000) }
+        report.resources.memory_bytes = self.core.usedMemory(with: .system)
+        report.resources.memory_limit_bytes = self.configuration.maxMemory
+        report.resources.disk_free_bytes = disk?.free
+        report.resources.disk_size_bytes = disk?.total
+        report.resources.sync_p99_ms = self.monitoring.syncs.milliseconds(atQuantile: 0.99)
+        report.progress = self.withEstimate(self.progress(report.status), now: now)
+        report.console = monitor.console
+        report.load = self.monitoring.load.latest
+        report.last_hour = self.monitoring.load.minutes
+        return report
+    }
+
+    /// A space that is unavailable is no reason: it is so on every node, and the others still serve.
+    private func whyNotReady(hasMajority: Bool) -> String? {
+        if self.monitoring.isStopping { return "the node is stopping" }
+        if let advice = self.rollbackAdvice { return "the node's disk is an older copy: \(advice)" }
+        guard hasMajority else { return "the node cannot reach a majority" }
+        return self.hasServed ? nil : "the node is loading its data"
+    }
+
+    private func progress(_ status: NodeStatus) -> NodeReport.Progress? {
+        let bytes = self.core.incomingSnapshotBytes
+        if bytes.total > 0 {
+            return .init(unit: "bytes", done: Int(clamping: bytes.received), total: Int(clamping: bytes.total))
+        }
+        if let chunks = status.chunks, chunks.missing > 0 {
+            return .init(unit: "chunks", done: chunks.total - chunks.missing, total: chunks.total)
+        }
+        guard !self.hasServed || status.state == "recovering" else { return nil }
+        let groups = self.core.groupStatus
+        let applied = groups.reduce(UInt64(0)) { $0 &+ $1.applied }
+        let known = groups.reduce(UInt64(0)) { $0 &+ max($1.last, $1.applied) }
+        return .init(unit: "entries", done: Int(clamping: applied), total: Int(clamping: known))
+    }
+
+    private func withEstimate(_ progress: NodeReport.Progress?, now: Instant) -> NodeReport.Progress? {
+        guard var estimated = progress, let (first, since) = self.monitoring.firstProgress,
+            first.unit == estimated.unit, first.done <= estimated.done
+        else {
+            self.monitoring.firstProgress = progress.map { ($0, now) }
+            return progress
+        }
+        let speed = Double(estimated.done - first.done) / (Double(now - since) / 1e9)
+        estimated.seconds_left = Int(exactly: (Double(estimated.total - estimated.done) / speed).rounded(.up))
+        return estimated
+    }
+}

@@ -1,0 +1,99 @@
+import Cache
+import DequeModule
+import NIOCore
+import Replication
+import Telemetry
+
+/// A connection's unanswered requests, oldest first: when each arrived, and as much of it as SLOWLOG would show.
+struct TimedRequests {
+    struct Request {
+        /// Nil if it is not a command on a space, and so is not measured.
+        var id: CommandID?
+        var space: GroupID
+        var arrival: NIODeadline
+        var argumentCount = 0
+        fileprivate var keptBytes = 0
+    }
+
+    private static let maxArguments = CommandStatistics.maxShownWords - 1
+
+    private var requests: Deque<Request> = []
+    /// For each kept argument, its whole length as a `UInt32`, then its first bytes.
+    private var arguments = ByteBuffer()
+
+    /// - Parameter command: in canonical form, or empty.
+    mutating func append(_ command: UnsafeRawBufferPointer, to space: GroupID, arrival: NIODeadline) {
+        var request = Request(space: space, arrival: arrival)
+        if var reader = CommandReader(command), reader.id != .setting {
+            request.id = reader.id
+            // The arguments of EXEC are encoded commands.
+            while reader.id != .exec, let argument = reader.next() {
+                request.argumentCount += 1
+                guard request.argumentCount <= Self.maxArguments else { continue }
+                request.keptBytes += self.arguments.writeInteger(UInt32(argument.count))
+                request.keptBytes += self.arguments.writeBytes(
+                    UnsafeRawBufferPointer(rebasing: argument.prefix(CommandStatistics.maxShownBytes)))
+            }
+        }
+        self.requests.append(request)
+    }
+
+    var first: Request? { self.requests.first }
+
+    /// The oldest request's arguments, as SLOWLOG shows them.
+    var firstArguments: [[UInt8]] {
+        let count = self.first?.argumentCount ?? 0
+        let shownCount = count > Self.maxArguments ? Self.maxArguments - 1 : count
+        var kept = self.arguments
+        let shown = (0..<shownCount).map { _ in
+            let length = Int(kept.readInteger(as: UInt32.self)!)
+            let bytes = kept.readBytes(length: min(length, CommandStatistics.maxShownBytes))!
+            return length == bytes.count ? bytes : bytes + CommandStatistics.omitted(length - bytes.count, "bytes")
+        }
+        return shownCount == count ? shown : shown + [CommandStatistics.omitted(count - shownCount, "arguments")]
+    }
+
+    mutating func removeFirst() {
+        self.arguments.moveReaderIndex(forwardBy: self.requests.removeFirst().keptBytes)
+        if self.requests.isEmpty, self.arguments.capacity > 1 << 16 {
+            self.arguments = ByteBuffer()
+        } else if self.arguments.readerIndex > self.arguments.readableBytes {
+            self.arguments.discardReadBytes()
+        }
+    }
+
+    mutating func removeLast() -> Request {
+        let request = self.requests.removeLast()
+        self.arguments.moveWriterIndex(to: self.arguments.writerIndex - request.keptBytes)
+        return request
+    }
+}
+
+/// Latencies are what the client waited: from its request to the reply, replication included.
+extension RedisConnection {
+    /// The oldest request has its reply.
+    func measureReply(hasFailed: Bool) {
+        guard let request = self.timed.first else { return }
+        defer { self.timed.removeFirst() }
+        guard let id = request.id, let waited = self.count(request, hasFailed: hasFailed) else { return }
+        if CommandTable.hasSubcommands(id), let subcommand = self.timed.firstArguments.first {
+            subcommand.withUnsafeBytes { self.server.waits.note(id, $0, waited, hasFailed: hasFailed) }
+        } else {
+            self.server.waits.note(id, nil, waited, hasFailed: hasFailed)
+        }
+        guard let slow = self.server.statistics.slowFrom, waited >= slow else { return }
+        let name = CommandTable.spec(id).name.withUTF8Buffer { Array($0) }
+        self.server.slowLog.add([name] + self.timed.firstArguments, microseconds: waited / 1000, of: self)
+    }
+
+    /// The node has refused the newest request.
+    func measureRefusal() { _ = self.count(self.timed.removeLast(), hasFailed: true) }
+
+    /// - Returns: the nanoseconds that the client waited, unless waiting is the command's purpose.
+    private func count(_ request: TimedRequests.Request, hasFailed: Bool) -> UInt64? {
+        guard let id = request.id else { return nil }
+        let waited = id.blocks ? nil : UInt64(clamping: (NIODeadline.now() - request.arrival).nanoseconds)
+        self.server.answered[request.space, default: RequestCounts()].record(nanoseconds: waited, hasFailed: hasFailed)
+        return waited
+    }
+}

@@ -1,0 +1,126 @@
+package import AdminAPI
+import Platform
+import Synchronization
+
+/// What the core loop publishes, several times a second.
+package struct NodeSnapshot: Sendable {
+    package var report: NodeReport
+    /// The latest incidents, as an `IncidentList`.
+    package var incidentsJSON: [UInt8] = []
+    package var events: [(name: String, value: Int)] = []
+    package var syncs = DurationHistogram()
+    /// For each group that the node leads, how many entries each other replica lacks.
+    package var lags: [(space: String, node: Int, entries: UInt64)] = []
+    /// P_r: the fraction of the nodes in full service.
+    package var recoveryRate = 0.0
+    /// In seconds since 1970.
+    package var certificateExpiry: Int?
+
+    package init(_ report: NodeReport) { self.report = report }
+}
+
+/// The answer of a health probe.
+package struct Probe: Encodable, Sendable {
+    package var ok: Bool
+    package var reason: String?
+    package var progress: NodeReport.Progress?
+}
+
+/// Where a node leaves its state and its measurements for other threads. A reader never waits for the core loop.
+package final class NodeMonitor: Sendable {
+    /// A core that has published nothing for so many seconds counts as stalled.
+    package static let stallSeconds: UInt64 = 5
+
+    private struct Published {
+        var snapshot: NodeSnapshot?
+        var time: UInt64 = 0
+        var disk: (free: Int, total: Int)?
+        var console: String?
+    }
+
+    private struct Requests {
+        var totals: [RequestSource: RequestCounts] = [:]
+        var recent = RequestCounts()
+    }
+
+    private let published = Mutex(Published())
+    private let counted = Mutex(Requests())
+    private let now: @Sendable () -> UInt64
+
+    /// - Parameter now: a monotonic clock, in nanoseconds.
+    package init(now: @escaping @Sendable () -> UInt64) { self.now = now }
+
+    package convenience init() { self.init(now: { monotonicNow() }) }
+
+    // MARK: State
+
+    /// Nil while the node reads its data directory, and after it has ended.
+    package var snapshot: NodeSnapshot? { self.published.withLock { $0.snapshot } }
+
+    package func publish(_ snapshot: NodeSnapshot?) {
+        let now = self.now()
+        self.published.withLock { published in
+            published.snapshot = snapshot
+            published.time = now
+        }
+    }
+
+    /// Bytes of the data directory's file system, which the core loop must not ask itself.
+    package var disk: (free: Int, total: Int)? {
+        get { self.published.withLock { $0.disk } }
+        set { self.published.withLock { $0.disk = newValue } }
+    }
+
+    /// The console's URL, if its port is open.
+    package var console: String? {
+        get { self.published.withLock { $0.console } }
+        set { self.published.withLock { $0.console = newValue } }
+    }
+
+    // MARK: Probes
+
+    /// A node that is reading its data directory is alive: a restart would only make it begin again.
+    package var liveness: Probe {
+        let time = self.published.withLock { $0.snapshot == nil ? nil : $0.time }
+        let seconds = time.map { (self.now() - $0) / 1_000_000_000 } ?? 0
+        guard seconds >= Self.stallSeconds else { return Probe(ok: true) }
+        return Probe(ok: false, reason: "the core has been stalled for \(seconds) s")
+    }
+
+    package var readiness: Probe {
+        guard let report = self.snapshot?.report else {
+            return Probe(ok: false, reason: "the node is starting or stopping")
+        }
+        guard let reason = self.liveness.reason ?? report.not_ready else { return Probe(ok: true) }
+        return Probe(ok: false, reason: reason, progress: report.progress)
+    }
+
+    // MARK: Requests
+
+    package var requests: [RequestSource: RequestCounts] { self.counted.withLock { $0.totals } }
+
+    package func add(_ counts: RequestCounts, from source: RequestSource) {
+        self.counted.withLock { requests in
+            requests.totals[source, default: RequestCounts()].add(counts)
+            requests.recent.add(counts)
+        }
+    }
+
+    /// - Parameter start: when the request arrived, by `monotonicNow`.
+    package func record(_ source: RequestSource, since start: UInt64, hasFailed: Bool) {
+        var counts = RequestCounts()
+        counts.record(nanoseconds: monotonicNow() - start, hasFailed: hasFailed)
+        self.add(counts, from: source)
+    }
+
+    /// Returns all requests since the last call, and forgets the totals of dropped spaces.
+    package func takeRecentRequests(keeping spaces: Set<String>) -> RequestCounts {
+        self.counted.withLock { requests in
+            for source in requests.totals.keys where !source.space.isEmpty && !spaces.contains(source.space) {
+                requests.totals[source] = nil
+            }
+            defer { requests.recent = RequestCounts() }
+            return requests.recent
+        }
+    }
+}
