@@ -19,6 +19,8 @@ help:
 	@echo "make simulation   the simulator's tests alone: whole clusters under drawn faults, in one thread each"
 	@echo "make differential 1,000,000 random requests to us and to redis-server, reply by reply"
 	@echo "make fuzz         each parser of outside input gets random input for 5 minutes (FUZZ_SECONDS, FUZZ_SEED, ONLY=Suite)"
+	@echo "make console      the console, probes and metrics, in Chromium and with promtool, HAProxy and schemathesis"
+	@echo "make drill        the smoke drill; drill-broken checks that it convicts a planted bug 10 times"
 	@echo "make rot          100 times a node's files rot while it is stopped: it heals, and nothing is lost"
 	@echo "make kills        100 times a space's leader is killed, under each strategy: what is missing of what was acknowledged"
 	@echo "make alter        100 times a space changes its strategy while it is written: what is lost, and the longest pause"
@@ -67,6 +69,7 @@ test: setup
 processes: units
 	swift test --skip-build --filter RedisServerTests
 	swift test --skip-build --no-parallel --filter KintsugiCommandTests
+	@$(MAKE) --no-print-directory console
 
 units:
 	swift build --build-tests
@@ -98,6 +101,22 @@ fuzz: setup
 rot: build
 	@timeout 1200 $(BUILD)/kintsugi drill rot --rounds 50
 	@timeout 1200 $(BUILD)/kintsugi drill rot --rounds 50 --mode sectors
+
+.PHONY: console drill drill-broken
+console: setup $(PYTHON)
+	swift build --product kintsugi
+	$(PYTHON) -B -m pytest --quiet -p no:cacheprovider Tests/Console
+
+drill: build
+	$(BUILD)/kintsugi drill run smoke --report .build/drill.html
+
+# In a directory of its own, so that no other target picks up the broken binary. A timeout is no conviction.
+drill-broken: setup
+	PLANT_EARLY_REPLY=1 swift build --scratch-path .build/broken --product kintsugi
+	for seed in $$(seq 10); do \
+		.build/broken/debug/kintsugi drill run smoke --seed $$seed > .build/broken/verdict; \
+		test $$? = 1 && grep -E '^redis-.*writes were (lost|missed)' .build/broken/verdict || exit; \
+	done
 
 # Some ten minutes.
 kills: build

@@ -145,8 +145,8 @@ let package = Package(
             "Drill",
             [
                 "AdminAPI", "Bench", "ByteText", "CKintsugi", "Client", "Console", "Formats", "Journal", "LocalCluster",
-                "Platform", "Replication", "Terminal",
-            ] + nio),
+                "Platform", "Replication", "Terminal", "Transport",
+            ] + nio + collections),
         layer(
             "KintsugiCommand",
             [
@@ -187,6 +187,7 @@ let package = Package(
         tests(of: "KintsugiNode", ["Formats", "Replication", lifecycle, logging]),
         tests(of: "AdminAPI"),
         tests(of: "Bench"),
+        tests(of: "Drill", ["Console"]),
         tests(of: "Console", ["AdminAPI", "Telemetry"] + nio + [.product(name: "NIOEmbedded", package: "swift-nio")]),
         tests(of: "Mount", ["Files", "Fuzzing", "Replication", "CFuse"]),
         tests(
@@ -195,3 +196,9 @@ let package = Package(
     ],
     swiftLanguageModes: [.v6]
 )
+
+// `make drill-broken` plants a bug, to show that the drill finds it. An optimized build never has it.
+if Context.environment["PLANT_EARLY_REPLY"] == "1" {
+    package.targets.first { $0.name == "RedisServer" }?.swiftSettings?.append(
+        .define("PLANT_EARLY_REPLY", .when(configuration: .debug)))
+}

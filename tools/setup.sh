@@ -13,7 +13,8 @@ if [ "${1:-}" = python ]; then
   python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3 python3-venv)
 elif [ "${1:-}" != build ]; then
   for pair in redis-server:redis-server redis-cli:redis-tools stress-ng:stress-ng cc:gcc ip:iproute2 nft:nftables curl:curl \
-    psql:postgresql-client sqlite3:sqlite3 fusermount3:fuse3 git:git openssl:openssl; do
+    psql:postgresql-client sqlite3:sqlite3 fusermount3:fuse3 git:git openssl:openssl \
+    chromium-headless-shell:chromium-headless-shell promtool:prometheus haproxy:haproxy pgrep:procps; do
     PATH=$PATH:/usr/sbin:/sbin command -v "${pair%%:*}" >/dev/null || missing+=("${pair##*:}")
   done
   # The system's own Python: the client library comes as a package for that one.
@@ -30,7 +31,9 @@ if ! { "${root[@]}" apt-get update && "${root[@]}" env DEBIAN_FRONTEND=nonintera
   exit 1
 fi
 rm -f "$log"
-# Debian starts a server of its own; the tests start theirs.
-if printf '%s\n' "${missing[@]}" | grep -qx redis-server; then
-  "${root[@]}" service redis-server stop >/dev/null 2>&1 || true
-fi
+# Debian starts servers of its own; the tests start theirs.
+for server in redis-server prometheus haproxy; do
+  if printf '%s\n' "${missing[@]}" | grep -qx $server; then
+    "${root[@]}" service $server stop >/dev/null 2>&1 || true
+  fi
+done

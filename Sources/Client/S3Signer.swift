@@ -15,7 +15,7 @@ package struct S3Signer: Sendable {
     ///
     /// - Parameters:
     ///   - path: percent-encoded.
-    ///   - subresource: the query, which is one name without a value.
+    ///   - subresource: the query, which is one name without a value, or empty.
     ///   - second: since 1970, by the server's clock.
     package func head(_ method: String, path: String, subresource: String, host: String, at second: Int) -> String {
         var second = second
@@ -31,7 +31,7 @@ package struct S3Signer: Sendable {
         let canonical = """
             \(method)
             \(path)
-            \(subresource)=
+            \(subresource.isEmpty ? "" : subresource + "=")
             host:\(host)
             x-amz-content-sha256:UNSIGNED-PAYLOAD
             x-amz-date:\(date)

@@ -7,7 +7,6 @@ import Journal
 import LocalCluster
 import Platform
 import Replication
-import Synchronization
 import Terminal
 
 /// Runs clients on a local cluster, breaks it, and accounts for what happened.
@@ -16,12 +15,9 @@ package final class Demo {
     private let asJSON: Bool
     private let began = monotonicNow()
     var cluster = LocalCluster(nodes: [])
-    private(set) var stage = DemoStage(ports: [])
+    private(set) var workload = Workload([], on: [])
     private var recoveries: [Double] = []
     private var gaps: [Double] = []
-
-    /// Seconds within which the cluster has to come round after a fault, and a node to be back.
-    static let patience = 30.0
 
     package init(directory: String, asJSON: Bool) {
         self.directory = directory
@@ -32,16 +28,8 @@ package final class Demo {
     package func run(kills: Int, clients: Int) throws -> Bool {
         self.say("starting three nodes in \(self.directory)")
         self.cluster = try started(self.directory, nodes: 3, basePort: nil) { _ in }
-        self.stage = DemoStage(ports: self.cluster.nodes.map(\.redisPort))
-        let writers = (0..<clients).map { DemoWriter(number: $0, stage: self.stage) }
-        let threads = writers.map { writer in
-            let thread = JoinableThread()
-            // Its thread's alone until that is joined; read afterwards.
-            nonisolated(unsafe) let writer = writer
-            thread.start(name: "client") { writer.run() }
-            return thread
-        }
-        defer { self.endClients(threads) }
+        self.workload = Workload(clients: clients, on: self.cluster.nodes)
+        defer { self.workload.stop() }
         self.say(
             "\(clients) clients append numbers, \(Self.list(self.cluster.nodes.map { "\(clients / 3) at node \($0.id)" })); one in fifty requests reads them back"
         )
@@ -59,13 +47,7 @@ package final class Demo {
             self.say(Self.nodesHeading)
             try self.replace()
         }
-        self.endClients(threads)
-        return try self.account(for: writers)
-    }
-
-    private func endClients(_ threads: [JoinableThread]) {
-        self.stage.isOver.store(true, ordering: .relaxed)
-        for thread in threads { thread.join() }
+        return try self.account()
     }
 
     // MARK: Faults
@@ -75,40 +57,36 @@ package final class Demo {
 
     /// Kills or pauses whoever leads, brings it back, and waits until the account of it is closed.
     private func breakLeader(_ signal: Int32) throws {
-        guard let leader = self.awaitLeader() else {
-            throw CommandFailure(code: 1, message: "Nobody leads after \(Int(Self.patience)) s.")
-        }
-        let at = try withLocalCluster { try self.cluster.index(of: leader) }
-        self.stage.setDown(at, true)
+        let leader = try self.cluster.awaitLeader()
+        self.workload.setDown(leader, true)
         let fault = (wall: timeNow(), monotonic: monotonicNow())
-        self.stage.beginMeasuring()
-        _ = try withLocalCluster { try self.cluster.signal(leader, signal) }
+        self.workload.beginMeasuring()
+        try self.cluster.send(signal, to: leader)
         self.progress("node \(leader) led: \(signal == SIGKILL ? "killed" : "paused")")
         // Long enough that P_r is sampled at 1 s while the node is away.
         self.sleep(until: fault.monotonic + 1_100_000_000)
-        let gap = self.stage.longestGap(now: monotonicNow())
+        let gap = self.workload.longestGap(now: monotonicNow())
         if signal == SIGSTOP {
-            _ = try withLocalCluster { try self.cluster.signal(leader, SIGCONT) }
+            try self.cluster.send(SIGCONT, to: leader)
         } else {
-            try self.bringBack(leader)
+            try self.cluster.restart(leader)
         }
         try self.conclude(
-            "\(signal == SIGKILL ? "SIGKILL" : "SIGSTOP") node \(leader) (leader)", node: leader, at: at,
+            "\(signal == SIGKILL ? "SIGKILL" : "SIGSTOP") node \(leader) (leader)", node: leader,
             since: fault.wall, gap: gap,
             counts: signal == SIGKILL)
     }
 
     private func restart(_ node: LocalNode) throws {
-        let at = try withLocalCluster { try self.cluster.index(of: node.id) }
-        let isLeader = self.awaitLeader() == node.id
-        self.stage.setDown(at, true)
+        let isLeader = try self.cluster.awaitLeader() == node.id
+        self.workload.setDown(node.id, true)
         let fault = timeNow()
-        self.stage.beginMeasuring()
+        self.workload.beginMeasuring()
         self.progress("node \(node.id) is restarted")
-        try self.bringBack(node.id)
+        try self.cluster.restart(node.id)
         try self.conclude(
-            "SIGTERM node \(node.id)\(isLeader ? " (leader)" : "")", node: node.id, at: at, since: fault,
-            gap: self.stage.longestGap(now: monotonicNow()), counts: false)
+            "SIGTERM node \(node.id)\(isLeader ? " (leader)" : "")", node: node.id, since: fault,
+            gap: self.workload.longestGap(now: monotonicNow()), counts: false)
     }
 
     // MARK: Faults of data
@@ -119,9 +97,8 @@ package final class Demo {
     /// A follower is killed, a byte of its journal's newest segment flipped where something is written, and the node
     /// started again.
     private func rot() throws {
-        guard let leader = self.awaitLeader(), let node = self.cluster.nodes.first(where: { $0.id != leader }) else {
-            throw CommandFailure(code: 1, message: "Nobody leads after \(Int(Self.patience)) s.")
-        }
+        let leader = try self.cluster.awaitLeader()
+        let node = self.cluster.nodes.first { $0.id != leader }!
         try self.ruin(node, "byte flipped in node \(node.id)'s journal", causes: ["rot"]) {
             var rotting = Rotting(seed: UInt64.random(in: 0...UInt64.max), mode: .bits)
             return try rotting.flipEntry(node.dir)
@@ -130,67 +107,41 @@ package final class Demo {
 
     /// Another node loses its disk: the directory is emptied.
     private func wipe() throws {
-        guard let leader = self.awaitLeader(), let node = self.cluster.nodes.last(where: { $0.id != leader }) else {
-            throw CommandFailure(code: 1, message: "Nobody leads after \(Int(Self.patience)) s.")
-        }
+        let leader = try self.cluster.awaitLeader()
+        let node = self.cluster.nodes.last { $0.id != leader }!
         try self.ruin(node, "disk of node \(node.id) wiped", causes: ["disk lost"]) {
-            for name in Files.list(node.dir) { try FileManager.default.removeItem(atPath: node.dir + "/" + name) }
+            try self.cluster.wipe(node.id)
             return true
         }
     }
 
     /// Kills a node, does something to its files, starts it again, and waits until it is well and the incident closed.
     private func ruin(_ node: LocalNode, _ what: String, causes: [String], _ body: () throws -> Bool) throws {
-        let at = try withLocalCluster { try self.cluster.index(of: node.id) }
         let fault = timeNow()
-        self.stage.setDown(at, true)
-        self.stage.beginMeasuring()
-        _ = try withLocalCluster { try self.cluster.signal(node.id, SIGKILL) }
+        self.workload.setDown(node.id, true)
+        self.workload.beginMeasuring()
+        try self.cluster.end(node.id)
         self.progress(what)
-        while LocalCluster.isAlive(self.cluster.nodes[at]) { usleep(2000) }
         let isDone = try body()
         let start = monotonicNow()
-        try self.bringBack(node.id)
-        let deadline = monotonicNow() + UInt64(Self.patience * 1e9)
-        var found: IncidentInfo?
-        while monotonicNow() < deadline {
-            let own = self.cluster.incidents().filter { $0.node == node.id && $0.detected >= fault }
-            found = own.last { causes.contains($0.cause) }
-            if found?.state == "closed" || !isDone, own.allSatisfy({ $0.state == "closed" }), self.isUp(node.id) {
-                break
-            }
-            usleep(20_000)
+        try self.cluster.restart(node.id)
+        let incidents = try self.cluster.awaitClosed(node.id, since: fault) {
+            !isDone || $0.contains { causes.contains($0.cause) }
         }
+        let found = incidents.last { causes.contains($0.cause) }
+        _ = try self.cluster.awaitLeader()
         let back = Double(monotonicNow() - start) / 1e6
-        guard self.isUp(node.id), found?.state == "closed" || !isDone else {
-            throw CommandFailure(
-                code: 1, message: "\(what): not in full service again after \(Int(Self.patience)) s.")
-        }
-        self.stage.setDown(at, false)
+        self.workload.setDown(node.id, false)
         self.say(
             what.padded(to: 43) + (found?.cause ?? "-").padded(to: 11) + fixed(back, 0).leftPadded(to: 9)
-                + fixed(Double(self.stage.longestGap(now: monotonicNow())) / 1e6, 1).leftPadded(to: 16)
+                + fixed(Double(self.workload.longestGap(now: monotonicNow())) / 1e6, 1).leftPadded(to: 16)
                 + "\(found?.bytes_repaired ?? 0)".leftPadded(to: 16))
     }
 
-    private func isUp(_ node: Int) -> Bool {
-        var view = ClusterView(self.cluster)
-        return view.statuses().first { $0.id == node }?.state == "up"
-    }
-
-    private func bringBack(_ node: Int) throws {
-        try withLocalCluster {
-            try self.cluster.restart(node, directory: self.directory, program: program(), options: []) { _ in }
-        }
-    }
-
     /// Waits until the incident is closed, and prints its row.
-    private func conclude(_ what: String, node: Int, at: Int, since: String, gap: UInt64, counts: Bool) throws {
-        guard let incident = self.cluster.awaitClosed(node, since: since, seconds: Self.patience) else {
-            throw CommandFailure(
-                code: 1, message: "\(what): not all nodes are in full service again after \(Int(Self.patience)) s.")
-        }
-        self.stage.setDown(at, false)
+    private func conclude(_ what: String, node: Int, since: String, gap: UInt64, counts: Bool) throws {
+        let incident = try self.cluster.awaitClosed(node, since: since).last!
+        self.workload.setDown(node, false)
         func text(_ value: Double?, _ digits: Int = 1) -> String { value.map { fixed($0, digits) } ?? "-" }
         // The delay that a client of a surviving node saw.
         let delay = incident.delay_ms.filter { $0.key != "\(node)" }.values.max()
@@ -206,8 +157,6 @@ package final class Demo {
                 + text(incident.recovery_rate["1s"] ?? nil, 2).leftPadded(to: 9)
                 + text(incident.recovery_rate["close"] ?? nil, 2).leftPadded(to: 9))
     }
-
-    func awaitLeader() -> Int? { self.cluster.awaitLeader(seconds: Self.patience) }
 
     // MARK: The account
 
@@ -226,28 +175,13 @@ package final class Demo {
     }
 
     /// Reads everything back through every node.
-    private func account(for writers: [DemoWriter]) throws -> Bool {
+    private func account() throws -> Bool {
         self.say("")
         self.progress("reading everything back through every node")
-        var missing = 0
-        var duplicates = 0
-        for node in self.cluster.nodes {
-            do {
-                let client = try RedisClient(host: "127.0.0.1", port: node.redisPort, timeoutMilliseconds: 10_000)
-                var here = (missing: 0, duplicates: 0)
-                for writer in writers {
-                    let found = try writer.verify(through: client)
-                    here = (here.missing + found.missing, here.duplicates + found.duplicates)
-                }
-                missing = max(missing, here.missing)
-                duplicates = max(duplicates, here.duplicates)
-            } catch {
-                throw CommandFailure(code: 1, message: "Node \(node.id) does not answer in the end: \(error).")
-            }
-        }
-        let errors = self.stage.errors
-        let stale = writers.reduce(0) { $0 + $1.staleReads }
-        let acknowledged = self.stage.acknowledged.load(ordering: .relaxed)
+        let tally = try self.workload.tally(through: self.cluster.nodes)
+        let (missing, duplicates, stale) = (tally.lost, tally.doubled, tally.stale)
+        let errors = self.workload.errors
+        let acknowledged = tally.acknowledged
         let kept = errors.isEmpty && missing == 0 && duplicates == 0 && stale == 0
         if self.asJSON {
             print(

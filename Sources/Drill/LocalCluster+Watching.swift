@@ -3,20 +3,52 @@ import Client
 import Glibc
 import LocalCluster
 import Platform
+import Terminal
+
+/// Polls until `find` gives a value. An error is retried, and reported if it is the last result.
+///
+/// - Parameter what: completes "waiting for".
+func waitFor<Value>(_ what: String, seconds: UInt64 = 60, _ find: () throws -> Value?) throws -> Value {
+    let began = monotonicNow()
+    while true {
+        var reason = "."
+        do {
+            if let value = try find() { return value }
+        } catch {
+            reason = ": " + ((error as? CommandFailure)?.message ?? "\(error).")
+        }
+        let waited = monotonicNow() - began
+        guard waited < seconds * 1_000_000_000 else {
+            throw CommandFailure(code: 1, message: "Timed out after \(seconds) s waiting for \(what)\(reason)")
+        }
+        usleep(waited < 1_000_000_000 ? 10_000 : 100_000)
+    }
+}
+
+func waitUntil(_ what: String, seconds: UInt64 = 60, _ holds: () throws -> Bool) throws {
+    _ = try waitFor(what, seconds: seconds) { try holds() ? true : nil }
+}
 
 extension LocalCluster {
-    /// Who leads the default space, as soon as somebody does and all nodes are up; nil where that takes longer.
-    func awaitLeader(seconds: Double) -> Int? {
-        let deadline = monotonicNow() + UInt64(seconds * 1e9)
-        while monotonicNow() < deadline {
+    func node(_ id: Int) -> LocalNode { self.nodes.first { $0.id == id }! }
+
+    @discardableResult
+    func ask(_ request: AdminRequest, of id: Int) throws(LocalClusterError) -> RedisReply {
+        let reply = ClusterView.ask(HostPort(self.node(id).redis)!, request, as: Access(), patience: 15_000)
+        guard let reply, case .bulk = reply else {
+            throw LocalClusterError(code: 1, message: "Node \(id) answered: \(reply.map { "\($0)" } ?? "nothing").")
+        }
+        return reply
+    }
+
+    /// The space's leader, once all nodes are up and every replica counts.
+    func awaitLeader(of space: String = "default") throws -> Int {
+        try waitFor("all nodes to be up") {
             var view = ClusterView(self)
             let statuses = view.statuses()
-            if statuses.allSatisfy({ $0.state == "up" }), let leader = ClusterView.leader(of: "default", in: statuses) {
-                return leader
-            }
-            usleep(20_000)
+            let isWhole = statuses.allSatisfy { $0.state == "up" && !$0.groups.contains { $0.role == "learner" } }
+            return isWhole ? ClusterView.leader(of: space, in: statuses) : nil
         }
-        return nil
     }
 
     func incidents() -> [IncidentInfo] {
@@ -25,17 +57,28 @@ extension LocalCluster {
         return AdminJSON.decode(IncidentList.self, from: text)?.incidents ?? []
     }
 
-    /// The node's incident since `instant` that the body wants, once it is closed; nil where that takes longer.
-    func awaitClosed(
-        _ node: Int, since instant: String, seconds: Double,
-        where isWanted: (IncidentInfo) -> Bool = { _ in true }
-    ) -> IncidentInfo? {
-        let deadline = monotonicNow() + UInt64(seconds * 1e9)
-        while monotonicNow() < deadline {
-            let found = self.incidents().last { $0.node == node && $0.detected >= instant && isWanted($0) }
-            if let found, found.state == "closed" { return found }
-            usleep(50_000)
+    /// The node's incidents since `instant`, once all are closed and `suffice`.
+    func awaitClosed(_ node: Int, since instant: String, until suffice: ([IncidentInfo]) -> Bool = { !$0.isEmpty })
+        throws -> [IncidentInfo]
+    {
+        try waitFor("the incidents of node \(node) to close") {
+            let found = self.incidents().filter { $0.node == node && $0.detected >= instant }
+            return suffice(found) && found.allSatisfy { $0.state == "closed" } ? found : nil
         }
-        return nil
+    }
+
+    func corruptionsFound(by node: Int) throws -> Int {
+        try self.ask(.scrub(now: false), of: node).decoded(ScrubStatus.self)?.damaged ?? 0
+    }
+
+    /// Runs a whole pass, and waits for its repairs.
+    func scrub(_ node: Int) throws {
+        let wanted = try waitFor("node \(node) to start a scrub") {
+            try self.ask(.scrub(now: true), of: node).decoded(ScrubStatus.self)?.wanted_pass
+        }
+        try waitUntil("node \(node) to repair what its scrub found") {
+            let status = try self.ask(.scrub(now: false), of: node).decoded(ScrubStatus.self)
+            return (status?.last_pass?.number ?? 0) >= wanted && status?.open == 0
+        }
     }
 }

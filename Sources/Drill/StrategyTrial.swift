@@ -8,20 +8,16 @@ import Journal
 import LocalCluster
 import Platform
 import Replication
-import Synchronization
 import Terminal
 
 /// One strategy's turn in a comparison: a cluster of its own, load, then one fault after the other under writers that know
 /// what was acknowledged.
 final class StrategyTrial {
-    private static let patience = 30.0
     private let strategy: Strategy
-    private let directory: String
     private var cluster: LocalCluster
 
     init(_ strategy: Strategy, directory: String) throws {
         self.strategy = strategy
-        self.directory = directory
         self.cluster = try started(directory, nodes: 3, basePort: nil, strategy: strategy) { _ in }
     }
 
@@ -65,19 +61,7 @@ final class StrategyTrial {
 
     /// Place in `cluster.nodes`, once every copy counts.
     private func leader() throws -> Int {
-        let deadline = monotonicNow() + UInt64(Self.patience * 1e9)
-        while monotonicNow() < deadline {
-            var view = ClusterView(self.cluster)
-            let statuses = view.statuses()
-            let roles = statuses.compactMap { $0.groups.first { $0.group == "default" }?.role }
-            if statuses.allSatisfy({ $0.state == "up" }), roles.count == statuses.count, !roles.contains("learner"),
-                let leader = ClusterView.leader(of: "default", in: statuses)
-            {
-                return try withLocalCluster { try self.cluster.index(of: leader) }
-            }
-            usleep(20_000)
-        }
-        throw self.failure("not all copies count after \(Int(Self.patience)) s.")
+        try withLocalCluster { try self.cluster.index(of: self.cluster.awaitLeader()) }
     }
 
     /// - Returns: nil where this machine does not allow the fault.
@@ -86,47 +70,21 @@ final class StrategyTrial {
         let at = fault == .slowDisk ? (leader + 1) % self.cluster.nodes.count : leader
         let node = self.cluster.nodes[at].id
         try self.empty()
-        let stage = DemoStage(ports: self.cluster.nodes.map(\.redisPort))
-        let writers = (0..<9).map { DemoWriter(number: $0, stage: stage) }
-        let threads = writers.map { writer in
-            let thread = JoinableThread()
-            // Its thread's alone until that is joined; read afterwards.
-            nonisolated(unsafe) let writer = writer
-            thread.start(name: "client") { writer.run() }
-            return thread
-        }
-        var incidents: [IncidentInfo] = []
-        do {
-            defer {
-                stage.isOver.store(true, ordering: .relaxed)
-                for thread in threads { thread.join() }
-            }
-            usleep(300_000)
-            stage.setDown(at, true)
-            let since = timeNow()
-            stage.beginMeasuring()
-            guard try self.inflict(fault, node) else { return nil }
-            incidents = try self.concluded(of: node, since: since, mayBeNone: fault == .slowDisk)
-            _ = try self.leader()
-        }
-        // A lost disk has an incident of its own beside that of the killed process, by which another came to lead.
-        let main = incidents.first { $0.recovery_ms != nil && $0.cause != "disk lost" }
+        let workload = Workload(clients: 9, on: self.cluster.nodes)
+        defer { workload.stop() }
+        usleep(300_000)
+        workload.setDown(node, true)
+        let since = timeNow()
+        workload.beginMeasuring()
+        guard try self.inflict(fault, node) else { return nil }
+        let incidents = try self.cluster.awaitClosed(node, since: since) { !$0.isEmpty || fault == .slowDisk }
+        _ = try self.leader()
+        let main = incidents.first { $0.recovery_ms != nil }
         return Comparison.Fault(
             fault: fault, recovery_ms: main?.recovery_ms?.last,
             delay_ms: main?.delay_ms.filter { $0.key != "\(node)" }.values.max(),
-            gap_ms: Double(stage.longestGap(now: 0)) / 1e6, recovery_rate: main?.recovery_rate ?? [:],
-            writes_lost: try self.lost(of: writers))
-    }
-
-    /// Until all that was found of it is closed.
-    private func concluded(of node: Int, since: String, mayBeNone: Bool) throws -> [IncidentInfo] {
-        let deadline = monotonicNow() + UInt64(Self.patience * 1e9)
-        while monotonicNow() < deadline {
-            let found = self.cluster.incidents().filter { $0.node == node && $0.detected >= since }
-            if !found.isEmpty || mayBeNone, found.allSatisfy({ $0.state == "closed" }) { return found }
-            usleep(50_000)
-        }
-        throw self.failure("node \(node) is not in full service after \(Int(Self.patience)) s.")
+            gap_ms: Double(workload.longestGap(now: 0)) / 1e6, recovery_rate: main?.recovery_rate ?? [:],
+            writes_lost: try workload.tally(through: self.cluster.nodes).lost)
     }
 
     /// Breaks the node for a second or so, and brings it back.
@@ -134,26 +92,23 @@ final class StrategyTrial {
         let away: UInt32 = 1_100_000
         switch fault {
         case .kill:
-            _ = try withLocalCluster { try self.cluster.signal(node, SIGKILL) }
+            try self.cluster.send(SIGKILL, to: node)
             usleep(away)
         case .pause:
-            _ = try withLocalCluster { try self.cluster.signal(node, SIGSTOP) }
+            try self.cluster.send(SIGSTOP, to: node)
             usleep(1_000_000)
-            _ = try withLocalCluster { try self.cluster.signal(node, SIGCONT) }
+            try self.cluster.send(SIGCONT, to: node)
             return true
         case .stop:
             break  // `restart` asks it to end first.
         case .slowDisk:
             return try self.holdDisk(of: node)
         case .lostDisk:
-            let hit = try withLocalCluster { try self.cluster.signal(node, SIGKILL) }
-            try withLocalCluster { try self.cluster.awaitEnd(of: hit) }
-            for name in Files.list(hit.dir) { try FileManager.default.removeItem(atPath: hit.dir + "/" + name) }
+            try self.cluster.end(node)
+            try self.cluster.wipe(node)
             usleep(away)
         }
-        try withLocalCluster {
-            try self.cluster.restart(node, directory: self.directory, program: program(), options: []) { _ in }
-        }
+        try self.cluster.restart(node)
         return true
     }
 
@@ -182,15 +137,5 @@ final class StrategyTrial {
         let client = try RedisClient(
             host: "127.0.0.1", port: self.cluster.nodes[0].redisPort, timeoutMilliseconds: 10_000)
         _ = try client.command("FLUSHALL")
-    }
-
-    /// Acknowledged, and not to be read through some node.
-    private func lost(of writers: [DemoWriter]) throws -> Int {
-        var lost = 0
-        for node in self.cluster.nodes {
-            let client = try RedisClient(host: "127.0.0.1", port: node.redisPort, timeoutMilliseconds: 10_000)
-            lost = max(lost, try writers.reduce(0) { try $0 + $1.verify(through: client).missing })
-        }
-        return lost
     }
 }

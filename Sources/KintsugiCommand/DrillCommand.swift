@@ -9,10 +9,10 @@ struct DrillCommand: ParsableCommand {
         commandName: "drill",
         abstract: "Do damage to real nodes under load, and count what was lost.",
         discussion: """
-            kintsugi drill rot
+            kintsugi drill run smoke
               kintsugi drill rot --rounds 50 --mode sectors --seed 7
             """,
-        subcommands: [Rot.self])
+        subcommands: [Run.self, Rot.self, CleanUp.self])
 
     struct Rot: ParsableCommand {
         static let configuration = CommandConfiguration(

@@ -10,6 +10,15 @@ extension RedisConnection {
     func submit(_ spec: CommandSpec, _ arguments: RedisArguments, purpose: Purpose = .command) {
         self.scratch.removeAll(keepingCapacity: true)
         arguments.encode(spec.id, database: self.database, into: &self.scratch)
+        #if PLANT_EARLY_REPLY
+            if spec.id == .append {
+                // The planted bug: a write is acknowledged before it is replicated.
+                _ = self.scratch.withUnsafeBytes {
+                    self.server.backend?.submit(.write, command: $0, from: 1 << 61, to: self.space)
+                }
+                return self.answer { $0.integer(1) }
+            }
+        #endif
         self.submit(spec.kind == .read ? .read : .write, self.scratch, purpose)
     }
 

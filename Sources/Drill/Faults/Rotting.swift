@@ -37,6 +37,12 @@ package struct Rotting: Sendable {
         self.mode = mode
     }
 
+    /// Nodes that are started from now on use small segments and frequent snapshots, so that damage hits data in use.
+    static func useSmallFiles() {
+        setenv("KINTSUGI_JOURNAL_SEGMENT_BYTES", "1mb", 0)
+        setenv("KINTSUGI_CHECKPOINT_BYTES", "2mb", 0)
+    }
+
     mutating func below(_ bound: Int) -> Int { Int(self.random.below(UInt64(bound))) }
 
     /// Any file of the directory but the lock, the spare copy of the settings and what was set aside as lost; nil where there is none.
@@ -112,7 +118,7 @@ package struct Rotting: Sendable {
         return false
     }
 
-    private static func flip(_ path: String, at offset: Int) throws {
+    static func flip(_ path: String, at offset: Int) throws {
         let fd = try Files.open(path, O_RDWR)
         defer { close(fd) }
         var bytes = try Files.read(fd, at: offset, count: 1, path: path)
