@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import time
 from pathlib import Path
+from signal import Signals
 
 import pytest
 from playwright.sync_api import expect, sync_playwright
@@ -64,7 +65,8 @@ class Cluster:
         return sum(float(line.split()[-1]) for line in lines if line.startswith(f"kintsugi_{name}"))
 
     def kill(self, node, signal="KILL"):
-        self("cluster", "kill", "--node", node, "--signal", signal)
+        process = json.loads((self.directory / "cluster.json").read_text())["nodes"][node - 1]["pid"]
+        os.kill(process, Signals[f"SIG{signal}"])
 
 
 @pytest.fixture

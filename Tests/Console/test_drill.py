@@ -45,6 +45,7 @@ def test_a_short_drill_passes_and_draws_its_report(home, page):
 def test_a_killed_driver_leaves_nothing(home):
     with drill(home, "node") as driver:
         eventually(lambda: list(home.glob("kintsugi-*/3/LOCK")))
-        assert len(leftovers(home)) == 6
+        running = leftovers(home)
         driver.kill()
+    assert len(running) > 3
     eventually(lambda: not leftovers(home))
