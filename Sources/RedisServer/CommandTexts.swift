@@ -2,8 +2,7 @@ import CKintsugi
 import Cache
 
 /// What COMMAND INFO and COMMAND DOCS say of each command, by its full name: taken from redis-server 7.0.15 by
-/// `tools/command-texts`, and cut down to what there is here. The texts are Redis's: Copyright (c) 2006-2020, Salvatore
-/// Sanfilippo and contributors, under the 3-clause BSD licence.
+/// `tools/command-texts`, and cut down to what there is here. They hold facts only: summaries are empty.
 struct CommandTexts {
     private(set) var information: [[UInt8]: ReplyNotation] = [:]
     private(set) var documentation: [[UInt8]: ReplyNotation] = [:]

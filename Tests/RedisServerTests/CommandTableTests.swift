@@ -14,7 +14,7 @@ import Testing
     }
 
     @Test(arguments: ["2", "3"])
-    func descriptionsAreRedisBytes(version: String) throws {
+    func descriptionsHaveRedisFacts(version: String) throws {
         let reference = try ReferenceServer()
         let server = try TestServer()
         defer { try? server.stop() }
@@ -28,7 +28,8 @@ import Testing
         for name in Self.names where !containers.contains(name) {
             for about in ["INFO", "DOCS"] {
                 #expect(
-                    try Self.ask(ours, ["COMMAND", about, name]) == Self.ask(theirs, ["COMMAND", about, name]),
+                    try Reply(Self.ask(ours, ["COMMAND", about, name]))
+                        == Reply(Self.ask(theirs, ["COMMAND", about, name])).withoutProse,
                     "\(about) \(name)")
             }
         }
@@ -46,7 +47,7 @@ import Testing
         for subcommand in CommandTable.subcommands where "\(subcommand.fullName)" != "client|setinfo" {
             for about in ["INFO", "DOCS"] {
                 let words = ["COMMAND", about, "\(subcommand.fullName)"]
-                #expect(try Self.ask(ours, words) == Self.ask(theirs, words), "\(words)")
+                #expect(try Reply(Self.ask(ours, words)) == Reply(Self.ask(theirs, words)).withoutProse, "\(words)")
             }
         }
     }

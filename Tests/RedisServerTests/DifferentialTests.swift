@@ -76,6 +76,7 @@ private struct Comparison {
         // What there is differs; that each entry is the same is tested by itself.
         case ("command", .array, .array), ("command", .map, .map):
             return request.count == 1 || request.count == 2 && ["list", "info", "docs"].contains(second)
+                || reference.withoutProse == ours
         case ("command", .integer, .integer): return second == "count"
         case ("client", .integer, .integer): return second == "id"
         case ("client", .bulk(let reference), .bulk(let ours)):
