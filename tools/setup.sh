@@ -13,7 +13,7 @@ if [ "${1:-}" = python ]; then
   python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3 python3-venv)
 elif [ "${1:-}" != build ]; then
   for pair in redis-server:redis-server redis-cli:redis-tools stress-ng:stress-ng cc:gcc ip:iproute2 nft:nftables curl:curl \
-    psql:postgresql-client sqlite3:sqlite3 fusermount3:fuse3 git:git openssl:openssl \
+    psql:postgresql-client sqlite3:sqlite3 fusermount3:fuse3 git:git xz:xz-utils openssl:openssl \
     chromium-headless-shell:chromium-headless-shell promtool:prometheus haproxy:haproxy pgrep:procps; do
     PATH=$PATH:/usr/sbin:/sbin command -v "${pair%%:*}" >/dev/null || missing+=("${pair##*:}")
   done

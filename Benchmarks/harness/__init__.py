@@ -1,0 +1,1 @@
+"""Typed building blocks for scripts that run real nodes: `nodes` starts them, and `spaces` reads and writes."""

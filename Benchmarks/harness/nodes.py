@@ -1,0 +1,105 @@
+"""Three nodes on loopback, as child processes. Each can run a different binary, of any release."""
+
+import json
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Any, Self
+
+NODES = (1, 2, 3)
+HOST = "127.0.0.1"
+PORT_OFFSETS = {"redis": 0, "peer": 100, "postgres": 200, "s3": 300}
+# Reached only if something is wrong.
+TIMEOUT = 120
+ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("KINTSUGI")}
+
+
+class Failure(Exception):
+    pass
+
+
+def eventually(what: str, condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + TIMEOUT
+    while not condition():
+        if time.monotonic() > deadline:
+            raise Failure(f"timed out waiting for {what}")
+        time.sleep(0.1)
+
+
+class Cluster:
+    """Leaving its `with` block kills the nodes, and after an exception prints the end of their logs."""
+
+    def __init__(self, binary: Path, folder: Path, base_port: int, flags: Sequence[str] = ()) -> None:
+        # For commands, and for the nodes that start from now on.
+        self.binary = binary
+        self.flags = flags
+        self.folder = folder
+        self.base_port = base_port
+        self._processes: dict[int, subprocess.Popen[bytes]] = {}
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, error: object, *_: object) -> None:
+        for node, process in self._processes.items():
+            process.kill()
+            process.wait()
+            if error:
+                print(f"--- node {node}", *self.log(node).splitlines()[-10:], sep="\n", file=sys.stderr)
+
+    def port(self, node: int, protocol: str) -> int:
+        return self.base_port + PORT_OFFSETS[protocol] + node
+
+    def address(self, node: int, protocol: str) -> str:
+        return f"{HOST}:{self.port(node, protocol)}"
+
+    def log(self, node: int) -> str:
+        """Since the node's last start."""
+        return (self.folder / f"{node}.log").read_text(errors="replace")
+
+    def run(self, *words: str) -> str:
+        return subprocess.check_output([self.binary, *words], env=ENVIRONMENT, text=True, timeout=TIMEOUT)
+
+    def ask(self, *words: str) -> Any:
+        """The JSON output of an administration command."""
+        return json.loads(self.run(*words, "--connect", self.address(min(self._processes), "redis"), "--json"))
+
+    def start(self, *nodes: int) -> None:
+        """Returns when all running nodes are up."""
+        seed = self.folder / "cluster.seed"
+        if not seed.exists():
+            seed.touch(0o600)
+            seed.write_text(self.run("init", "--peers", ",".join(f"{n}={self.address(n, 'peer')}" for n in NODES)))
+        for node in nodes:
+            words = [str(self.binary.absolute()), "serve", "--dir", str(node), "--node", str(node), "--seed", seed.name]
+            # An overloaded machine should slow requests down, not fail them.
+            words += ["--redis-listen", self.address(node, "redis"), "--request-timeout", "60s", *self.flags]
+            with (self.folder / f"{node}.log").open("w") as log:
+                self._processes[node] = subprocess.Popen(
+                    words, cwd=self.folder, env=ENVIRONMENT, stdout=log, stderr=log
+                )
+        eventually("the nodes to be up", self._is_up)
+
+    def _is_up(self) -> bool:
+        for node, process in self._processes.items():
+            if process.poll() is not None:
+                raise Failure(f"node {node} exited with {process.returncode}")
+        if not all("ready node=" in self.log(node) for node in self._processes):
+            return False
+        try:
+            states = {node["id"]: node["state"] for node in self.ask("status")["nodes"]}
+        except subprocess.CalledProcessError:
+            return False
+        return all(states.get(node) == "up" for node in self._processes)
+
+    def stop(self, *nodes: int) -> None:
+        """Gracefully."""
+        for node in nodes:
+            self._processes[node].terminate()
+        for node in nodes:
+            if code := self._processes[node].wait(TIMEOUT):
+                raise Failure(f"node {node} exited with {code}")
+            del self._processes[node]
