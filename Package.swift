@@ -17,7 +17,7 @@ let nio: [Target.Dependency] = [
 let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
 let lifecycle: Target.Dependency = .product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
 
-/// A layer of the system. Layers point downwards only; docs/architecture.md draws them.
+/// A layer of the system. Layers point downwards only; docs/internals/architecture.md draws them.
 func layer(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
     .target(name: name, dependencies: dependencies, swiftSettings: settings)
 }
@@ -32,6 +32,7 @@ let package = Package(
     products: [
         .executable(name: "kintsugi", targets: ["kintsugi"]),
         .library(name: "KintsugiNode", targets: ["KintsugiNode"]),
+        .library(name: "KintsugiTesting", targets: ["KintsugiTesting"]),
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
@@ -160,8 +161,12 @@ let package = Package(
         layer(
             "KintsugiNode",
             ["ByteText", "Formats", "Journal", "Node", "NodeCore", "Platform", "Replication", lifecycle, logging]),
+        layer("KintsugiTesting", ["Formats", "KintsugiNode", "NodeCore", "Replication"] + collections),
+        // A package of its own, which `make example` builds. Here it only has to keep compiling.
+        .executableTarget(name: "SchedulerExample", dependencies: ["KintsugiNode"], path: "Examples/Scheduler/Sources"),
         .executableTarget(name: "Counter", dependencies: ["KintsugiNode"], path: "Examples/Counter"),
 
+        .target(name: "Eventually", path: "Tests/Eventually", swiftSettings: settings),
         .target(name: "Fuzzing", dependencies: ["Replication"], path: "Tests/Fuzzing", swiftSettings: settings),
         tests(of: "ByteText", ["Fuzzing"]),
         tests(of: "Replication", ["Catalog"]),
@@ -173,26 +178,29 @@ let package = Package(
         tests(
             of: "Database",
             [
-                "Digests", "Formats", "PageStore", "Pages", "PostgresServer", "Platform", "Replication", "SQLText",
+                "Eventually", "Digests", "Formats", "PageStore", "Pages", "PostgresServer", "Platform", "Replication",
+                "SQLText",
                 logging,
             ] + nio),
         tests(of: "PostgresLanguage"),
-        tests(of: "Journal", ["Formats", "Platform", "Replication", "CKintsugi"]),
+        tests(of: "Journal", ["Eventually", "Formats", "Platform", "Replication", "CKintsugi"]),
         tests(of: "TLS"),
-        tests(of: "Transport", ["Digests", "Formats", "Listening", "Replication", logging] + nio),
+        tests(of: "Transport", ["Eventually", "Digests", "Formats", "Listening", "Replication", logging] + nio),
         tests(of: "S3Server", ["AdminAPI", "Chunks", "Files", "Digests", "Fuzzing", "Replication", logging] + nio),
         tests(of: "RedisServer", ["Cache", "Fuzzing", "Replication", logging] + nio),
         tests(of: "Linearizability", ["Replication", "Cache"]),
         tests(of: "Simulation", ["NodeCore", "Formats", "Cache", "Catalog", "Replication", "Counter"]),
-        tests(of: "KintsugiNode", ["Formats", "Replication", lifecycle, logging]),
+        tests(of: "KintsugiNode", ["Eventually", "Formats", "Replication", lifecycle, logging]),
         tests(of: "AdminAPI"),
-        tests(of: "Bench"),
         tests(of: "Drill", ["Console"]),
         tests(of: "Console", ["AdminAPI", "Telemetry"] + nio + [.product(name: "NIOEmbedded", package: "swift-nio")]),
+        tests(of: "Bench", ["Eventually"]),
+        tests(of: "KintsugiTesting", ["Counter", "KintsugiNode"]),
+        .testTarget(name: "TidyTests", swiftSettings: settings),
         tests(of: "Mount", ["Files", "Fuzzing", "Replication", "CFuse"]),
         tests(
             of: "KintsugiCommand",
-            ["ByteText", "Client", "Formats", "Fuzzing", "LocalCluster", "Replication", "Terminal"]),
+            ["Eventually", "ByteText", "Client", "Formats", "Fuzzing", "LocalCluster", "Replication", "Terminal"]),
     ],
     swiftLanguageModes: [.v6]
 )

@@ -5,11 +5,11 @@ import FoundationEssentials
 /// `JSONEncoder` can sort the keys of an object. But it writes a set, and a dictionary whose keys are not strings or integers, as
 /// an array in the order of their hashes, which differs between processes. So the encoder is ours, and the decoder Foundation's.
 /// These bytes are stored: what they are for a value must never change.
-enum CanonicalJSON {
+package enum CanonicalJSON {
     /// `JSONDecoder` takes 512 levels.
     static let maxDepth = 200
 
-    static func encode(_ value: some Encodable) throws -> [UInt8] {
+    package static func encode(_ value: some Encodable) throws -> [UInt8] {
         let root = Element(depth: 0)
         try root.store(value)
         return root.bytes

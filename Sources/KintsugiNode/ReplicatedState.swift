@@ -42,23 +42,23 @@ enum ReplyTag: UInt8 {
     case value, undecodableRequest, unencodableReply
 }
 
-final class CodableMachine<State: ReplicatedState>: StateMachine {
-    private var state: State
+package final class CodableMachine<State: ReplicatedState>: StateMachine {
+    package private(set) var state: State
     /// The checkpoint that is being written or restored, and how much of it has been handed out.
     private var checkpoint: [UInt8] = []
     private var written = 0
     /// An estimate: the size of the last checkpoint.
-    private(set) var usedMemory = 0
+    package private(set) var usedMemory = 0
 
-    init(_ state: State) { self.state = state }
+    package init(_ state: State) { self.state = state }
 
-    func apply(_ command: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {
+    package func apply(_ command: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {
         let context = CommandContext(index: call.index, time: call.time, random: call.random)
         Self.respond(to: command, &call) { self.state.apply($0, context: context) }
         return .done
     }
 
-    func read(_ query: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {
+    package func read(_ query: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {
         Self.respond(to: query, &call) { self.state.answer($0) }
         return .done
     }
@@ -77,7 +77,7 @@ final class CodableMachine<State: ReplicatedState>: StateMachine {
     }
 
     /// Encodes at once: the state may hold classes, which later commands would change under a copy.
-    func beginCheckpoint() {
+    package func beginCheckpoint() {
         do { self.checkpoint = try CanonicalJSON.encode(self.state) } catch {
             fatalError("the replicated state \(State.self) cannot be encoded for a checkpoint: \(error)")
         }
@@ -85,7 +85,7 @@ final class CodableMachine<State: ReplicatedState>: StateMachine {
         self.usedMemory = self.checkpoint.count
     }
 
-    func nextBlock(maxBytes: Int) -> CheckpointBlock {
+    package func nextBlock(maxBytes: Int) -> CheckpointBlock {
         let bytes = Array(self.checkpoint[self.written...].prefix(maxBytes))
         self.written += bytes.count
         let isLast = self.written == self.checkpoint.count
@@ -93,9 +93,9 @@ final class CodableMachine<State: ReplicatedState>: StateMachine {
         return CheckpointBlock(bytes, isLast: isLast)
     }
 
-    func cancelCheckpoint() { (self.checkpoint, self.written) = ([], 0) }
+    package func cancelCheckpoint() { (self.checkpoint, self.written) = ([], 0) }
 
-    func restore(_ block: UnsafeRawBufferPointer, isLast: Bool) throws {
+    package func restore(_ block: UnsafeRawBufferPointer, isLast: Bool) throws {
         self.checkpoint += block
         guard isLast else { return }
         defer { self.checkpoint = [] }

@@ -1,3 +1,4 @@
+import Eventually
 import Glibc
 import Synchronization
 import Testing
@@ -187,7 +188,7 @@ private func failure(_ body: () throws -> Void) -> BenchError? {
         defer { server.kill() }
         dead.kill()
         // The port refuses once the accepting thread has seen the end.
-        while failure({ _ = try Bench.run(options(dead, requests: 1)) }) == nil { usleep(1000) }
+        try eventually(every: .milliseconds(1)) { failure({ _ = try Bench.run(options(dead, requests: 1)) }) != nil }
         let error = failure { _ = try Bench.run(options(server, dead)) }
         #expect(error == .unreachable("Nobody answers at \(dead.address)."))
         #expect(error?.exitCode == 69)
@@ -298,7 +299,7 @@ private func failure(_ body: () throws -> Void) -> BenchError? {
         let dead = ScriptedServer()
         defer { server.kill() }
         dead.kill()
-        while failure({ _ = try Bench.run(options(dead, requests: 1)) }) == nil { usleep(1000) }
+        try eventually(every: .milliseconds(1)) { failure({ _ = try Bench.run(options(dead, requests: 1)) }) != nil }
         let result = try Bench.failover(options(dead, server))
         #expect(result.acknowledgements == 500 && result.errors == 0)
         #expect(failure { _ = try Bench.failover(options(dead)) }?.exitCode == 69)

@@ -1,3 +1,4 @@
+import Eventually
 import Glibc
 import Pages
 import Platform
@@ -180,7 +181,7 @@ import Testing
                 _ = turn.flatMap { try? database.leave($0, written: [:]) }
             }
         }
-        while database.monitor.locked({ database.line.count }) < 3 { usleep(1000) }
+        try eventually(every: .milliseconds(1)) { database.monitor.locked({ database.line.count }) >= 3 }
         let earliest = Deadline.after(milliseconds: Database.longestGathering)
         try a.commit()
         #expect(.now >= earliest)

@@ -1,3 +1,4 @@
+import Eventually
 import Formats
 import Glibc
 import Journal
@@ -54,7 +55,9 @@ import Testing
         func pass() -> [Rot] {
             self.box.found.withLock { $0.removeAll() }
             let number = self.scrubber.begin()
-            while (self.scrubber.progress.last?.number ?? 0) < number { usleep(1000) }
+            #expect(throws: Never.self) {
+                try eventually(every: .milliseconds(1)) { (self.scrubber.progress.last?.number ?? 0) >= number }
+            }
             return self.box.found.withLock { $0 }
         }
 
@@ -64,8 +67,8 @@ import Testing
     @Test func findsWhatIsBadAndNothingElse() throws {
         let fixture = try Fixture()
         for entry in entries(1...30, bytes: 9000) { fixture.journal.submit([.entry(entry)], ticket: entry.index) }
-        while fixture.done.wait(for: 1).last.map({ if case .durable(30, _) = $0 { false } else { true } })! {
-            usleep(1000)
+        try eventually {
+            if case .durable(30, _)? = fixture.done.wait(for: 1).last { true } else { false }
         }
         #expect(fixture.pass().isEmpty)
         let progress = fixture.scrubber.progress
@@ -147,7 +150,7 @@ import Testing
         symlink(name.split(separator: "/").last.map(String.init)!, fixture.scratch.path + "/" + name)
         fixture.box.found.withLock { $0.removeAll() }
         let number = fixture.scrubber.begin()
-        while (fixture.scrubber.progress.running?.number ?? 0) < number + 2 { usleep(100) }
+        try eventually(every: .microseconds(100)) { (fixture.scrubber.progress.running?.number ?? 0) >= number + 2 }
         #expect(fixture.box.found.withLock { $0.isEmpty })
         #expect(fixture.scrubber.progress.last!.number < number)
         store.read(.default, index: 7, offset: 0, for: fixture.directory.identity.member)

@@ -1,3 +1,4 @@
+import Eventually
 import Formats
 import Glibc
 import Journal
@@ -97,7 +98,7 @@ import Testing
         }
         journal.submit([.hardState(.default, Self.vote)], ticket: 41)
         _ = self.wait(done) { if case .promised(41) = $0 { true } else { false } }
-        while journal.oldestUnfinishedSync.load(ordering: .relaxed) != 0 { usleep(1000) }
+        try eventually(every: .milliseconds(1)) { journal.oldestUnfinishedSync.load(ordering: .relaxed) == 0 }
         let confirmed = self.lastDurable(done.wait(for: 1))
         #expect(confirmed > self.lastDurable(before) && confirmed < 40)
         #expect(!Files.list(disk.path + "/journal").contains("reserve"), "the reserve is a segment now")

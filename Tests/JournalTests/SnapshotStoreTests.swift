@@ -44,7 +44,10 @@ import Testing
         let store = try self.store(scratch, done)
         defer { store.close() }
         var count = self.write(7, store, done, from: 0)
-        guard case .durable(_, _, let written, _) = done.wait(for: count)[count - 1] else { return }
+        guard case .durable(_, _, let written, _) = done.wait(for: count)[count - 1] else {
+            Issue.record("the snapshot was not written")
+            return
+        }
         store.load(.default, self.mark(7), number: 5)
         guard
             case .loaded(.default, 7, number: 5, _, isLast: true, let read, _, nil) = done.wait(for: count + 5)[
@@ -55,7 +58,10 @@ import Testing
         }
         #expect(read == written)
         count = self.write(8, store, done, from: count + 5)
-        guard case .durable(_, _, let second, _) = done.wait(for: count)[count - 1] else { return }
+        guard case .durable(_, _, let second, _) = done.wait(for: count)[count - 1] else {
+            Issue.record("the snapshot was not written")
+            return
+        }
         #expect(second != written)
         store.setAside(.default, index: 7)
         store.setAside(.default, index: 8)

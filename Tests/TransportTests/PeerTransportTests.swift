@@ -1,3 +1,4 @@
+import Eventually
 import Formats
 import Listening
 import Logging
@@ -68,11 +69,9 @@ private final class Node: @unchecked Sendable {
     func eventually(
         _ what: String, location: SourceLocation = #_sourceLocation, _ condition: @escaping @Sendable (Node) -> Bool
     ) async throws {
-        for _ in 0..<2000 {
-            if try await self.on(condition) { return }
-            try await Task.sleep(nanoseconds: 10_000_000)
+        try await Eventually.eventually(what, file: location.fileID, line: location.line) {
+            try await self.on(condition)
         }
-        Issue.record("it never came: \(what)", sourceLocation: location)
     }
 }
 
