@@ -3,31 +3,37 @@ SHELL := /bin/bash
 BUILD := .build/release
 PREFIX := /usr/local
 PYTHON := .build/python/bin/python
+HARNESS := PYTHONPATH=Benchmarks $(PYTHON) -B
 SWIFT_FILES := Package.swift Sources Tests tools/simulator/Package.swift tools/simulator/Seeds
 # Exclusive access is checked in the tests, which are built for debugging; checking it here costs 6 % and finds nothing new.
 # Swift's runtime is linked in: the program runs where no toolchain is.
 # More jobs than processors: else the longest chain of modules, which begins with NIO, is taken up last, and ends alone.
 SWIFT_BUILD := swift build -c release --jobs $(shell expr $$(nproc) + 4) --static-swift-stdlib -Xswiftc -enforce-exclusivity=unchecked
 
+.PHONY: upgrade example docs
 .PHONY: help build install setup demo apps test units processes simulation differential fuzz soak rot kills alter bench bars lint format clean
 
 help:
-	@echo "make demo         three nodes on this machine, clients, faults, and the account (STAY=1 leaves them up)"
-	@echo "make install      the program into PREFIX/bin (/usr/local); it needs no Swift where it runs"
-	@echo "make apps         Celery, RQ and others, while nodes are killed (SECONDS=600: each for ten minutes)"
-	@echo "make test         all tests, from a clean clone"
-	@echo "make simulation   the simulator's tests alone: whole clusters under drawn faults, in one thread each"
-	@echo "make differential 1,000,000 random requests to us and to redis-server, reply by reply"
-	@echo "make fuzz         each parser of outside input gets random input for 5 minutes (FUZZ_SECONDS, FUZZ_SEED, ONLY=Suite)"
+	@echo "make demo         inject faults into three local nodes under load (STAY=1 leaves them running)"
+	@echo "make build        build the optimized binary, $(BUILD)/kintsugi"
+	@echo "make install      install the binary in PREFIX/bin (/usr/local); it runs without Swift"
+	@echo "make apps         run Celery, RQ and others while nodes are killed (SECONDS=600: ten minutes each)"
+	@echo "make test         run all tests"
+	@echo "make simulation   run only the simulator's tests"
+	@echo "make differential compare the replies to 1,000,000 random requests with redis-server"
+	@echo "make fuzz         fuzz each parser for 5 minutes (FUZZ_SECONDS, FUZZ_SEED, ONLY=Suite)"
 	@echo "make console      the console, probes and metrics, in Chromium and with promtool, HAProxy and schemathesis"
 	@echo "make drill        the smoke drill; drill-broken checks that it convicts a planted bug 10 times"
-	@echo "make rot          100 times a node's files rot while it is stopped: it heals, and nothing is lost"
-	@echo "make kills        100 times a space's leader is killed, under each strategy: what is missing of what was acknowledged"
-	@echo "make alter        100 times a space changes its strategy while it is written: what is lost, and the longest pause"
-	@echo "make soak         clients of all protocols and mounts under mixed faults, for 20 minutes under each strategy"
-	@echo "make bench        throughput and latency, beside Redis and the machine's limit"
-	@echo "make bars         every figure in docs/performance.md, measured anew"
-	@echo "make lint format  the code's form: checked, mended"
+	@echo "make rot          corrupt a stopped node's files 100 times, and check the repair"
+	@echo "make kills        kill a leader 100 times under each strategy, and count lost writes"
+	@echo "make alter        change a space's strategy 100 times under load, and count lost writes"
+	@echo "make soak         run all protocols under mixed faults, for 20 minutes under each strategy"
+	@echo "make upgrade      test a rolling upgrade under load (FROM=commit or binary; TO=binary)"
+	@echo "make example      build the library's example outside the checkout, and kill its nodes"
+	@echo "make docs         build the libraries' API reference with DocC"
+	@echo "make bench        compare throughput and latency with Redis"
+	@echo "make bars         measure the cache's failover, throughput, memory and restart time"
+	@echo "make lint format  check the code's style and the manual's links; format the Swift code"
 
 build:
 	@tools/setup.sh build
@@ -66,7 +72,10 @@ apps: build
 test: setup
 	@$(MAKE) --no-print-directory --jobs 2 --output-sync=line processes simulation NICE='chrt --idle 0'
 
-processes: units
+processes: units $(PYTHON)
+	$(PYTHON) tools/manual/reference.py --kintsugi .build/debug/kintsugi --check
+	$(PYTHON) tools/manual/follow.py --kintsugi .build/debug/kintsugi
+	$(HARNESS) tools/upgrade/stored.py --kintsugi .build/debug/kintsugi
 	swift test --skip-build --filter RedisServerTests
 	swift test --skip-build --no-parallel --filter KintsugiCommandTests
 	@$(MAKE) --no-print-directory console
@@ -126,6 +135,19 @@ kills: build
 alter: build
 	@Benchmarks/alter.py --kintsugi $(BUILD)/kintsugi
 
+upgrade: setup $(PYTHON)
+	$(if $(FROM),,$(error Name the old release: make upgrade FROM=COMMIT))
+	$(if $(TO),,swift build --product kintsugi)
+	$(HARNESS) tools/upgrade/rolling.py --from '$(FROM)' --kintsugi '$(or $(TO),.build/debug/kintsugi)'
+
+example: $(PYTHON)
+	$(HARNESS) tools/manual/example.py
+
+docs:
+	@tools/setup.sh build
+	swift build --target KintsugiTesting
+	@tools/manual/docc.sh
+
 bench: build
 	@Benchmarks/bench.py
 
@@ -146,6 +168,7 @@ $(PYTHON): tools/python/requirements.txt
 lint: $(PYTHON)
 	@swift format lint --strict --parallel --recursive $(SWIFT_FILES)
 	@tools/python/lint.sh
+	@$(PYTHON) tools/manual/links.py
 
 format:
 	@swift format --in-place --parallel --recursive $(SWIFT_FILES)

@@ -129,12 +129,12 @@ private final class ChunkAnswerer: ChannelInboundHandler {
             }
         case (.awaitingProof(let expected), .proof):
             guard areEqualInConstantTime(Array(frame.body.readableBytesView), expected) else {
-                throw MalformedBytes("a wrong proof")
+                throw MalformedBytes("authentication failed")
             }
             self.state = .open
         case (.open, .bring), (.open, .fetch), (.open, .ask):
             try self.answer(frame, context)
-        default: throw MalformedBytes("a frame out of turn")
+        default: throw MalformedBytes("an unexpected frame")
         }
     }
 
@@ -165,7 +165,7 @@ private final class ChunkAnswerer: ChannelInboundHandler {
             let sums = bytes.withUnsafeBytes { ChunkFormat.sums(of: $0) }
             guard bytes.count == chunk.length,
                 ChunkFormat.check(sums, length: bytes.count, disk.key) == chunk.check
-            else { return answered(.failed, Array("it was damaged on its way".utf8), []) }
+            else { return answered(.failed, Array("it was corrupted on its way".utf8), []) }
             disk.write(chunk, bytes, sums: sums, in: group) { outcome in
                 switch outcome {
                 case .durable: answered(.done, [], [])

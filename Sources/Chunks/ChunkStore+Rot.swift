@@ -28,7 +28,7 @@ extension ChunkStore: ScrubbedFiles {
     }
 
     func foundDamage(to name: ChunkName, in group: GroupID, at place: String) {
-        self.logger.error("a copy of contents is damaged, and is fetched anew", metadata: ["where": "\(place)"])
+        self.logger.error("corrupt chunk; fetching it from another node", metadata: ["where": "\(place)"])
         self.noteDamage(to: [(group, name)])
     }
 
@@ -73,7 +73,7 @@ extension ChunkStore: ScrubbedFiles {
             if names.last != name { names.append(name) }
         }
         let what = names.isEmpty ? "\(space), of no object" : Self.text(names)
-        self.logger.notice("damaged copies are replaced", metadata: ["of": "\(what)", "bytes": "\(bytes)"])
+        self.logger.notice("corrupt chunks repaired", metadata: ["of": "\(what)", "bytes": "\(bytes)"])
         self.rot(.repaired(copies: repaired.count, bytes: bytes, what: what))
     }
 

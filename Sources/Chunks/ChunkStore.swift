@@ -156,7 +156,7 @@ package final class ChunkStore: SpaceServer, Sendable {
 
     func client() throws(ChunkFailure) -> FilesClient {
         guard let client = self.state.withLock({ $0.client }) else {
-            throw ChunkFailure(description: "The node is starting or ending.")
+            throw ChunkFailure(description: "The node is starting or stopping.")
         }
         return client
     }
@@ -240,7 +240,7 @@ package final class ChunkStore: SpaceServer, Sendable {
         try await self.claim(group)
         let sums = bytes.withUnsafeBytes { ChunkFormat.sums(of: $0) }
         guard let name = self.withState({ $0.spaces[group]?.writer.nextName() }) else {
-            throw ChunkFailure(description: "The node is starting or ending.")
+            throw ChunkFailure(description: "The node is starting or stopping.")
         }
         let chunk = Chunk(
             name: name, length: UInt32(bytes.count),
@@ -372,7 +372,7 @@ private final class CopyCount: Sendable {
         var reasons: [String] = []
         var waiting: CheckedContinuation<[String], Never>?
         var outcome: [String]? {
-            self.tally.isEnough.map { $0 ? [] : self.reasons.isEmpty ? ["too few are there"] : self.reasons }
+            self.tally.isEnough.map { $0 ? [] : self.reasons.isEmpty ? ["too few nodes are reachable"] : self.reasons }
         }
     }
 

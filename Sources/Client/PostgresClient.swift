@@ -46,7 +46,7 @@ package final class PostgresClient {
         guard let nonce = field("r"), let salt = field("s").flatMap(Base64.decode),
             let count = field("i").flatMap(Int.init),
             (1...1_000_000).contains(count)
-        else { throw ClientError(description: "the server's proof does not read") }
+        else { throw ClientError(description: "cannot parse the server's authentication message") }
         let last = "c=biws,r=\(nonce)"
         let salted = SHA256.salted(Array(password.utf8), salt: salt, iterations: count)
         let key = HMACSHA256.code(of: Array("Client Key".utf8), key: salted)

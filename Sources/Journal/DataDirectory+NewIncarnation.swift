@@ -50,7 +50,7 @@ extension DataDirectory {
             try Self.write(identity, path: self.path)
         } catch {
             throw DirectoryRefused(
-                "The data directory \(self.path) counts as lost, and cannot be begun anew: \(error). Mend that, then start the node again."
+                "The data directory \(self.path) counts as lost, and cannot be reinitialized: \(error). Fix that, then start the node again."
             )
         }
         return DataDirectory(

@@ -227,7 +227,7 @@ package final class DataDirectory: Sendable {
         }
         return (
             "it is a node's, and both copies of its node.identity are gone",
-            "restore node.identity.a or .b from where they went; or, where other nodes have what was here, move everything away and start the node with --seed FILE: it joins anew"
+            "restore node.identity.a or .b from where they went; or, where other nodes have what was here, move everything away and start the node with --seed FILE: it rejoins"
         )
     }
 
@@ -264,7 +264,7 @@ package final class DataDirectory: Sendable {
         }
         guard let given else {
             throw DirectoryRefused(
-                "Neither copy of the cluster's seed in \(path) can be read: start the node once with --seed FILE, which writes them anew."
+                "Neither copy of the cluster's seed in \(path) can be read: start the node once with --seed FILE, which rewrites them."
             )
         }
         try Self.write(given, path: path)

@@ -68,7 +68,7 @@ package struct DirectoryReport: Sendable {
             let aside = names.contains(where: DataDirectory.isSetAside) ? ", but for what was set aside" : ""
             return self.add(
                 .heals, ".", "it is empty\(aside)",
-                "started with --seed FILE it is formatted; where its cluster is running already, the node joins anew, as a learner first"
+                "started with --seed FILE it is formatted; if its cluster is running already, the node rejoins, as a learner first"
             )
         }
         if !kept.contains(where: ["node.identity.a", "node.identity.b", DataDirectory.next].contains) {
@@ -76,7 +76,7 @@ package struct DirectoryReport: Sendable {
                 return self.add(.refused, ".", reason.text, reason.then)
             }
             return self.add(
-                .heals, ".", "a format was cut short", "started with --seed FILE it is formatted")
+                .heals, ".", "formatting was interrupted", "started with --seed FILE it is formatted")
         }
         let forbidden = try? Files.forbidden(in: path) { kept.contains($0) && DataDirectory.isOwn($0) }
         if let file = forbidden?.first {
@@ -136,10 +136,10 @@ package struct DirectoryReport: Sendable {
         guard identity != nil else {
             return self.add(
                 .heals, "node.identity.*", "neither copy can be read: the disk counts as lost",
-                "what is here goes aside to lost-..., and the node joins anew, as a learner first")
+                "its files are moved to lost-..., and the node rejoins, as a learner first")
         }
         for name in bad {
-            self.add(.heals, name, "it cannot be read", "the other copy counts, and both are written anew")
+            self.add(.heals, name, "it cannot be read", "the other copy is used, and both are rewritten")
         }
     }
 
@@ -151,11 +151,11 @@ package struct DirectoryReport: Sendable {
                 isOfAnother
                     ? "it is another cluster's, and the identity is of \(identity!.cluster)"
                     : "neither copy can be read",
-                "start the node once with --seed FILE: that writes both anew")
+                "start the node once with --seed FILE: that rewrites both")
             return nil
         }
         for name in bad {
-            self.add(.heals, name, "it cannot be read", "the other copy counts, and this one is written anew")
+            self.add(.heals, name, "it cannot be read", "the other copy is used, and this one is rewritten")
         }
         return seed
     }
@@ -172,8 +172,8 @@ package struct DirectoryReport: Sendable {
             self.add(
                 .heals, name, there.contains(name) ? "it cannot be read" : "it is not there",
                 isAll
-                    ? "the node asks the others anew before it votes, then writes both copies"
-                    : "the other copy counts, and both are written anew")
+                    ? "the node asks the others again before it votes, then writes both copies"
+                    : "the other copy is used, and both are rewritten")
         }
     }
 
@@ -212,7 +212,7 @@ package struct DirectoryReport: Sendable {
                 !hasSnapshots
                     ? "an empty one is begun"
                     : hasPeers
-                        ? "the disk counts as lost: what is here goes aside to lost-..., and the node joins anew"
+                        ? "the disk counts as lost: its files are moved to lost-..., and the node rejoins"
                         : "restore journal/ from where it went: no other node has what it held")
             return
         }
@@ -221,7 +221,8 @@ package struct DirectoryReport: Sendable {
             for batch in torn {
                 self.add(
                     .heals, "journal/" + SegmentFiles.name(of: segment.file),
-                    "its last batch, \(batch.sequence), was not finished: nothing in it was acknowledged", "it is cut")
+                    "its last batch, \(batch.sequence), was not finished: nothing in it was acknowledged",
+                    "it is truncated")
             }
         }
         self.judgeGroups(report, hasPeers: hasPeers)
@@ -234,7 +235,7 @@ package struct DirectoryReport: Sendable {
         for damage in inJournal where !damage.isHole {
             self.add(
                 .heals, damage.file, damage.text + Self.place(damage),
-                "nothing is lost by it: what stood there is there in another copy, or in a snapshot")
+                "no data is lost: another copy or a snapshot has it")
         }
         if let reason = report.lost {
             for damage in inJournal where damage.isHole {
@@ -244,7 +245,7 @@ package struct DirectoryReport: Sendable {
                 hasPeers ? .heals : .refused, "journal",
                 "what this node promised is not known any more: \(reason)",
                 hasPeers
-                    ? "the disk counts as lost: what is here goes aside to lost-..., and the node joins anew, as a learner first"
+                    ? "the disk counts as lost: its files are moved to lost-..., and the node rejoins, as a learner first"
                     : "restore the directory from a copy: no other node has what it held")
         }
         for group in holes {

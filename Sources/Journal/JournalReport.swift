@@ -175,7 +175,7 @@ package struct JournalReport: Sendable {
             self.starts = false
             self.lost = "neither copy of node.identity can be read"
             self.atStart = [
-                "The disk counts as lost: neither copy of node.identity can be read. What is here goes aside, nothing is deleted, and the node joins anew as another incarnation. In a cluster of one it is refused with 73: restore one of the copies."
+                "The disk counts as lost: neither copy of node.identity can be read. Its files are moved to lost-..., nothing is deleted, and the node rejoins as another incarnation. In a cluster of one it is refused with 73: restore one of the copies."
             ]
             return
         }
@@ -263,7 +263,7 @@ package struct JournalReport: Sendable {
             self.lost = reason
             self.starts = false
             self.atStart.append(
-                "The disk counts as lost: \(reason). What is here goes aside, nothing is deleted, and the node joins anew as another incarnation. In a cluster of one it is refused with 73: restore the directory from a copy."
+                "The disk counts as lost: \(reason). Its files are moved to lost-..., nothing is deleted, and the node rejoins as another incarnation. In a cluster of one it is refused with 73: restore the directory from a copy."
             )
             return
         }
@@ -274,7 +274,7 @@ package struct JournalReport: Sendable {
             )
         } else if self.damage.contains(where: { $0.isHole }) {
             self.atStart.append(
-                "The node starts: its journal is whole, and the snapshots that are bad are made again from other nodes' blocks."
+                "The node starts: its journal is intact, and corrupt snapshots are rebuilt from other nodes' blocks."
             )
         } else {
             self.atStart.append("The node starts: nothing that was acknowledged is missing.")

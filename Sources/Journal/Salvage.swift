@@ -175,7 +175,7 @@ package enum Salvage {
             // So that the directory may be named again.
             for name in Files.list(to) { unlink(to + name) }
             rmdir(to)
-            throw DirectoryRefused("The snapshot \(from + name) is damaged (\(error)): try another survivor.")
+            throw DirectoryRefused("The snapshot \(from + name) is corrupted (\(error)): try another survivor.")
         }
     }
 

@@ -48,7 +48,7 @@ package enum SnapshotFile {
             header += try take(length)
             let own = try take(4)
             guard SnapshotFile.words(own + [0, 0, 0, 0]).0 == CRC32C.of(header[...]) else {
-                throw MalformedBytes("\(path): its head is bad")
+                throw MalformedBytes("\(path): its header is corrupt")
             }
             self.mark = try header[12...].withUnsafeBytes { bytes in
                 var reader = ByteReader(bytes)
@@ -68,7 +68,7 @@ package enum SnapshotFile {
             if count == SnapshotFormat.endMark {
                 let (low, high) = SnapshotFile.words(try SnapshotFile.take(8, at: &self.offset, path, bytes))
                 guard expected == self.framing.checksum, UInt64(low) | UInt64(high) << 32 == blocks else {
-                    throw MalformedBytes("\(path): its end is bad")
+                    throw MalformedBytes("\(path): its trailer is corrupt")
                 }
                 guard self.offset == size() else { throw MalformedBytes("\(path) goes on after its end") }
                 return nil

@@ -8,14 +8,16 @@ import Terminal
 struct BenchCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "bench",
-        abstract: "Load any server that speaks Redis's protocol, and measure.",
+        abstract: "Benchmark any server that speaks the Redis protocol.",
         discussion: """
             Closed loop: each connection waits for the replies of a pipeline before it sends the next.
               kintsugi bench --connect 127.0.0.1:7001 --op set --connections 64
-              kintsugi bench --connect 127.0.0.1:7001,127.0.0.1:7002 --op mixed --read-share 0.9 --pipeline 16
-            With --failover: writers that go over to another address when their connection ends, and the longest time \
+              kintsugi bench --connect 127.0.0.1:7001,127.0.0.1:7002 --op mixed \\
+                --read-share 0.9 --pipeline 16
+            With --failover: writers reconnect to another address, and report the longest time \
             without an acknowledgement. Kill the leader meanwhile:
-              kintsugi bench --failover --connect 127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003 --duration 30
+              kintsugi bench --failover \\
+                --connect 127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003 --duration 30
             """)
 
     @Option(
@@ -26,11 +28,11 @@ struct BenchCommand: ParsableCommand {
     @Option(help: "Requests that a connection sends together.") var pipeline = 1
     @Option(help: ArgumentHelp("Size of a value.", valueName: "bytes")) var valueSize = 100
     @Option(help: "How many keys are used, of 16 bytes each.") var keys = 1_000_000
-    @Option(help: ArgumentHelp("The part of GET in mixed.", valueName: "0...1")) var readShare = 0.9
+    @Option(help: ArgumentHelp("The fraction of GETs in a mixed load.", valueName: "0...1")) var readShare = 0.9
     @Option(help: ArgumentHelp("How long to measure.", valueName: "seconds")) var duration = 10.0
     @Option(help: "How many operations to measure, instead of a time.") var requests: Int?
     @Option(help: ArgumentHelp("How long to run before measuring.", valueName: "seconds")) var warmUp = 1.0
-    @Option(help: "Load so many keys before anything else.") var preload = 0
+    @Option(help: "Load this many keys first.") var preload = 0
     @Option(help: ArgumentHelp("Follow each write by WAIT n.", valueName: "n")) var wait = 0
     @Option(help: "Threads of the generator.") var threads = 1
     @Option(help: "Seeds the choice of keys.") var seed: UInt64 = 1
@@ -41,11 +43,12 @@ struct BenchCommand: ParsableCommand {
             "Databases or spaces by their numbers, as 16 or 16-115: connections select them in turn.",
             valueName: "numbers"))
     var databases: String?
-    @Flag(help: "Write through fail-overs, and look for the longest gap.") var failover = false
+    @Flag(help: "Write through failovers, and report the longest write downtime.") var failover = false
     @Option(
-        help: ArgumentHelp("With --failover: where to list gaps, one a line; - is standard output.", valueName: "file"))
+        help: ArgumentHelp(
+            "With --failover: a file for the downtimes, one per line; - is standard output.", valueName: "file"))
     var gaps: String?
-    @Option(help: ArgumentHelp("With --failover: gaps shorter than this are not listed.", valueName: "ms"))
+    @Option(help: ArgumentHelp("With --failover: downtimes shorter than this are not listed.", valueName: "ms"))
     var gapLimit = 5.0
     @Flag(help: "Print one JSON object.") var json = false
 

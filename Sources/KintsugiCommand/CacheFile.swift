@@ -25,7 +25,7 @@ final class CacheFile {
             throw CommandFailure(code: 1, message: "\(path) cannot be read: \(String(cString: strerror(errno))).")
         }
         guard status.st_mode & S_IFMT == S_IFREG, status.st_size > 0 else {
-            throw CommandFailure(code: 1, message: "\(path) is empty, or no file.")
+            throw CommandFailure(code: 1, message: "\(path) is empty, or not a regular file.")
         }
         let start = mmap(nil, Int(status.st_size), PROT_READ, MAP_PRIVATE, descriptor, 0)
         guard let start, start != MAP_FAILED else {
@@ -55,7 +55,7 @@ final class CacheFile {
                 }
             }
         } catch let error as RedisFile.Malformed {
-            throw CommandFailure(code: 1, message: "\(self.path) is not taken: \(error.description).")
+            throw CommandFailure(code: 1, message: "\(self.path) cannot be imported: \(error.description).")
         }
         return contents
     }

@@ -40,7 +40,7 @@ struct ClusterCommand: ParsableCommand {
         @Option(
             help: ArgumentHelp("Node N serves Redis on this port + N, its peers on this + 100 + N.", valueName: "port"))
         var basePort: Int?
-        @Flag(help: "Clients speak TLS: the cluster gets a certificate of its own, for this machine alone.") var tls =
+        @Flag(help: "Require TLS, with a generated certificate that is valid only for this machine.") var tls =
             false
         @OptionGroup var strategy: StrategyOption
         @OptionGroup var directory: Directory
@@ -56,7 +56,7 @@ struct ClusterCommand: ParsableCommand {
                     access(LocalCluster.tlsFiles(in: self.directory.dir).certificate, F_OK) != 0
                 {
                     note(
-                        "Nodes that run speak TLS after `kintsugi cluster restart --dir \(self.directory.dir.shellQuoted)`."
+                        "Running nodes use TLS after `kintsugi cluster restart --dir \(self.directory.dir.shellQuoted)`."
                     )
                 }
                 try withLocalCluster { try LocalCluster.makeCertificate(in: self.directory.dir) }
@@ -80,7 +80,7 @@ struct ClusterCommand: ParsableCommand {
     }
 
     struct Stop: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "End all nodes gracefully; data stay.")
+        static let configuration = CommandConfiguration(abstract: "Stop all nodes gracefully, and keep their data.")
         @OptionGroup var directory: Directory
 
         private struct Stopped: Encodable {
@@ -134,12 +134,12 @@ struct ClusterCommand: ParsableCommand {
 
     struct Restart: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Start a node again, ending it first where it runs; or all, one after the other.",
+            abstract: "Restart one node, or do a rolling restart of all.",
             discussion: """
-                Clients of the other nodes notice nothing.
+                Clients of the other nodes see no errors.
                   kintsugi cluster restart --dir /tmp/k
                 """)
-        @Option(help: "The node's number. Default: each of them, once the one before votes again.") var node: Int?
+        @Option(help: "The node's number. Default: all nodes, each after the previous one votes again.") var node: Int?
         @OptionGroup var directory: Directory
 
         func run() throws {
@@ -170,7 +170,7 @@ struct ClusterCommand: ParsableCommand {
             }
             throw CommandFailure(
                 code: 75,
-                message: "Node \(node) serves, and has no vote yet: let no other node go before it is `up`.")
+                message: "Node \(node) serves, but does not vote yet: stop no other node until it is `up`.")
         }
     }
 }

@@ -8,17 +8,17 @@ import Terminal
 struct CompareCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "compare",
-        abstract: "The same load and the same faults on each strategy, side by side.",
+        abstract: "Compare the strategies under the same load and faults.",
         discussion: """
-            Three nodes on this machine for each strategy, one after the other: first load, then faults under writers that know \
-            what was acknowledged. The leader is killed three times (the median counts), frozen, restarted, and loses its \
-            disk; another node's disk stands still. It takes a minute or two and leaves nothing behind. The figures are this \
-            machine's, with clients and nodes on the same processors. Exits 1 if a strategy lost what it promises to keep.
+            Starts three local nodes for each strategy, measures throughput, and injects faults. The leader is killed \
+            three times (the median is shown), paused, restarted and wiped; another node's disk stalls. Takes a \
+            minute or two and leaves no files. Clients and nodes share this machine's processors. Exits 1 if a \
+            strategy breaks its guarantee.
               kintsugi compare
               kintsugi compare --svg compare.svg
             """)
 
-    @Option(help: ArgumentHelp("Draw a picture into this file.", valueName: "file")) var svg: String?
+    @Option(help: ArgumentHelp("Write a chart to this file.", valueName: "file")) var svg: String?
     @Option(help: ArgumentHelp("How long to measure the throughput of each.", valueName: "seconds")) var duration = 3.0
     @Flag(help: "Print one JSON object.") var json = false
 

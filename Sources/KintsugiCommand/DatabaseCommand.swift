@@ -9,12 +9,12 @@ import Terminal
 struct DatabaseCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "database",
-        abstract: "Move whole databases in and out, as SQLite files or as SQL.",
+        abstract: "Import and export databases, as SQLite files or SQL.",
         discussion: """
-            kintsugi database import shop old.db --dir /tmp/k     makes the space if there is none
-              kintsugi database export shop copy.db --dir /tmp/k    of one moment, while writers go on
+            An import creates the space if needed. An export is consistent, and does not block writers.
+              kintsugi database import shop old.db --dir /tmp/k
+              kintsugi database export shop copy.db --dir /tmp/k
               kintsugi database export shop shop.sql --sql --dir /tmp/k
-              psql -h 127.0.0.1 -p 7201 shop
             """,
         subcommands: [Export.self, Import.self])
 
@@ -22,17 +22,17 @@ struct DatabaseCommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Write a database to a file.",
             discussion: """
-                A plain SQLite file, which any SQLite opens; or, by --sql, what PostgreSQL reads. The file is there once it is \
-                complete and checked.
+                Writes a plain SQLite file or, with --sql, a PostgreSQL dump. The file appears once it is complete \
+                and verified.
                 """)
         @Argument(help: "The space.") var name: String
-        @Argument(help: "The file; there must be none yet.") var file: String
-        @Flag(help: "As SQL, by pg_dump, which has to be installed.") var sql = false
+        @Argument(help: "The output file, which must not exist.") var file: String
+        @Flag(help: "Write SQL. Needs pg_dump.") var sql = false
         @OptionGroup var target: Target
 
         func run() throws {
             guard access(self.file, F_OK) != 0 else {
-                throw CommandFailure(code: 1, message: "\(self.file) is there already.")
+                throw CommandFailure(code: 1, message: "\(self.file) already exists.")
             }
             let server = try DatabaseServer(self.target)
             if self.sql {
@@ -76,8 +76,8 @@ struct DatabaseCommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Read a database from a file, into a space that is new or empty.",
             discussion: """
-                A SQLite file of up to 500 MB goes in as it is, in one transaction. Anything else is taken for SQL, and given to \
-                psql, which has to be installed.
+                A SQLite file of up to 500 MB is imported in one transaction. Any other file is run as SQL, which \
+                needs psql.
                 """)
         @Argument(help: "The space.") var name: String
         @Argument(help: "The file.") var file: String
@@ -207,7 +207,7 @@ private struct DatabaseServer {
         let text: String
         switch error {
         case let error as ClientError: text = error.description
-        case let error as SQLiteError: text = "the file is no database that SQLite reads: \(error.message)"
+        case let error as SQLiteError: text = "the file is not a valid SQLite database: \(error.message)"
         default: return error
         }
         return CommandFailure(code: 1, message: "\(name): \(text).")

@@ -8,14 +8,13 @@ import Terminal
 struct DemoCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "demo",
-        abstract: "Three nodes, clients at all of them, faults, and the account: what was lost, and how long it took.",
+        abstract: "Inject faults into three nodes under load, and report lost writes and recovery times.",
         discussion: """
-            Kills the leader ten times, pauses it once, restarts every node in turn, flips a byte in one node's journal, \
-            and empties another's disk. Then a fourth node joins, and takes the place of one that is killed for good. Exits 1 if an acknowledged write is \
-            missing, a write was applied twice, a client of a surviving node saw an error, or a node did not come back. In the end \
-            each of the three strategies loses its leader under the same load.
+            Kills the leader ten times, pauses it, does a rolling restart, corrupts a journal, wipes a disk and \
+            replaces a node. Then kills a leader under each strategy. Exits 1 if an acknowledged write is lost or \
+            applied twice, a client of a surviving node sees an error, or a node does not recover.
               kintsugi demo
-              kintsugi demo --stay     leaves the cluster running afterwards
+              kintsugi demo --stay     # leaves the cluster running afterwards
             """)
 
     @Flag(help: "Leave the cluster running, and say how to connect.") var stay = false
@@ -28,7 +27,7 @@ struct DemoCommand: ParsableCommand {
         guard (1...100).contains(self.clients) else { throw CommandFailure.usage("--clients is 1 to 100.") }
         try self.breakOneCluster()
         guard !self.stay, !self.json, self.kills > 0 else { return }
-        print("\nThat was consensus. The three ways to recover, in little (`kintsugi compare` has all faults):\n")
+        print("\nThat was consensus. A short comparison of the three strategies (`kintsugi compare` has all faults):\n")
         fflush(nil)
         let comparison = try Comparison.run(seconds: 1, faults: [.kill])
         print("\n" + comparison.table)

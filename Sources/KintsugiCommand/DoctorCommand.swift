@@ -5,10 +5,10 @@ struct DoctorCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor",
         abstract:
-            "Say what is in a stopped node's directory, what is wrong with it, and what the next start makes of it.",
+            "Diagnose a stopped node's data directory, and explain what its next start will do.",
         discussion: """
-            Reads everything and changes nothing. Exits 0 where all is well or the next start mends it by itself, 1 where \
-            somebody has to do something, 73 where a start would refuse the directory, or a running node has it.
+            Changes nothing. Exits 0 if the directory is healthy or the next start repairs it, 1 if you need to act, \
+            and 73 if a start would refuse it or a node is using it.
               kintsugi doctor /var/lib/kintsugi
               kintsugi doctor /tmp/k/2 --json
             """)

@@ -7,7 +7,7 @@ import Terminal
 struct DrillCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "drill",
-        abstract: "Do damage to real nodes under load, and count what was lost.",
+        abstract: "Inject faults into real nodes under load, and count lost writes.",
         discussion: """
             kintsugi drill run smoke
               kintsugi drill rot --rounds 50 --mode sectors --seed 7
@@ -16,10 +16,10 @@ struct DrillCommand: ParsableCommand {
 
     struct Rot: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Let files of a stopped node rot, start it under load, and look whether it heals.",
+            abstract: "Corrupt a stopped node's files, start it under load, and check the repair.",
             discussion: """
-                Each round stops one of three nodes, every third time the leader, damages a place of any of its files, drawn \
-                from the seed, and starts it again while clients go on writing. Exits 1 if a node did not heal, an \
+                Each round stops one of three nodes, every third time the leader, corrupts one of its files, chosen \
+                from the seed, and starts it again while clients go on writing. Exits 1 if a node was not repaired, an \
                 acknowledged write is missing, a write was applied twice, a read was wrong, or a client of another node saw \
                 an error.
                   kintsugi drill rot --rounds 50
@@ -27,7 +27,7 @@ struct DrillCommand: ParsableCommand {
                 """)
 
         @Option(help: "How often.") var rounds = 50
-        @Option(help: "What is drawn follows from this number. Default: drawn, and printed.") var seed: UInt64?
+        @Option(help: "The random seed. Default: random, and printed.") var seed: UInt64?
         @Option(help: "bits: one bit each; sectors: also zeroed and swapped sectors, and files cut short.")
         var mode = "bits"
         @Option(help: "How many clients write.") var clients = 3

@@ -10,9 +10,9 @@ import Terminal
 struct FilesCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "files",
-        abstract: "Reach spaces of files, which are S3 buckets.",
+        abstract: "Manage spaces of files, which are S3 buckets.",
         discussion: """
-            Any client of S3 will do: awscli, boto3, rclone and others take address and key from the environment.
+            Any S3 client works: awscli, boto3 and rclone read the endpoint and key from the environment.
               kintsugi space create photos --kind files --dir /tmp/k
               eval "$(kintsugi files env --dir /tmp/k)"
               aws s3 cp film.mkv s3://photos/2026/
@@ -22,11 +22,10 @@ struct FilesCommand: ParsableCommand {
 
     struct Check: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Count the copies of a space's contents on all nodes.",
+            abstract: "Count the replicas of a space's chunks on all nodes.",
             discussion: """
-                Small files are in the log and in the state, as many times as there are nodes; larger ones lie in chunks beside it,
-                which are counted here. Missing copies are made by themselves, and all are read and checked within `scrub.interval`. \
-                Ends with 1 where a chunk has no copy within reach.
+                Small files are replicated through the log. Larger ones are stored in chunks, which this command \
+                counts. Nodes restore missing replicas automatically. Exits 1 if a chunk has no reachable replica.
                 """)
         @Argument(help: "The space.") var space: String
         @OptionGroup var target: Target
@@ -42,10 +41,10 @@ struct FilesCommand: ParsableCommand {
 
     struct Repair: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Read all copies now, replace what is damaged or missing, and wait for it.",
+            abstract: "Verify all replicas now, and repair those that are corrupt or missing.",
             discussion: """
-                Nodes do so by themselves within `scrub.interval` (7 days); this reads at up to 100 MB/s on each node. Ends with 1 \
-                where copies are still missing, be it that a node is away.
+                Nodes do this automatically within `scrub.interval` (7 days). This command reads up to 100 MB/s on \
+                each node. Exits 1 if replicas are still missing, for example because a node is down.
                 """)
         @Argument(help: "The space.") var space: String
         @OptionGroup var target: Target
@@ -80,7 +79,7 @@ struct FilesCommand: ParsableCommand {
 
     struct Usage: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "df", abstract: "Show what the spaces of files hold, and take on a node's disk.")
+            commandName: "df", abstract: "Show the size and disk usage of the spaces of files.")
         @OptionGroup var target: Target
 
         func run() throws {
@@ -90,7 +89,7 @@ struct FilesCommand: ParsableCommand {
                     : reply.spaces.map {
                         let kept = $0.snapshot_bytes > 0 ? "  \(size($0.snapshot_bytes)) in snapshots alone" : ""
                         return
-                            "\($0.space)  \($0.files) files  \(size($0.bytes))\(kept)  \(size($0.disk_bytes)) beside the log on this node"
+                            "\($0.space)  \($0.files) files  \(size($0.bytes))\(kept)  \(size($0.disk_bytes)) in chunks on this node"
                     }.joined(separator: "\n")
             }
         }
@@ -105,7 +104,7 @@ struct FilesCommand: ParsableCommand {
     struct Environment: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "env",
-            abstract: "Print address and key of the cluster for the shell; this key opens all buckets.")
+            abstract: "Print the S3 endpoint and the key for all buckets, as shell variables.")
         @OptionGroup var target: Target
 
         func run() throws {
@@ -125,7 +124,7 @@ struct FilesCommand: ParsableCommand {
 
     struct Key: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Keys that open one bucket.",
+            abstract: "Manage access keys for single buckets.",
             discussion: """
                 kintsugi files key create photos --can read --dir /tmp/k
                   kintsugi files key list --dir /tmp/k
@@ -133,7 +132,7 @@ struct FilesCommand: ParsableCommand {
             subcommands: [Create.self, List.self, Drop.self])
 
         struct Create: ParsableCommand {
-            static let configuration = CommandConfiguration(abstract: "Make a key. Its secret is shown this once.")
+            static let configuration = CommandConfiguration(abstract: "Create a key. Its secret is shown only once.")
             @Argument(help: "The space.") var space: String
             @Option(help: "read or write.") var can = "write"
             @OptionGroup var target: Target
@@ -164,7 +163,7 @@ struct FilesCommand: ParsableCommand {
 
         struct Drop: ParsableCommand {
             static let configuration = CommandConfiguration(
-                abstract: "Drop a key. Nodes that know it refuse it 5 s later at most.")
+                abstract: "Revoke a key. Takes effect within 5 s.")
             @Argument(help: "The access key.") var key: String
             @OptionGroup var target: Target
 

@@ -5,10 +5,10 @@ import Terminal
 struct FilesSnapshotCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "snapshot",
-        abstract: "Keep a space as it is now, list what was kept, or drop it.",
+        abstract: "Create, list or drop snapshots of a space.",
         discussion: """
-            A snapshot is there at once, while others write, and takes the room of what changes after it. It is a bucket of its own, \
-            for reading: `SPACE_NAME`, at every node. What is copied back into the space takes no more room.
+            A snapshot is instant, and uses disk space only for later changes. It appears on every node as the \
+            read-only bucket `SPACE_NAME`. Copying a file back uses no extra space.
               kintsugi files snapshot photos before-cleanup --dir /tmp/k
               aws s3 cp s3://photos_before-cleanup/film.mkv s3://photos/
               kintsugi files snapshot photos --dir /tmp/k
@@ -16,12 +16,12 @@ struct FilesSnapshotCommand: ParsableCommand {
             """)
     @Argument(help: "The space.") var space: String
     @Argument(help: "The snapshot's name: A-Z a-z 0-9 . - _. Without it all are listed.") var name: String?
-    @Flag(help: "Drop it, and what only it holds.") var drop = false
+    @Flag(help: "Delete the snapshot.") var drop = false
     @OptionGroup var target: Target
 
     func run() throws {
         guard let name = self.name else {
-            guard !self.drop else { throw CommandFailure.usage("--drop wants the snapshot's name.") }
+            guard !self.drop else { throw CommandFailure.usage("--drop needs the snapshot's name.") }
             return try self.target.show(.files(.listSnapshots(space: self.space))) { (reply: FilesSnapshotList) in
                 reply.snapshots.isEmpty
                     ? "No snapshots of \(self.space)."

@@ -7,13 +7,13 @@ import Terminal
 struct IncidentsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "incidents",
-        abstract: "Show the account of faults: detection T_r, repair T_c, recovery R = T_r + T_c, delay D, rate P_r.",
+        abstract: "Show past and open faults: detection T_r, repair T_c, recovery R = T_r + T_c, delay D, rate P_r.",
         discussion: """
             kintsugi incidents --dir /tmp/k
               kintsugi incidents --connect 10.0.0.1:7001 --watch
             """)
 
-    @Flag(help: "Show it anew every second, until interrupted.") var watch = false
+    @Flag(help: "Refresh every second, until interrupted.") var watch = false
     @OptionGroup var target: Target
 
     func run() throws {
@@ -24,7 +24,7 @@ struct IncidentsCommand: ParsableCommand {
                 print(text)
             } else {
                 guard let list = AdminJSON.decode(IncidentList.self, from: text) else {
-                    throw CommandFailure(code: 1, message: "The node's reply does not read: \(text.prefix(200))")
+                    throw CommandFailure(code: 1, message: "Cannot parse the node's reply: \(text.prefix(200))")
                 }
                 if self.watch, isatty(1) != 0 { print("\u{1b}[H\u{1b}[2J", terminator: "") }
                 print(list.incidents.isEmpty ? "No incidents." : Self.table(list.incidents))

@@ -10,7 +10,7 @@ import Terminal
 struct InitCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "init",
-        abstract: "Make a cluster's seed: its id, its first nodes, and the key by which they know each other.",
+        abstract: "Create a cluster's seed: the bootstrap file with its ID, first nodes and secret key.",
         discussion: """
             Run it once, keep the file secret, and give a copy to every node:
               kintsugi init --out cluster.seed --peers \\
@@ -23,7 +23,7 @@ struct InitCommand: ParsableCommand {
     @OptionGroup var strategy: StrategyOption
 
     @Option(
-        help: ArgumentHelp("Write it there, readable by you alone, and not to standard output.", valueName: "file"))
+        help: ArgumentHelp("Write to this file, readable only by you, instead of standard output.", valueName: "file"))
     var out: String?
 
     func run() throws {
@@ -32,7 +32,7 @@ struct InitCommand: ParsableCommand {
         let seed = try ClusterSeed.founding(peers: peers, strategy: strategy).text
         guard let out else { return print(seed, terminator: "") }
         guard access(out, F_OK) != 0 else {
-            throw CommandFailure(code: 73, message: "\(out) is there already: a seed is not written over.")
+            throw CommandFailure(code: 73, message: "\(out) already exists: a seed is never overwritten.")
         }
         guard LocalCluster.write(out, Array(seed.utf8)) else {
             throw CommandFailure(code: 73, message: "\(out) cannot be written: \(String(cString: strerror(errno))).")
@@ -44,8 +44,8 @@ struct StrategyOption: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             """
-            How the default space commits and recovers: consensus (a majority has each write), in-sync (every copy that \
-            counts has it) or primary-backup (the primary has it). Default: consensus.
+            The default space's replication strategy: consensus (a majority has each write), in-sync (every in-sync \
+            replica has it) or primary-backup (the primary has it). Default: consensus.
             """, valueName: "name"))
     var strategy: String?
 

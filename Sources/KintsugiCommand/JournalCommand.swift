@@ -5,7 +5,7 @@ import Terminal
 struct JournalCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "journal",
-        abstract: "Look into the journal of a stopped node, and check it.",
+        abstract: "Inspect and verify the journal of a stopped node.",
         discussion: """
             kintsugi journal inspect /var/lib/kintsugi
               kintsugi journal verify /var/lib/kintsugi
@@ -24,10 +24,10 @@ struct JournalCommand: ParsableCommand {
 
     struct Verify: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Check every block; say what is damaged and what will happen at the next start.",
+            abstract: "Verify every block, and explain what the next start does about corruption.",
             discussion: """
-                Exits 0 where nothing is damaged (a torn tail, which was never acknowledged, is no damage), 1 where something \
-                is, 73 where the directory is not a node's or is in use.
+                Exits 0 if nothing is corrupt, 1 if something is, and 73 if the directory is not a node's or is in \
+                use. A torn tail was never acknowledged, and is not corruption.
                   kintsugi journal verify /var/lib/kintsugi
                 """)
         @Argument(help: "A stopped node's data directory.") var dir: String

@@ -8,11 +8,11 @@ public struct KintsugiCommand: ParsableCommand {
     public static let configuration = CommandConfiguration(
         commandName: "kintsugi",
         abstract:
-            "A data system that mends itself: a cache on three or more nodes that stays in service when some of them fail.",
+            "A replicated data store for Redis, PostgreSQL and S3 clients, with automatic failover and repair.",
         discussion: """
             Try it:
-              kintsugi demo                                  three nodes, faults, and an account of them
-              kintsugi cluster start --nodes 3 --dir /tmp/k  three nodes in the background
+              kintsugi demo                                  # inject faults under load
+              kintsugi cluster start --nodes 3 --dir /tmp/k  # run in the background
               redis-cli -p 7001 set hello world
               kintsugi status --dir /tmp/k
 

@@ -14,20 +14,20 @@ import Terminal
 struct MountCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "mount",
-        abstract: "Show a space of files as an ordinary directory.",
+        abstract: "Mount a space of files as a directory.",
         discussion: """
-            The same files as its S3 bucket has. A file that was closed is in the next open at every node, and in every other mount.
+            Shows the same files as the S3 bucket. Once a file is closed, the next open in any mount sees it.
               kintsugi space create photos --kind files --dir /tmp/k
               mkdir -p /tmp/photos
               kintsugi mount photos /tmp/photos --dir /tmp/k
               umount /tmp/photos
 
             On a machine without a node of its own, with a key of the space (`kintsugi files key create photos`):
-              AWS_ACCESS_KEY_ID=K… AWS_SECRET_ACCESS_KEY=… \\
+              AWS_ACCESS_KEY_ID=$KEY AWS_SECRET_ACCESS_KEY=$SECRET \\
                 kintsugi mount photos /mnt --endpoint http://node1:7301,http://node2:7301
 
-            A snapshot (`kintsugi files snapshot photos monday`) is mounted as photos_monday, for reading.
-            Users other than root need Debian's package fuse3, or the like, and get mounts of their own.
+            A snapshot (`kintsugi files snapshot photos monday`) is mounted as photos_monday, read-only.
+            Non-root users need fuse3.
             """)
 
     @Argument(help: "The space, or SPACE_SNAPSHOT.") var space: String
@@ -35,21 +35,22 @@ struct MountCommand: ParsableCommand {
     @OptionGroup var target: Target
     @Option(
         help: ArgumentHelp(
-            "The nodes' S3 addresses, in the place of --dir or --connect. Keys come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.",
+            "The nodes' S3 addresses, instead of --dir or --connect. Keys come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.",
             valueName: "url,…"))
     var endpoint: String?
-    @Flag(help: "Nothing can be written.") var readOnly = false
-    @Flag(help: "Users other than this one may use it, too, as owners and modes allow.") var allowOther = false
-    @Flag(name: [.customShort("f"), .long], help: "Stay, and write the log to standard error.") var foreground = false
+    @Flag(help: "Mount read-only.") var readOnly = false
+    @Flag(help: "Allow access by other users, subject to file permissions.") var allowOther = false
+    @Flag(name: [.customShort("f"), .long], help: "Stay in the foreground, and log to standard error.") var foreground =
+        false
     @Option(
         help: ArgumentHelp(
-            "How long a program waits while no node can be reached, before it hears of an error.", valueName: "seconds")
+            "How long an operation waits for a reachable node before it fails.", valueName: "seconds")
     )
     var wait = 30.0
     @Option(help: ArgumentHelp("Where the background process writes its log.", valueName: "file")) var log: String?
 
     func validate() throws {
-        guard self.wait > 0 else { throw ValidationError("--wait is more than 0.") }
+        guard self.wait > 0 else { throw ValidationError("--wait must be greater than 0.") }
     }
 
     func run() throws {
@@ -78,7 +79,7 @@ struct MountCommand: ParsableCommand {
         var status: Int32 = 0
         while waitpid(pid, &status, WNOHANG) != pid {
             if point.mounted != nil {
-                print("\(self.space) is at \(point.path); `\(point.farewell)` lets go of it. Its log is \(log)")
+                print("\(self.space) is at \(point.path); `\(point.farewell)` unmounts it. Its log is \(log)")
                 return
             }
             usleep(10_000)
@@ -115,8 +116,8 @@ struct MountCommand: ParsableCommand {
             throw CommandFailure(
                 code: error.code == EIO ? 75 : 1,
                 message: error.code == ENODEV
-                    ? "'\(self.space)' is no space of files: `kintsugi space list` shows all. To make one: kintsugi space create NAME --kind files"
-                    : "The space '\(self.space)' cannot be reached: the reason stands above.")
+                    ? "'\(self.space)' is not a space of files: `kintsugi space list` shows all. To create one: kintsugi space create NAME --kind files"
+                    : "The space '\(self.space)' cannot be reached: see the error above.")
         }
         let isShared = self.allowOther
         let descriptor: Int32
@@ -168,11 +169,11 @@ struct MountCommand: ParsableCommand {
                 return HostPort(String(host.prefix { $0 != "/" }))
             }
             guard !nodes.isEmpty, nodes.count == endpoint.split(separator: ",").count else {
-                throw CommandFailure.usage("--endpoint takes http://HOST:PORT, or several with commas between.")
+                throw CommandFailure.usage("--endpoint takes http://HOST:PORT, or several separated by commas.")
             }
             let tls = try self.target.trust.chosen()
             guard tls != nil || !endpoint.contains("https://") else {
-                throw CommandFailure.usage("Say whose certificates the nodes have: --tls-ca FILE.")
+                throw CommandFailure.usage("Specify the certificate authority of the nodes: --tls-ca FILE.")
             }
             let addresses = nodes.map { NodeStoreOptions.Address(host: $0.host, port: $0.port) }
             let options = NodeStoreOptions(

@@ -8,8 +8,8 @@ import Terminal
 /// Commands that take a node's vote. Each returns when it is done; one that is interrupted goes on by itself, and can be given
 /// again.
 struct NodeChange: ParsableArguments {
-    @Flag(help: "Also where the cluster survives less than now.") var force = false
-    @Flag(help: "Say what it would come to, and change nothing.") var dryRun = false
+    @Flag(help: "Proceed even if fault tolerance drops.") var force = false
+    @Flag(help: "Show the plan without applying it.") var dryRun = false
     @OptionGroup var target: Target
 
     /// - Parameters:
@@ -46,13 +46,13 @@ struct NodeChange: ParsableArguments {
             let progress =
                 votes > 0
                 ? "node \(node) still votes in \(votes) \(votes == 1 ? "space" : "spaces")"
-                : "no space counts on node \(node)"
+                : "no space depends on node \(node)"
             if progress != told, !self.target.json { note(progress) }
             told = progress
             usleep(100_000)
         }
         throw CommandFailure(
-            code: 75, message: "It is not done yet, and goes on by itself: see `kintsugi node list`.")
+            code: 75, message: "The change continues in the background: see `kintsugi node list`.")
     }
 
     func forget(_ node: Int) throws {
@@ -77,9 +77,9 @@ extension NodePlan {
 extension NodeCommand {
     struct Remove: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Take a node out of the cluster. Its process answers its clients, and ends.",
+            abstract: "Remove a node from the cluster. Its process answers pending requests and exits.",
             discussion: """
-                Returns when the node is out. What would lower the number of nodes that may be lost is refused, unless --force.
+                Returns when the node is removed. A removal that lowers fault tolerance needs --force.
                   kintsugi node remove 2 --dry-run --connect 10.0.0.1:7001
                 """)
 
@@ -96,14 +96,15 @@ extension NodeCommand {
 
     struct Replace: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Give a node's place to another one, which was added before. The first ends, if it runs at all.",
+            abstract: "Replace a node with one that you have added. The old node exits.",
             discussion: """
-                  kintsugi node add 5=10.0.0.5:7105 --spare --out node5.join --connect 10.0.0.1:7001
+                  kintsugi node add 5=10.0.0.5:7105 --spare --out node5.join \\
+                    --connect 10.0.0.1:7001
                   kintsugi serve --dir /srv/kintsugi --node 5 --seed node5.join
                   kintsugi node replace 2 --with 5 --connect 10.0.0.1:7001
                 """)
 
-        @Argument(help: "The node that is to go.") var node: Int
+        @Argument(help: "The node to remove.") var node: Int
         @Option(name: .customLong("with"), help: ArgumentHelp("The node that takes its place.", valueName: "node"))
         var successor: Int
         @OptionGroup var change: NodeChange
@@ -119,17 +120,17 @@ extension NodeCommand {
 
     struct Drain: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Take a node's votes, so that nothing waits for it while somebody works on it.",
+            abstract: "Demote a node to a non-voter for maintenance.",
             discussion: """
                 It leads nothing, keeps its data up to date while it runs, and serves its clients. It may be stopped and started.
                   kintsugi node drain 2 --connect 10.0.0.1:7001
                   kintsugi node drain 2 --undo --connect 10.0.0.1:7001
 
-                --undo also has a spare vote.
+                --undo also promotes a spare to a voter.
                 """)
 
         @Argument(help: "The node's number.") var node: Int
-        @Flag(help: "Give it its votes back.") var undo = false
+        @Flag(help: "Make the node a voter again.") var undo = false
         @OptionGroup var change: NodeChange
 
         func run() throws {

@@ -11,34 +11,35 @@ struct NodeCommand: ParsableCommand {
         commandName: "node",
         abstract: "Add, list, replace, drain and remove the cluster's nodes, while it serves.",
         discussion: """
-            A new node starts from a file that any node of the cluster gives. It copies what there is, then counts:
+            A new node starts from a join file, copies the data, and then votes:
               kintsugi node add 4=10.0.0.4:7104 --out node4.join --connect 10.0.0.1:7001
               kintsugi serve --dir /srv/kintsugi --node 4 --seed node4.join
               kintsugi node list --connect 10.0.0.1:7001
               kintsugi node replace 2 --with 4 --connect 10.0.0.1:7001
               kintsugi node remove 2 --dry-run --connect 10.0.0.1:7001
 
-            What is wanted stands in the cluster: a command that is interrupted goes on by itself.
+            The cluster stores the desired state, so a change continues if the command is interrupted.
             """,
         subcommands: [Add.self, List.self, Replace.self, Drain.self, Remove.self])
 
     struct Add: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Let a new node join, and print the file that it starts from.",
+            abstract: "Add a node, and print its join file.",
             discussion: """
                 The file holds the cluster's key: keep it secret. The same command again prints it again.
                   kintsugi node add 4=10.0.0.4:7104 --out node4.join --connect 10.0.0.1:7001
 
-                A spare has all data and no vote: it waits for `node replace`, or takes a lost node's place by itself where the
+                A spare has all data and no vote: it waits for `node replace`, or replaces a lost node automatically if the
                 nodes run with --replace-after.
                 """)
 
-        @Argument(help: ArgumentHelp("Its number, and where the others reach its peer port.", valueName: "n=host:port"))
+        @Argument(help: ArgumentHelp("Its number and peer address.", valueName: "n=host:port"))
         var node: String
         @Option(
-            help: ArgumentHelp("Write it there, readable by you alone, and not to standard output.", valueName: "file"))
+            help: ArgumentHelp(
+                "Write to this file, readable only by you, instead of standard output.", valueName: "file"))
         var out: String?
-        @Flag(help: "It is to follow without a vote, until it is needed.") var spare = false
+        @Flag(help: "Add it as a spare, which replicates but does not vote.") var spare = false
         @OptionGroup var target: Target
 
         private struct Added: Encodable {
@@ -48,7 +49,7 @@ struct NodeCommand: ParsableCommand {
 
         func run() throws {
             if let out, access(out, F_OK) == 0 {
-                throw CommandFailure(code: 73, message: "\(out) is there already: a join file is not written over.")
+                throw CommandFailure(code: 73, message: "\(out) already exists: a join file is never overwritten.")
             }
             let file = try self.target.ask(.node(.add(node: self.node, isSpare: self.spare))).text
             if let out {
@@ -67,7 +68,7 @@ struct NodeCommand: ParsableCommand {
 
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show all nodes: their states and addresses, the spaces they count for and lead.")
+            abstract: "List the nodes, with their states, addresses and spaces.")
         @OptionGroup var target: Target
 
         func run() throws {
@@ -85,7 +86,7 @@ struct NodeCommand: ParsableCommand {
             if let agreed = list.version, agreed < newest, !older.isEmpty {
                 print(
                     """
-                    What is new in the newest program waits until all nodes have it. Without it, or not seen yet: \
+                    New features stay off until all nodes are upgraded. Not upgraded, or not seen yet: \
                     \(older.joined(separator: ", ")).
                     """)
             }

@@ -7,9 +7,10 @@ import Terminal
 struct QuarantineCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "quarantine",
-        abstract: "Writes that a crash cut off under primary-backup: see them, do them again, or let them go.",
+        abstract: "Inspect, replay or delete writes that a primary-backup failover truncated.",
         discussion: """
-            A primary acknowledges what its backups may lack. What the next one lacks is kept by whoever has it.
+            A primary acknowledges writes before its backups have them. Writes that the next primary lacks are kept \
+            in quarantine.
               kintsugi quarantine list --dir /tmp/k
               kintsugi quarantine show q-12 --dir /tmp/k
               kintsugi quarantine replay q-12 --dry-run --dir /tmp/k
@@ -18,12 +19,12 @@ struct QuarantineCommand: ParsableCommand {
         subcommands: [List.self, Show.self, Replay.self, Drop.self])
 
     struct List: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Show what is kept, and of which space and incident.")
+        static let configuration = CommandConfiguration(abstract: "List quarantined writes by space and incident.")
         @OptionGroup var target: Target
 
         func run() throws {
             try QuarantineCommand.ask(.list, self.target) { (list: QuarantineList) in
-                guard !list.items.isEmpty else { return "Nothing was cut off." }
+                guard !list.items.isEmpty else { return "No writes are quarantined." }
                 let rows = list.items.map { item in
                     item.id.padded(to: 10) + item.space.padded(to: 18) + (item.incident ?? "-").padded(to: 10)
                         + "\(item.writes)".leftPadded(to: 8) + "\(item.bytes)".leftPadded(to: 12)
@@ -37,8 +38,8 @@ struct QuarantineCommand: ParsableCommand {
 
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show each write, when it was made, and the node whose client made it.")
-        @Argument(help: "As `list` has it, like q-12.") var id: String
+            abstract: "Show each write, with its time and the node that received it.")
+        @Argument(help: "An ID from `list`, such as q-12.") var id: String
         @OptionGroup var target: Target
 
         func run() throws {
@@ -53,9 +54,9 @@ struct QuarantineCommand: ParsableCommand {
 
     struct Replay: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Do the writes again, but for keys and rows that were written since: those are left alone.")
-        @Argument(help: "As `list` has it, like q-12.") var id: String
-        @Flag(help: "Only say what would be done.") var dryRun = false
+            abstract: "Replay the writes, skipping keys and rows that have changed since.")
+        @Argument(help: "An ID from `list`, such as q-12.") var id: String
+        @Flag(help: "Show the plan without applying it.") var dryRun = false
         @OptionGroup var target: Target
 
         func run() throws {
@@ -67,8 +68,8 @@ struct QuarantineCommand: ParsableCommand {
     }
 
     struct Drop: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Let them go for good.")
-        @Argument(help: "As `list` has it, like q-12.") var id: String
+        static let configuration = CommandConfiguration(abstract: "Permanently delete quarantined writes.")
+        @Argument(help: "An ID from `list`, such as q-12.") var id: String
         @OptionGroup var target: Target
 
         func run() throws {

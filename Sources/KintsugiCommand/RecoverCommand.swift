@@ -8,21 +8,21 @@ import Terminal
 struct RecoverCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover",
-        abstract: "Make a new cluster of what is left, where a majority of the nodes is gone for good.",
+        abstract: "Create a new cluster from the surviving disks, after a majority of the nodes is permanently lost.",
         discussion: """
-            Stop the nodes that are left, and name their data directories, or such as were put aside in them (lost-...):
+            Stop the nodes that are left, and name their data directories, or lost-... folders in them:
               kintsugi recover --dir /var/lib/new --survivors /var/lib/kintsugi
               kintsugi serve --dir /var/lib/new
 
-            Of each space the most recent copy counts; nothing in them is changed. The new cluster has one node and a new \
-            key: no node of the old one can come back into it. Writes that only the lost nodes had are missing.
+            The most recent replica of each space is used; the survivors are not changed. The new cluster has one node and a new \
+            key: no node of the old one can rejoin. Writes that only the lost nodes had are missing.
             """)
 
-    @Option(help: ArgumentHelp("Where the new cluster's node is made: an empty directory.", valueName: "path"))
+    @Option(help: ArgumentHelp("An empty directory for the new cluster's node.", valueName: "path"))
     var dir: String
     @Option(
         parsing: .upToNextOption,
-        help: ArgumentHelp("Data directories of nodes that are left, all stopped.", valueName: "path"))
+        help: ArgumentHelp("Data directories of the surviving nodes, all stopped.", valueName: "path"))
     var survivors: [String]
     @Flag(help: "Print one JSON object.") var json = false
 
@@ -68,8 +68,8 @@ struct RecoverCommand: ParsableCommand {
         if missing > 0 {
             print("From there on \(missing) entries were unreadable: they, and what came after them, are missing.")
         }
-        print("What only the lost nodes had is missing: writes of the last moments before they went, if any.")
-        print("A space that none of these nodes had a copy of has no leader: `kintsugi space drop` ends it.")
+        print("Writes that only the lost nodes had are missing.")
+        print("A space that none of these nodes had a copy of has no leader: `kintsugi space drop` removes it.")
         print("Objects whose contents none of these disks had are lost: `kintsugi files check` lists them.")
         let place = address.map { ", which serves at \($0) as before" } ?? ""
         print("Start it: kintsugi serve --dir \(self.dir)\(place)")

@@ -22,7 +22,7 @@ struct ResumeCommand: ParsableCommand {
 
     func run() throws {
         guard self.acceptLoss else {
-            throw CommandFailure.usage("Writes that only the absent voters have would be lost: say --accept-loss.")
+            throw CommandFailure.usage("Writes that only the absent voters have would be lost: pass --accept-loss.")
         }
         var view = try self.target.view()
         let statuses = view.statuses()

@@ -8,18 +8,18 @@ import Terminal
 struct ScrubCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "scrub",
-        abstract: "Show how much of what is at rest was checked, and what was found; or check everything now.",
+        abstract: "Show the progress of checks for corruption, or check all stored data now.",
         discussion: """
-            Each node reads all it has at rest within `scrub.interval` (7 days), checks it, and repairs what is bad. With \
-            --now it does so at once, at up to 100 MB/s. Exits 0 where all is good or was repaired, 1 where something is not \
-            repaired, 69 where no node answers.
+            Each node verifies and repairs its stored data within `scrub.interval` (7 days). With --now it does so at \
+            once, at up to 100 MB/s. Exits 0 if all data is intact or repaired, 1 if corruption remains, and 69 if no \
+            node answers.
               kintsugi scrub --dir /tmp/k
               kintsugi scrub --connect 10.0.0.1:7001 --now
               kintsugi scrub --dir /tmp/k --now --node 2 --json
             """)
 
-    @Flag(help: "Begin a pass at once, and wait until it is over and what it found is repaired.") var now = false
-    @Option(help: "One node alone.") var node: Int?
+    @Flag(help: "Start a full scrub, and wait for it and its repairs.") var now = false
+    @Option(help: "Only this node.") var node: Int?
     @OptionGroup var target: Target
 
     /// How long what was found may take to be repaired, once the pass is over.
@@ -76,7 +76,7 @@ struct ScrubCommand: ParsableCommand {
                 if isLive { print("\r\u{1b}[K", terminator: "") }
                 let isRepaired = found.allSatisfy { ($0.open ?? 0) == 0 }
                 if overAt == nil, !isRepaired, !isSilent {
-                    note("all is checked; waiting for what is damaged to be repaired, \(Int(Self.patience)) s at most")
+                    note("scrub finished; waiting for repairs, \(Int(Self.patience)) s at most")
                 }
                 let end = overAt ?? monotonicNow()
                 overAt = end

@@ -22,13 +22,13 @@ struct ServeCommand: AsyncParsableCommand {
         commandName: "serve",
         abstract: "Run one node.",
         discussion: """
-            A directory is formatted from the cluster's seed at the first start, and keeps what it was served with:
+            A directory is formatted from the cluster's seed at the first start, and remembers its settings:
               kintsugi serve --dir /var/lib/kintsugi --node 1 --seed cluster.seed
               kintsugi serve --dir /var/lib/kintsugi
 
-            Prints `ready node=1 redis=H:P peer=H:P` when it serves. SIGTERM hands leadership over and ends it. Every \
-            setting may also stand in the environment (KINTSUGI_REDIS_LISTEN) or in the file that --config names \
-            (redis.listen); `kintsugi config show` prints what counts.
+            Prints `ready node=1 redis=H:P peer=H:P` when it serves. SIGTERM transfers leadership and stops it. Every \
+            setting may also be set in the environment (KINTSUGI_REDIS_LISTEN) or in the file that --config names \
+            (redis.listen); `kintsugi config show` prints the effective values.
             """)
 
     @OptionGroup var flags: SettingFlags
@@ -91,8 +91,8 @@ struct ServeCommand: AsyncParsableCommand {
     }
 
     static func configuration(from settings: Settings) throws(CommandFailure) -> ServerConfiguration {
-        guard settings[.node] != nil else { throw .usage("Say which node this is: --node N.") }
-        guard let directory = settings.text(.dir) else { throw .usage("Say where the data are: --dir DIR.") }
+        guard settings[.node] != nil else { throw .usage("Specify the node's number: --node N.") }
+        guard let directory = settings.text(.dir) else { throw .usage("Specify the data directory: --dir DIR.") }
         let node = UInt32(settings.number(.node))
         var seed: ClusterSeed?
         if let path = settings.text(.seed) {
@@ -123,12 +123,12 @@ struct ServeCommand: AsyncParsableCommand {
             .nodes.first { $0.node.rawValue == node }
         let moved = settings.text(.peerAdvertise)
         guard let redis = HostPort(settings.text(.redisListen) ?? Self.defaultRedisAddress(ofNode: Int(node))) else {
-            throw .usage("Node \(node) has no default port: say where it serves with --redis-listen HOST:PORT.")
+            throw .usage("Node \(node) has no default port: set one with --redis-listen HOST:PORT.")
         }
         let listed = kept.map { "\($0.host):\($0.port)" }
         guard let peer = HostPort(settings.text(.peerListen) ?? moved ?? listed ?? "127.0.0.1:\(7100 + Int(node))")
         else {
-            throw .usage("Node \(node) has no default port: say where it serves with --peer-listen HOST:PORT.")
+            throw .usage("Node \(node) has no default port: set one with --peer-listen HOST:PORT.")
         }
         // By Redis's: who can be reached by its clients has a password, which holds here too; and a second cluster on this
         // machine has ports of its own.
@@ -201,7 +201,7 @@ struct ServeCommand: AsyncParsableCommand {
             return try ServerTLS(
                 files, isRequired: mode != "optional", mayLack: kept == KeptSettings.anchored(certificate))
         } catch {
-            throw .configuration("TLS cannot be served: \(error).")
+            throw .configuration("TLS cannot be set up: \(error).")
         }
     }
 

@@ -107,54 +107,54 @@ enum Setting: String, CaseIterable, Sendable {
 
     var explanation: String {
         switch self {
-        case .node: "This node's number, as the seed has it."
+        case .node: "This node's number in the seed."
         case .dir: "The data directory."
-        case .seed: "The cluster's seed: an empty directory is formatted from it."
+        case .seed: "The cluster's bootstrap file, needed to format an empty directory."
         case .config: "A YAML file with any of these settings."
         case .passwordFile:
-            "A file that holds the password of Redis and PostgreSQL clients; without one all clients may come from this machine only. Kept for later starts; `none` ends it."
+            "A file that holds the password of Redis and PostgreSQL clients; without one only local clients are allowed. Kept for later starts; `none` clears it."
         case .tls:
-            "Whether clients have to speak TLS: required, optional or off. Default: required where there is a certificate. Kept for later starts."
+            "Whether clients must use TLS: required, optional or off. Default: required if there is a certificate. Kept for later starts."
         case .tlsCertificate:
-            "This node's certificate for its clients, and what leads from it to its authority (PEM). A new one is taken up without a restart. Kept for later starts."
+            "The certificate chain that clients see (PEM). Reloaded without a restart. Kept for later starts."
         case .tlsKey: "The certificate's private key (PEM, without a passphrase). Kept for later starts."
         case .tlsClientAuthority:
-            "Clients need a certificate of one of these authorities (PEM). Kept for later starts; `none` ends it."
+            "Clients need a certificate from one of these authorities (PEM). Kept for later starts; `none` clears it."
         case .redisListen:
-            "Where Redis clients are served. Default: where they last were; at first 127.0.0.1, port 7000 + node."
+            "The address for Redis clients. Default: the last one used; at first 127.0.0.1, port 7000 + node."
         case .redisAdvertise:
-            "Under which address clients reach this node, as ROLE and INFO tell others. Default: redis.listen; where that is all addresses, the seed's host."
-        case .peerListen: "Where other nodes are served (TCP and UDP). Default: the seed's address."
-        case .postgresListen: "Where PostgreSQL's clients are served. Default: as Redis's, its port + 200."
-        case .s3Listen: "Where S3's clients are served. Default: as Redis's, its port + 300."
+            "The address that ROLE and INFO advertise. Default: redis.listen, or the seed's host if that is a wildcard."
+        case .peerListen: "The address for other nodes (TCP and UDP). Default: the seed's address."
+        case .postgresListen: "The address for PostgreSQL clients. Default: redis.listen, port + 200."
+        case .s3Listen: "The address for S3 clients. Default: redis.listen, port + 300."
         case .s3Domain:
-            "The name under which hosts name buckets: with s3.example.com, photos.s3.example.com is the bucket photos; `none` ends it. Default: the first label of any host name, where there is such a bucket."
+            "The domain for virtual-hosted buckets: with s3.example.com, photos.s3.example.com is the bucket photos; `none` clears it. Default: the first label of any host name, if there is such a bucket."
         case .consoleListen:
             "Address for the console, the probes and the metrics. Default: the Redis host, and its port + 400 if that is free."
         case .filesListen:
-            "Where other nodes bring and fetch large contents of files. Default: as peer.listen, its port + 400."
+            "The address for chunk transfers between nodes. Default: peer.listen, port + 400."
         case .peerAdvertise:
-            "Where the other nodes reach this one from now on, where it has moved: they are told."
+            "This node's new peer address after a move. The other nodes are notified."
         case .peerFind:
-            "Where the nodes with lower numbers are now (1=10.1.0.1:7101,2=…): where all have moved at once."
+            "The new addresses of the nodes with lower numbers (1=10.1.0.1:7101,2=…), if all nodes moved at once."
         case .peerEncryption:
-            "Whether connections to other nodes are encrypted: on, off, or auto: those that leave this machine. One is, where either end wants it."
+            "Encrypt connections to other nodes: on, off, or auto (those that leave this machine). Either end can require it."
         case .maxMemory:
             "Bytes of state past which growing writes are refused (512mb, 4gb). Default: half of the memory, or of the control group's limit."
         case .filesMemory:
-            "Bytes that contents of files may take in memory on their way in and out. Default: an eighth of max-memory, 32 MiB to 512 MiB."
+            "Memory for buffering uploads and downloads. Default: an eighth of max-memory, 32 MiB to 512 MiB."
         case .maxClients: "How many clients may be connected at once."
-        case .requestTimeout: "How long a request is held at most."
+        case .requestTimeout: "Maximum time that a request waits."
         case .segmentBytes: "Size of a journal file."
-        case .checkpointBytes: "A checkpoint is taken after so much log ..."
+        case .checkpointBytes: "Take a checkpoint after this many bytes of log."
         case .checkpointSeconds:
-            "... or after so many seconds with writes; above 128 MiB, once they come to 3 % of the state."
-        case .heartbeat: "How often nodes tell each other that they live."
+            "Take a checkpoint after this many seconds with writes. A state above 128 MiB waits until the writes reach 3% of its size."
+        case .heartbeat: "Time between heartbeats."
         case .replaceAfter:
-            "After how long a spare takes a lost node's place by itself (10m; 2s at least); 0: never. The same on all nodes."
+            "Time until a spare replaces a lost node (such as 10m; at least 2s); 0: never. Use the same value on all nodes."
         case .scrubInterval:
-            "Within which everything at rest is read once and checked (7d, 12h); 0: only on `kintsugi scrub --now`."
-        case .sickAfter: "After how long without progress a node that still answers counts as sick."
+            "Maximum time between full scrubs (7d, 12h); 0: only on `kintsugi scrub --now`."
+        case .sickAfter: "Time without progress until a node that still answers is unhealthy (`sick`)."
         case .logLevel: "trace, debug, info, notice, warning, error or critical."
         case .logFormat: "text or json."
         }

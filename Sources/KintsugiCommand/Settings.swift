@@ -112,7 +112,7 @@ struct Settings {
                         + Self.suggestion(for: name, among: Set(Setting.allCases.map(\.rawValue))))
             }
             guard values.updateValue(value, forKey: setting) == nil else {
-                throw .configuration("\(name) stands twice in \(path).")
+                throw .configuration("\(name) appears twice in \(path).")
             }
         }
         return values

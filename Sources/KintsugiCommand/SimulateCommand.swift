@@ -6,35 +6,35 @@ import Terminal
 struct SimulateCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "simulate",
-        abstract: "Run whole clusters under drawn faults in one thread, from a seed, and check what they promise.",
+        abstract: "Simulate clusters under random faults, deterministically, and check their guarantees.",
         discussion: """
-            Real cores, on simulated disks, links and clocks. A run that breaks a promise names its seed, looks for the \
-            shortest schedule of faults that still breaks it, and prints what happened. The seed it prints gives the \
-            run again, with all its options.
-              kintsugi simulate                                       100 runs over all kinds, strategies and faults
+            Runs the real replication code on simulated disks, networks and clocks. A failing run prints its shortest \
+            fault schedule, and a seed that reproduces it with all its options.
+              kintsugi simulate                 # 100 runs: all kinds, strategies, faults
               kintsugi simulate --runs 5000 --nodes 5
-              kintsugi simulate --draw --strategy in-sync             all kinds and faults, under one strategy
-              kintsugi simulate --seed 104                            one run, again and again the same
-              kintsugi simulate --seed 104+ticks=40+keep=3,6          the shortest run, as it was printed
-              kintsugi simulate --ticks 180000                        an hour of faults in each run
-              kintsugi simulate --faults power-cut,pause,every=100    these alone, ten a second
+              kintsugi simulate --draw --strategy in-sync
+              kintsugi simulate --seed 104                          # one repeatable run
+              kintsugi simulate --seed 104+ticks=40+keep=3,6        # a shortened run
+              kintsugi simulate --ticks 180000                      # an hour per run
+              kintsugi simulate --faults power-cut,pause,every=100  # ten per second
               kintsugi simulate --faults default,no-slow-disk
-              kintsugi simulate --planted reads-locally --runs 200    a mistake made on purpose is found
-              kintsugi simulate --faults list                         also: --workload list, --planted list
+              kintsugi simulate --planted reads-locally --runs 200  # an injected bug
+              kintsugi simulate --faults list
 
-            Exit codes: 0 all held; 10 safety broke; 11 no progress after healing; 12 a run crashed; 13 a checker ran out \
-            of steps; 64 usage.
+            Exit codes: 0 passed; 10 safety violation; 11 no progress after the faults ended; 12 a run crashed; 13 a \
+            checker ran out of steps; 64 usage.
             """)
 
     @Option(
         help: ArgumentHelp(
-            "The first run's seed: a number, or the word that a failing run printed. Default: drawn.", valueName: "seed"
+            "The first run's seed: a number, or the token that a failing run printed. Default: random.",
+            valueName: "seed"
         ))
     var seed: String?
     @Option(help: ArgumentHelp("How many runs, each with the next seed. Default: 100; 1 with --seed.", valueName: "n"))
     var runs: Int?
     @Option(
-        help: ArgumentHelp("Ticks of 20 ms for which faults come, in simulated time. Default: 150.", valueName: "n"))
+        help: ArgumentHelp("How long faults are injected, in simulated ticks of 20 ms. Default: 150.", valueName: "n"))
     var ticks: String?
     @Option(help: ArgumentHelp("Nodes of the cluster: 3 or 5, and any from 1 to 7. Default: 3.", valueName: "n"))
     var nodes: String?
@@ -45,20 +45,21 @@ struct SimulateCommand: ParsableCommand {
             "Which faults: default, elections or none, then KIND, KIND=WEIGHT, no-KIND, every=MS. 'list' shows them.",
             valueName: "words"))
     var faults: String?
-    @Option(help: ArgumentHelp("What clients ask. 'list' shows the choice. Default: mixed.", valueName: "name"))
+    @Option(help: ArgumentHelp("The clients' workload. 'list' shows the choices. Default: mixed.", valueName: "name"))
     var workload: String?
     @Option(
         help: ArgumentHelp(
-            "Make this mistake, to see it found; only simulated nodes can. 'list' shows them.", valueName: "name"))
+            "Inject this bug into the simulated nodes. 'list' shows the choices.", valueName: "name"))
     var planted: String?
-    @Option(help: ArgumentHelp("Processes that run at once. Default: one a processor.", valueName: "n")) var jobs: Int?
+    @Option(help: ArgumentHelp("Processes that run at once. Default: one per processor.", valueName: "n")) var jobs:
+        Int?
     @Flag(
         help: """
             Draw each run's nodes, strategy, workload and faults from its seed, except those that are given. This is the \
             default unless --seed, --strategy, --workload, --faults or --planted is given.
             """)
     var draw = false
-    @Flag(help: "Go on after a failure, and count.") var keepGoing = false
+    @Flag(help: "Continue after a failure.") var keepGoing = false
     @Flag(help: "Do not look for a shorter schedule.") var noShrink = false
     @Flag(help: "Print one JSON object, on one line.") var json = false
     /// Runs what standard input asks for, one word a line; answers each with one line. For the campaign's own processes.

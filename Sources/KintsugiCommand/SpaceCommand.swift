@@ -10,10 +10,10 @@ import Terminal
 struct SpaceCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "space",
-        abstract: "Make, list, change, back up, recover and drop datasets.",
+        abstract: "Create, list, change, back up, recover and drop datasets.",
         discussion: """
-            A space is a dataset of its own, replicated and recovered for itself. `default` is there from the beginning: \
-            Redis's databases 0 to 15. Each further cache has a number from 16 on.
+            A space is a dataset that is replicated and recovered independently. `default` always exists, and holds \
+            Redis databases 0 to 15. Other caches get numbers from 16 up.
               kintsugi space create sessions --dir /tmp/k
               redis-cli -p 7001 -n 16 set hello world
               kintsugi space list --dir /tmp/k
@@ -27,25 +27,27 @@ struct SpaceCommand: ParsableCommand {
 
     struct Create: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Make a space; returns when it serves.",
+            abstract: "Create a space, and wait until it serves.",
             discussion: """
                   kintsugi space create sessions --dir /tmp/k
                   kintsugi space create carts --strategy in-sync --copies 2 --dir /tmp/k
-                  kintsugi space create clicks --strategy primary-backup --max-lag 1000,1mb,100ms --dir /tmp/k
+                  kintsugi space create clicks --strategy primary-backup \\
+                    --max-lag 1000,1mb,100ms --dir /tmp/k
                 """)
 
         @Argument(help: "1 to 63 of a-z 0-9 . _ -") var name: String
         @Option(help: "cache, database or files.") var kind = "cache"
         @Option(
             help: """
-                How it commits and recovers. consensus: a majority of the copies has each write before it is acknowledged. \
-                in-sync: every copy that counts has it; one that is lost or slow stops counting, down to min-copies. \
-                primary-backup: the primary has it; what a crash cuts off, max-lag at most, is kept (`kintsugi quarantine`).
+                The replication strategy. consensus: a write is acknowledged once a majority of the replicas have it. \
+                in-sync: once all in-sync replicas have it; lost or slow ones leave that set, down to min-copies. \
+                primary-backup: once the primary has it; a failover truncates at most max-lag (see `kintsugi \
+                quarantine`).
                 """)
         var strategy = "consensus"
-        @Option(help: "Nodes that keep a cache; all nodes serve it. Default: 3, or as many as there are.")
+        @Option(help: "Number of replicas of a cache; all nodes serve it. Default: 3, or all nodes if there are fewer.")
         var copies: Int?
-        @Option(help: "With fewer copies writes stop. Default: by the strategy.") var minCopies: Int?
+        @Option(help: "Writes stop below this many replicas. The default depends on the strategy.") var minCopies: Int?
         @Option(
             help: ArgumentHelp(
                 "How far a backup may lag behind, under primary-backup.", valueName: "entries,bytes,time"))
@@ -68,19 +70,45 @@ struct SpaceCommand: ParsableCommand {
             let settings = SpaceSettings(
                 strategy: self.strategy, copies: self.copies, minCopies: self.minCopies,
                 maxLag: try self.maxLag.map(SpaceCommand.maxLag))
-            try show(.create(name: self.name, kind: self.kind, settings: settings), self.target) { space in
-                let way = space.number.map { ": SELECT \($0), or redis-cli -n \($0)" } ?? ""
-                let promise = Strategy(name: space.strategy).map { "\n\($0.name): \($0.promise)" } ?? ""
-                return "\(space.name) is there\(way)\(promise)"
+            var view = try self.target.view()
+            let (json, node) = try view.askOne(.space(.create(name: self.name, kind: self.kind, settings: settings)))
+            guard !self.target.json else { return print(json) }
+            for space in try decoded(SpaceList.self, json).spaces {
+                print("created \(space.name)")
+                if let strategy = Strategy(name: space.strategy) { print("\(strategy.name): \(strategy.promise)") }
+                if let command = self.client(of: space, at: node, view.access) { print("connect: \(command)") }
             }
+        }
+
+        /// A shell command that connects to the space. Nil if the node does not report the port.
+        private func client(of space: SpaceInfo, at node: HostPort, _ access: Access) -> String? {
+            if let number = space.number {
+                let options =
+                    (access.tls == nil ? "" : " --tls --cacert CA_FILE") + (access.password == nil ? "" : " --askpass")
+                return "redis-cli -h \(node.host.shellQuoted) -p \(node.port) -n \(number)\(options)"
+            }
+            guard space.kind == "database" else {
+                let options = [
+                    ("dir", self.target.dir), ("connect", self.target.connect),
+                    ("password-file", self.target.passwordFile), ("tls-ca", self.target.trust.authority),
+                    ("tls-certificate", self.target.trust.certificate), ("tls-key", self.target.trust.key),
+                ]
+                let cluster = options.compactMap { name, value in value.map { "--\(name) \($0.shellQuoted)" } }
+                return
+                    "eval \"$(kintsugi files env \(cluster.joined(separator: " ")))\" && aws s3 ls s3://\(space.name)"
+            }
+            let status = ClusterView.ask(node, .status, as: access)?.decoded(NodeStatus.self)
+            guard let address = status?.listeners?["postgres"].flatMap({ HostPort($0) }) else { return nil }
+            let host = ["0.0.0.0", "::"].contains(address.host) ? node.host : address.host
+            return "psql -h \(host.shellQuoted) -p \(address.port) -d \(space.name)"
         }
     }
 
     struct Alter: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Change a space's strategy, its copies or its limits while it is used.",
+            abstract: "Change a space's strategy, replicas or limits online.",
             discussion: """
-                A change of strategy loses nothing: writes wait for some milliseconds. All copies have to be there.
+                A change of strategy loses nothing: writes wait for some milliseconds. All replicas must be up.
                   kintsugi space alter clicks --strategy in-sync --dir /tmp/k
                   kintsugi space alter sessions --copies 5 --dir /tmp/k
                   kintsugi space alter clicks --max-lag 100,64kb,20ms --dir /tmp/k
@@ -88,9 +116,9 @@ struct SpaceCommand: ParsableCommand {
 
         @Argument(help: "The space's name.") var name: String
         @Option(help: "consensus, in-sync or primary-backup.") var strategy: String?
-        @Option(help: "Nodes that keep a cache. Returns when the new copies count.") var copies: Int?
-        @Flag(help: "Also where the space survives the loss of fewer nodes afterwards.") var force = false
-        @Option(help: "With fewer copies writes stop.") var minCopies: Int?
+        @Option(help: "Number of replicas of a cache. Waits until the new ones are in sync.") var copies: Int?
+        @Flag(help: "Proceed even if fault tolerance drops.") var force = false
+        @Option(help: "Writes stop below this many replicas.") var minCopies: Int?
         @Option(
             help: ArgumentHelp(
                 "How far a backup may lag behind, under primary-backup.", valueName: "entries,bytes,time"))
@@ -129,8 +157,8 @@ struct SpaceCommand: ParsableCommand {
                 guard monotonicNow() < deadline else {
                     throw CommandFailure(
                         code: 75,
-                        message: "\(self.name) is to change, and has not yet: `kintsugi space list` tells when it has. "
-                            + "Who asks for what it had takes that back.")
+                        message: "\(self.name) is still changing: `kintsugi space list` shows the progress. "
+                            + "To cancel, request the previous settings.")
                 }
                 usleep(20_000)
                 answer = try ask(.list, self.target)
@@ -142,7 +170,7 @@ struct SpaceCommand: ParsableCommand {
             guard !self.target.json else { return print(encoded(SpaceList(spaces: [space]))) }
             print("\(self.name) is changed")
             if space.awaits?.isEmpty == false {
-                note("It is on \(space.place). The rest is done when who is away is back, or removed.")
+                note("It is on \(space.place). The change completes when the absent nodes return or are removed.")
             }
         }
 
@@ -165,7 +193,7 @@ struct SpaceCommand: ParsableCommand {
             throw CommandFailure(
                 code: 1,
                 message:
-                    "After this \(self.name) survives the loss of \(after) of its nodes, not of \(before) as now: say --force."
+                    "After this \(self.name) survives the loss of \(after) of its nodes, not of \(before) as now: pass --force."
             )
         }
     }
@@ -181,7 +209,7 @@ struct SpaceCommand: ParsableCommand {
 
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show all spaces: copies and where, who leads, keys, bytes, what each survives.")
+            abstract: "List the spaces, with their replicas, leaders, sizes and fault tolerance.")
         @OptionGroup var target: Target
 
         func run() throws { try show(.list, self.target, line: nil) }
@@ -189,14 +217,14 @@ struct SpaceCommand: ParsableCommand {
 
     struct Drop: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Drop a space and all that is in it, for good. Its number is not given out again.")
+            abstract: "Permanently delete a space and its data. Its number is not reused.")
         @Argument(help: "The space's name.") var name: String
-        @Flag(name: .shortAndLong, help: "Do not ask, as where nobody sits at a terminal.") var yes = false
+        @Flag(name: .shortAndLong, help: "Do not ask for confirmation.") var yes = false
         @OptionGroup var target: Target
 
         func run() throws {
             if !self.yes, isatty(0) == 1, isatty(1) == 1 {
-                print("Drop \(self.name) and all that is in it? Its name, to do so: ", terminator: "")
+                print("Drop \(self.name) and all its data? Type its name to confirm: ", terminator: "")
                 fflush(nil)
                 guard readLine() == self.name else { throw CommandFailure(code: 1, message: "Nothing is dropped.") }
             }

@@ -9,10 +9,10 @@ import Terminal
 extension SpaceCommand {
     struct Export: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Write a whole cache to a file, as it is at one instant, while people write.",
+            abstract: "Back up a cache to a file, consistently and without blocking writers.",
             discussion: """
-                The file is one of Redis's (dump.rdb, version 10): `kintsugi space import` brings it back, and Redis 7, \
-                Valkey and their tools read it. It is there once it is complete and checked. All that was acknowledged before \
+                The file is in Redis's RDB format, version 10: `kintsugi space import` restores it, and Redis 7, \
+                Valkey and their tools read it. It appears once it is complete and checked. Every write acknowledged before the export \
                 is in it.
                   kintsugi space export sessions sessions.backup --dir /tmp/k
                   kintsugi space export default $(date +%F).rdb --connect 10.0.0.1:7001
@@ -21,12 +21,12 @@ extension SpaceCommand {
                 """)
 
         @Argument(help: "The space.") var name: String
-        @Argument(help: "The file; there must be none yet.") var file: String
+        @Argument(help: "The output file, which must not exist.") var file: String
         @OptionGroup var target: Target
 
         func run() throws {
             guard access(self.file, F_OK) != 0 else {
-                throw CommandFailure(code: 1, message: "\(self.file) is there already.")
+                throw CommandFailure(code: 1, message: "\(self.file) already exists.")
             }
             let space = try SpaceCommand.cache(named: self.name, self.target)
             let part = self.file + ".part"

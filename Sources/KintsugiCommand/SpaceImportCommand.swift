@@ -10,19 +10,19 @@ import Terminal
 extension SpaceCommand {
     struct Import: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Read a whole cache from a file, into a space that is new or empty.",
+            abstract: "Restore a cache from a file, into a new or empty space.",
             discussion: """
                 Takes what `kintsugi space export` writes, and what Redis (2.6 to 7.2) and Valkey (7 and 8) save: dump.rdb. The file \
-                is looked at as a whole before anything is written. Times to live go on by the clock: what has expired since is \
-                not brought back.
+                is validated before anything is written. Keys that have expired since are \
+                not restored.
                   kintsugi space import sessions sessions.backup --dir /tmp/k
                   kintsugi space import sessions sessions.backup --replace --dir /tmp/k
-                Nobody else should write meanwhile. Where it ends early the space holds a part: --replace begins anew.
+                Stop other writers first. An interrupted import leaves partial data: repeat it with --replace.
                 """)
 
         @Argument(help: "The space.") var name: String
         @Argument(help: "The file.") var file: String
-        @Flag(help: "Remove all that is in the space first.") var replace = false
+        @Flag(help: "Delete the space's keys first.") var replace = false
         @OptionGroup var target: Target
 
         /// Of a command that a node takes, with its head.

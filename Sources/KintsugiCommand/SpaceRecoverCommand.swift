@@ -10,28 +10,27 @@ import Terminal
 extension SpaceCommand {
     struct Recover: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Have a space go on with an older copy, where all that counted are gone for good.",
+            abstract: "Continue a space from an older replica, after its up-to-date replicas are permanently lost.",
             discussion: """
-                Under in-sync and primary-backup the cluster knows whose copies are complete. Where none of them comes back \
-                nobody leads, and what else there is lacks writes that were acknowledged. They are lost then. The same holds under \
-                consensus, where most of a space's copies are gone and most of the cluster's nodes are not.
+                A space has no leader if all its in-sync replicas are lost, or under consensus a majority of its replicas. \
+                If the cluster still has a majority, this command promotes another replica. Acknowledged writes that it lacks are lost.
                   kintsugi space recover carts --from 2 --accept-loss --dir /tmp/k
-                A majority of copies that is only cut off goes on serving its own clients under consensus, and those writes \
-                would be lost too. So where their machines do not say that they have ended, stop them, and say --stopped.
-                Disks that are away are put aside when they come back, with all that is on them. Where another space \
-                needs them they stay in use, and only their copy of this one is deleted.
+                Under consensus, a majority that is only partitioned keeps serving, and those writes would be lost too. If \
+                the nodes are unreachable, stop them and pass --stopped.
+                When an absent node returns, its data is moved to lost-.... If another space needs its disk, only its \
+                replica of this space is deleted.
                 """)
 
         @Argument(help: "The space's name.") var name: String
-        @Option(help: "The node whose copy counts from now on.") var from: Int
-        @Flag(help: "Writes that only the lost copies had are gone.") var acceptLoss = false
-        @Flag(help: "The nodes that do not answer run no more: somebody has seen to it.") var stopped = false
+        @Option(help: "The node whose replica is promoted.") var from: Int
+        @Flag(help: "Accept the loss of writes that only the lost replicas had.") var acceptLoss = false
+        @Flag(help: "Confirm that the unreachable nodes are stopped.") var stopped = false
         @OptionGroup var target: Target
 
         func run() throws {
             guard self.acceptLoss else {
                 throw CommandFailure.usage(
-                    "Writes that only the lost copies had would be gone for good: say --accept-loss.")
+                    "Writes that only the lost copies had would be lost permanently: pass --accept-loss.")
             }
             var view = try self.target.view()
             _ = view.statuses()
@@ -47,13 +46,13 @@ extension SpaceCommand {
                 guard monotonicNow() < deadline else {
                     throw CommandFailure(
                         code: 75,
-                        message: "\(self.name) is to go on, and nobody leads it yet: see `kintsugi space list`.")
+                        message: "\(self.name) is recovering, and has no leader yet: see `kintsugi space list`.")
                 }
                 usleep(20_000)
             }
             guard !self.target.json else { return print(encoded(outcome)) }
-            print("\(self.name) goes on with what node \(self.from) has")
-            for node in outcome.aside { print("node \(node)'s disk is put aside when it comes back") }
+            print("\(self.name) continues from the replica on node \(self.from)")
+            for node in outcome.aside { print("node \(node)'s disk is set aside when it returns") }
             for node in outcome.deleted ?? [] {
                 print("node \(node) deletes its copy of \(self.name) when it comes back; other spaces need its disk")
             }
@@ -101,8 +100,8 @@ extension SpaceCommand {
             throw CommandFailure(
                 code: 1,
                 message: """
-                    Most copies of \(self.name) may only be cut off, and serve it still: what they acknowledge would be lost. \
-                    See to it that these nodes do not run, then say --stopped: \(silent.map { "\($0)" }.joined(separator: ", ")).
+                    Most copies of \(self.name) may only be partitioned, and serve it still: what they acknowledge would be lost. \
+                    Stop these nodes, then pass --stopped: \(silent.map { "\($0)" }.joined(separator: ", ")).
                     """)
         }
 

@@ -8,13 +8,13 @@ import Terminal
 struct StatusCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Show every node and who leads.",
+        abstract: "Show the cluster's health, nodes and leaders.",
         discussion: """
             kintsugi status --dir /tmp/k
               kintsugi status --connect 10.0.0.1:7001 --watch
             """)
 
-    @Flag(help: "Show it anew every second, until interrupted.") var watch = false
+    @Flag(help: "Refresh every second, until interrupted.") var watch = false
     @Flag(help: "Exit with 1 if a space cannot be served: by any node, or by the node that --connect names.")
     var check = false
     @OptionGroup var target: Target
@@ -87,7 +87,8 @@ struct StatusCommand: ParsableCommand {
     static func table(_ statuses: [NodeStatus]) -> String {
         let width = (statuses.flatMap(\.groups).map(\.group.count).max() ?? 0) + 2
         var lines = [
-            "node  state       " + "group".padded(to: width) + "role       term        commit       applied"
+            Self.headline(statuses),
+            "node  state       " + "group".padded(to: width) + "role       term        commit       applied",
         ]
         for status in statuses {
             let head = "\(status.id)".padded(to: 6) + status.state.padded(to: 12)
@@ -100,19 +101,38 @@ struct StatusCommand: ParsableCommand {
                         + "\(group.applied)".leftPadded(to: 14))
             }
         }
+        return (lines + Self.warnings(statuses)).joined(separator: "\n")
+    }
+
+    static func headline(_ statuses: [NodeStatus]) -> String {
+        let unwell = statuses.filter { $0.state != "up" }.map { "node \($0.id) is \($0.state)" }.joined(separator: ", ")
+        guard statuses.contains(where: { !$0.groups.isEmpty }) else { return "Unavailable: \(unwell)." }
+        let unserved = Set(Self.unserved(by: statuses) + Self.withoutLeader(statuses)).sorted()
+        guard unserved.isEmpty else { return "Unavailable: no node can serve \(unserved.joined(separator: ", "))." }
+        guard unwell.isEmpty else { return "Degraded: \(unwell)." }
+        for status in statuses {
+            guard let spaces = status.unserved, !spaces.isEmpty else { continue }
+            return "Degraded: node \(status.id) cannot serve \(spaces.joined(separator: ", "))."
+        }
+        guard Self.warnings(statuses).isEmpty else { return "Degraded: see the warnings below." }
+        return "Healthy: every node is up, and every space is served."
+    }
+
+    private static func warnings(_ statuses: [NodeStatus]) -> [String] {
+        var lines: [String] = []
         for status in statuses {
             guard let certificate = status.certificate, certificate.is_due else { continue }
-            lines.append("The certificate of node \(status.id) is good until \(certificate.expires): renew it.")
+            lines.append("The certificate of node \(status.id) expires at \(certificate.expires): renew it.")
         }
         for status in statuses {
             guard let ahead = status.clock_ahead_ms else { continue }
             lines.append(
-                "The clock of node \(status.id) is \(abs(ahead) / 1000) s \(ahead > 0 ? "ahead of" : "behind") the others': set it by a time server."
+                "The clock of node \(status.id) is \(abs(ahead) / 1000) s \(ahead > 0 ? "ahead of" : "behind") the others': synchronize it with NTP."
             )
         }
         for status in statuses where status.full == true {
             lines.append(
-                "Node \(status.id) has reached max-memory: in the spaces that it keeps nothing may grow. Delete something, or give it more."
+                "Node \(status.id) has reached max-memory: its spaces cannot grow. Delete data, or raise the limit."
             )
         }
         lines += statuses.flatMap(Self.missingChunks)
@@ -122,8 +142,7 @@ struct StatusCommand: ParsableCommand {
                 "Refused, as it has another password or certificate: node \(refusing.joined(separator: ", ")).")
         }
         let rollbacks = Self.rollbacks(statuses)
-        return (lines + (refusing.isEmpty && rollbacks.isEmpty ? Self.outages(statuses) : rollbacks)).joined(
-            separator: "\n")
+        return lines + (refusing.isEmpty && rollbacks.isEmpty ? Self.outages(statuses) : rollbacks)
     }
 
     private static func missingChunks(_ status: NodeStatus) -> [String] {
@@ -152,9 +171,9 @@ struct StatusCommand: ParsableCommand {
         guard !waiting.isEmpty else { return [] }
         let command = waiting.contains("system") ? "recover" : "space recover"
         return waiting.map {
-            "Nobody within reach leads \($0): it serves when a copy is back that has all that counts."
+            "\($0) has no reachable leader: it serves again when enough up-to-date replicas return."
         }
-            + ["Where those disks are gone for good, see `kintsugi \(command) --help`."]
+            + ["If those disks are permanently lost, see `kintsugi \(command) --help`."]
     }
 
     /// By name.
@@ -169,11 +188,11 @@ struct StatusCommand: ParsableCommand {
 struct TransferCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "transfer",
-        abstract: "Hand a group's leadership to another node.",
+        abstract: "Transfer a space's leadership to another node.",
         discussion: "  kintsugi transfer --group default --to 2 --dir /tmp/k")
 
-    @Option(help: "The group: default or system.") var group = "default"
-    @Option(help: "The node that is to lead; else the one that is furthest.") var to: Int?
+    @Option(help: "A space's name, or system.") var group = "default"
+    @Option(help: "The new leader. Default: the most up-to-date node.") var to: Int?
     @OptionGroup var target: Target
 
     func run() throws {
@@ -182,7 +201,7 @@ struct TransferCommand: ParsableCommand {
         guard let up = statuses.first(where: { $0.state == "up" }) else { throw view.silence }
         guard let before = ClusterView.leader(of: self.group, in: statuses) else {
             throw CommandFailure(
-                code: 1, message: "Nobody leads the group '\(self.group)' now, or there is no such group.")
+                code: 1, message: "The group '\(self.group)' has no leader, or does not exist.")
         }
         let address = view.addresses.first { $0.id == before || $0.id == up.id }!.address
         switch ClusterView.ask(address, .transfer(group: self.group, to: self.to), as: view.access) {
@@ -200,7 +219,7 @@ struct TransferCommand: ParsableCommand {
         throw CommandFailure(
             code: 75,
             message:
-                "The group '\(self.group)' was not handed over in time: node \(before) led it, see `kintsugi status`.")
+                "The group '\(self.group)' was not transferred in time: node \(before) led it, see `kintsugi status`.")
     }
 
     private struct Output: Encodable {

@@ -50,14 +50,14 @@ extension ClusterView {
         case (nil, let connect?):
             let addresses = connect.fields(",").compactMap { HostPort($0.trimmed) }
             guard !addresses.isEmpty, addresses.count == connect.fields(",").count else {
-                throw CommandFailure.usage("--connect takes HOST:PORT, or several with commas between.")
+                throw CommandFailure.usage("--connect takes HOST:PORT, or several separated by commas.")
             }
             // Whoever answers tells of the others.
             let answering = addresses.count == 1 ? nil : addresses.first { Self.answers($0, as: Access()) }
             self.init(addresses: [(0, answering ?? addresses[0])], access: Access())
         default:
             throw CommandFailure.usage(
-                "Say which cluster: --dir DIR of a local one, or --connect HOST:PORT of any node.")
+                "Specify a cluster: --dir DIR of a local one, or --connect HOST:PORT of any node.")
         }
     }
 
@@ -105,7 +105,8 @@ extension ClusterView {
                     throw CommandFailure(
                         code: 75,
                         message:
-                            "Node \(address.host):\(address.port) did not answer in time. It may be done all the same.")
+                            "Node \(address.host):\(address.port) did not answer in time. The change may still take effect."
+                    )
                 }
             }
         }
@@ -114,10 +115,10 @@ extension ClusterView {
 
     /// Why nothing was learnt.
     var silence: CommandFailure {
-        if let distrust { return CommandFailure(code: 69, message: "The nodes are not reached: \(distrust).") }
+        if let distrust { return CommandFailure(code: 69, message: "Cannot connect to the nodes: \(distrust).") }
         return self.wantsPassword
             ? CommandFailure(
-                code: 69, message: "The nodes want a password, or another one: give it with --password-file FILE.")
+                code: 69, message: "The password is missing or wrong: give it with --password-file FILE.")
             : nobodyAnswers
     }
 }
@@ -127,7 +128,7 @@ let nobodyAnswers = CommandFailure(
 
 func decoded<Value: Decodable>(_ type: Value.Type, _ text: String) throws -> Value {
     guard let value = AdminJSON.decode(type, from: text) else {
-        throw CommandFailure(code: 1, message: "The node's reply does not read.")
+        throw CommandFailure(code: 1, message: "Cannot parse the node's reply.")
     }
     return value
 }

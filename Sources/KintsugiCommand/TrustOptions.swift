@@ -8,11 +8,11 @@ import Terminal
 struct TrustOptions: ParsableArguments {
     @Option(
         name: .customLong("tls-ca"),
-        help: ArgumentHelp("Speak TLS, with nodes that have a certificate of this authority (PEM).", valueName: "file"))
+        help: ArgumentHelp("Use TLS, and trust this certificate authority (PEM).", valueName: "file"))
     var authority: String?
     @Option(
         name: .customLong("tls-certificate"),
-        help: ArgumentHelp("Where nodes want one of their clients: this one's (PEM).", valueName: "file"))
+        help: ArgumentHelp("A client certificate, if the nodes require one (PEM).", valueName: "file"))
     var certificate: String?
     @Option(name: .customLong("tls-key"), help: ArgumentHelp("Its key (PEM).", valueName: "file")) var key: String?
 
@@ -20,7 +20,7 @@ struct TrustOptions: ParsableArguments {
     func chosen() throws(CommandFailure) -> ClientTLS? {
         guard let authority = self.authority else {
             guard self.certificate == nil, self.key == nil else {
-                throw .usage("Say whose certificates nodes have, too: --tls-ca FILE.")
+                throw .usage("Specify the certificate authority of the nodes: --tls-ca FILE.")
             }
             return nil
         }
@@ -33,6 +33,6 @@ struct TrustOptions: ParsableArguments {
         do {
             let context = try TLSContext.client(trusting: [authority], identity: identity)
             return ClientTLS(context: context, checksHost: true, authority: LocalCluster.absolute(authority))
-        } catch { throw .configuration("TLS cannot be spoken: \(error).") }
+        } catch { throw .configuration("TLS cannot be set up: \(error).") }
     }
 }

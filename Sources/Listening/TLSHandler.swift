@@ -89,13 +89,13 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         guard self.timeout == nil else { return }
         let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
         self.timeout = context.eventLoop.scheduleTask(in: Self.patience) {
-            bound.value.fail("it did not prove itself in time")
+            bound.value.fail("the TLS handshake timed out")
             bound.value.context?.close(promise: nil)
         }
     }
 
     package func channelInactive(context: ChannelHandlerContext) {
-        if case .proving = self.state { self.fail("it ended the connection before it was let in") }
+        if case .proving = self.state { self.fail("it closed the connection during the TLS handshake") }
         self.state = .closed
         self.timeout?.cancel()
         self.received = ByteBuffer()

@@ -40,7 +40,7 @@ package struct MountPoint: Sendable {
         guard status.st_mode & S_IFMT == S_IFDIR || stat(self.path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
         else { throw Self.failure(path, ENOTDIR) }
         if self.mounted == Self.type {
-            throw MountFailure(description: "\(path) has a space mounted already: `\(self.farewell)` lets go of it.")
+            throw MountFailure(description: "\(path) has a space mounted already: `\(self.farewell)` unmounts it.")
         }
         guard Self.isEmpty(self.path) else {
             throw MountFailure(description: "\(path) is not empty, and that would be hidden: take an empty directory.")

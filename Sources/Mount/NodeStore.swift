@@ -233,7 +233,7 @@ package final class NodeStore: MountStore {
             if !contents.isEmpty { try socket.send(contents) }
             socket.limit(Int(timeout * 1000))
             guard let response = try HTTPResponse.read(from: socket, maxBytes: Self.maxAnswer) else {
-                return .unknown("\(name): the answer does not read")
+                return .unknown("\(name): cannot parse the response")
             }
             let (code, body) = (response.status, response.body)
             let idle = IdleSocket(socket: socket, since: Self.now)
@@ -274,7 +274,7 @@ package final class NodeStore: MountStore {
     private static func outcome(_ code: Int, _ body: [UInt8], _ node: String) -> Outcome {
         if code == 200 {
             guard let reply = try? FilesReply(body) else {
-                return .unknown("\(node): the answer does not read")
+                return .unknown("\(node): cannot parse the response")
             }
             return .reply(reply)
         }

@@ -26,7 +26,7 @@ final class CertificateWatch {
             if try self.tls.refresh() {
                 self.warnedAt = nil
                 self.logger.notice(
-                    "a new certificate is in service",
+                    "certificate reloaded",
                     metadata: [
                         "file": "\(self.tls.files.certificate)", "until": "\(self.tls.expiry?.text ?? "unknown")",
                     ])
@@ -34,13 +34,13 @@ final class CertificateWatch {
         } catch {
             self.logger.error(
                 self.tls.lack == nil
-                    ? "a new certificate cannot be served: the one before it stays"
-                    : "a new certificate cannot be served either", metadata: ["reason": "\(error)"])
+                    ? "cannot load the new certificate; keeping the previous one"
+                    : "cannot load the new certificate either", metadata: ["reason": "\(error)"])
         }
         if let lack = self.tls.lack, now - (self.warnedAt ?? 0) >= Self.wordSeconds {
             self.warnedAt = now
             self.logger.error(
-                "no certificate can be served: clients that speak TLS are refused until there is one",
+                "no usable certificate; refusing TLS clients",
                 metadata: ["reason": "\(lack)"])
         }
         if let expiry = self.tls.expiry, expiry.isDue(at: now), now - (self.warnedAt ?? 0) >= Self.warningSeconds {
@@ -48,7 +48,8 @@ final class CertificateWatch {
             self.logger.log(
                 level: expiry.seconds <= now ? .error : .warning,
                 expiry.seconds <= now
-                    ? "the certificate has expired: clients that check it stay away" : "the certificate expires soon",
+                    ? "the certificate has expired: clients that verify it cannot connect"
+                    : "the certificate expires soon",
                 metadata: ["file": "\(self.tls.files.certificate)", "until": "\(expiry.text)"])
         }
         guard now - (self.toldAt ?? 0) >= Self.wordSeconds else { return }
@@ -56,6 +57,6 @@ final class CertificateWatch {
         guard failures.count > 0 else { return }
         self.toldAt = now
         self.logger.warning(
-            "clients did not get in by TLS", metadata: ["clients": "\(failures.count)", "last": "\(failures.last)"])
+            "TLS handshakes failed", metadata: ["clients": "\(failures.count)", "last": "\(failures.last)"])
     }
 }

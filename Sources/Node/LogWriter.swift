@@ -42,7 +42,7 @@ final class LogWriter: Sendable {
         self.lines.withLock { lines in
             guard lines.waiting.count + line.utf8.count <= Self.maxBytes else { return lines.leftOut += 1 }
             if lines.leftOut > 0 {
-                lines.waiting += "\(lines.leftOut) lines are left out here: nobody read them in time\n".utf8
+                lines.waiting += "\(lines.leftOut) lines dropped: the log's reader was too slow\n".utf8
                 lines.leftOut = 0
             }
             lines.waiting += line.utf8

@@ -27,8 +27,8 @@ enum PeerRunsFile {
         for (copy, reason) in failures {
             logger.error(
                 found == nil
-                    ? "what this node knew of the others' runs cannot be read: it asks them anew before it votes"
-                    : "a copy of what this node knows of the others' runs cannot be read: the other one counts",
+                    ? "cannot read the record of the peers' runs; asking the peers before voting"
+                    : "cannot read one copy of the record of the peers' runs; using the other",
                 metadata: ["file": "\(there[copy])", "reason": "\(reason)"])
         }
         return found ?? PeerRuns()

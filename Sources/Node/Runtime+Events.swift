@@ -33,24 +33,24 @@ extension Runtime {
                     ServerError(
                         code: 75,
                         message:
-                            "Another process runs as node \(self.configuration.node) since this one was frozen or cut off: this one ends, and leaves \(self.directory.path) as it is. Start it again only where the other one is to go."
+                            "Another process runs as node \(self.configuration.node) since this one was paused or partitioned: this one exits, and leaves \(self.directory.path) as it is. Start it again only to replace the other one."
                     )))
         case .stateTooLarge(let group, let bytes):
             self.end(
                 ServerError(
                     code: 1,
                     message: """
-                        The state of \(group) takes more than \(bytes >> 20) MiB, and this process would be killed for want \
-                        of memory: it ends before that. Nothing is lost. Give the machine, its container or its service \
-                        more memory; or, where there is swap, start with a larger --max-memory.
+                        The state of \(self.name(of: group)) takes more than \(bytes >> 20) MiB, and this process would be killed for lack \
+                        of memory: it exits before that. Nothing is lost. Give the machine, its container or its service \
+                        more memory; or, if there is swap, start with a larger --max-memory.
                         """))
         case .programTooOld(let version):
             self.end(
                 ServerError(
                     code: 73,
                     message: """
-                        The cluster has gone on to version \(version) of its log, and this program knows version \
-                        \(WireCodec.highestVersion): start the node with the program that the others have. Nothing is lost.
+                        The cluster has been upgraded to version \(version) of its log, and this binary supports version \
+                        \(WireCodec.highestVersion): upgrade this node. Nothing is lost.
                         """))
         default: break
         }

@@ -17,7 +17,7 @@ extension Runtime {
         let (directory, nodes, logger) = (self.directory, self.nodes, self.logger)
         self.snapshots.perform {
             do { try directory.keep(nodes) } catch {
-                logger.error("the cluster's nodes cannot be written down", metadata: ["reason": "\(error)"])
+                logger.error("cannot save the list of nodes", metadata: ["reason": "\(error)"])
             }
         }
     }
@@ -51,11 +51,11 @@ extension Runtime {
             case .reply(let bytes):
                 answer(CatalogCommand.refusal(in: bytes).map { SpaceRefusal(.refused, $0.description) })
             case .refused(let refusal):
-                answer(SpaceRefusal(.notInTime, "the node does not take it now (\(refusal)): try again"))
+                answer(SpaceRefusal(.notInTime, "the node refused the request (\(refusal)): try again"))
             case .notDone:
                 answer(SpaceRefusal(.notInTime, "nothing was changed: no majority of the nodes could be reached"))
             case .unknown:
-                answer(SpaceRefusal(.notInTime, "its outcome did not arrive in time: `kintsugi node list` tells"))
+                answer(SpaceRefusal(.notInTime, "timed out with an unknown outcome: check `kintsugi node list`"))
             }
         }
     }
@@ -77,7 +77,7 @@ extension Runtime {
     /// This node was removed, and no vote of it counts.
     func leave() {
         guard self.hasServed else { return self.end(self.removal) }
-        self.logger.notice("this node was removed from the cluster: it answers its clients, and ends")
+        self.logger.notice("this node was removed from the cluster: it answers pending requests and exits")
         self.stop()
     }
 
@@ -86,7 +86,7 @@ extension Runtime {
         return ServerError(
             code: 1,
             message:
-                "Node \(node) was removed from its cluster: nothing in \(self.directory.path) counts any more. To have the node back, ask another one (kintsugi node add \(node)=HOST:PORT), and start it with that file on an empty directory."
+                "Node \(node) was removed from its cluster: the data in \(self.directory.path) is obsolete. To have the node back, ask another one (kintsugi node add \(node)=HOST:PORT), and start it with that file on an empty directory."
         )
     }
 }

@@ -14,8 +14,8 @@ extension Runtime {
         } else {
             self.logger.warning(
                 outage.isCutOff
-                    ? "this node has lost its majority: it turns clients away"
-                    : "this node cannot reach a leader that other nodes reach: it turns those clients away",
+                    ? "this node has lost its majority: refusing clients"
+                    : "this node cannot reach a leader that other nodes reach: refusing that space's clients",
                 metadata: ["spaces": "\(outage.spaces.count { $0 != .system })"])
         }
         self.outage = outage
@@ -33,6 +33,6 @@ extension Runtime {
         let start = "start node \(status.absent.map { "\($0)" }.joined(separator: ", "))"
         return status.mayContinue
             ? "\(start), or continue without what only it has: `kintsugi resume --accept-loss`"
-            : "\(start); if too many are gone for good, `kintsugi recover` makes a new cluster from what is left"
+            : "\(start); if too many are permanently lost, `kintsugi recover` makes a new cluster from what is left"
     }
 }

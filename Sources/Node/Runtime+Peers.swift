@@ -66,7 +66,7 @@ extension Runtime: PeerTransportDelegate {
     func peerRunsWritten(_ version: UInt64, _ error: FileError?) {
         self.begin()
         if let error {
-            self.logger.error("the peers' runs cannot be noted", metadata: ["reason": "\(error)"])
+            self.logger.error("cannot save the peers' runs", metadata: ["reason": "\(error)"])
             self.core.peerRunsFailed(version)
         } else {
             self.core.peerRunsDurable(version)
@@ -78,7 +78,7 @@ extension Runtime: PeerTransportDelegate {
     func openIncidentsWritten(_ number: UInt64, _ error: FileError?) {
         self.begin()
         if let error {
-            self.logger.warning("open incidents cannot be written down", metadata: ["reason": "\(error)"])
+            self.logger.warning("cannot save open incidents", metadata: ["reason": "\(error)"])
             self.core.openIncidentsFailed(number)
         } else {
             self.core.openIncidentsDurable(number)

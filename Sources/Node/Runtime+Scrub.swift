@@ -40,7 +40,7 @@ extension Runtime {
 
     func rewritten(_ file: NodeFile, bytes: Int?) {
         self.begin()
-        if bytes == nil { self.logger.error("a file cannot be written anew", metadata: ["file": "\(file.rawValue)"]) }
+        if bytes == nil { self.logger.error("cannot rewrite a file", metadata: ["file": "\(file.rawValue)"]) }
         self.core.fileRewritten(file, bytes: bytes)
         self.scheduleTurn()
     }

@@ -62,7 +62,7 @@ extension Runtime {
         case .durable(let group, let index, let digest, let pages):
             self.core.snapshotDurable(group, index: index, digest: digest, pages: pages)
         case .failed(let group, let index, let text):
-            self.logger.error("a snapshot could not be written", metadata: ["group": "\(group)", "reason": "\(text)"])
+            self.logger.error("a snapshot could not be written", metadata: self.about(group, ["reason": "\(text)"]))
             self.core.snapshotFailed(group, index: index)
         case .read(let group, let index, let offset, let size, let bytes, let member):
             self.sending[group] = (size, self.sending[group]?.applied ?? 0)
@@ -70,7 +70,7 @@ extension Runtime {
         case .staged(let group, let index, let next, let isWhole, let isDamaged):
             self.core.snapshotStaged(group, index: index, nextOffset: next, isWhole: isWhole, isDamaged: isDamaged)
         case .notStaged(let group, let index, let text):
-            self.logger.error("a snapshot could not be taken in", metadata: ["group": "\(group)", "reason": "\(text)"])
+            self.logger.error("cannot receive a snapshot", metadata: self.about(group, ["reason": "\(text)"]))
             self.core.snapshotNotStaged(group, index: index)
         case .loaded(let group, _, let number, let block, let isLast, let digest, let pages, let failure):
             if !isLast { self.snapshots.loadMore(group, number: number) }
@@ -89,7 +89,7 @@ extension Runtime {
         case .tailKept(let group, let index, let failure):
             if let failure {
                 self.logger.error(
-                    "writes that were cut off cannot be kept", metadata: ["group": "\(group)", "reason": "\(failure)"])
+                    "cannot quarantine truncated writes", metadata: self.about(group, ["reason": "\(failure)"]))
             }
             self.core.tailKept(group, after: index, isDurable: failure == nil)
         case .tailCopied(let name, let failure):
@@ -106,7 +106,7 @@ extension Runtime {
         case .repaired(let group, let index, let bytes):
             self.core.snapshotRepaired(group, index: index, bytes: bytes)
         case .repairFailed(let group, let index, let text):
-            self.logger.error("a snapshot could not be rebuilt", metadata: ["group": "\(group)", "reason": "\(text)"])
+            self.logger.error("a snapshot could not be rebuilt", metadata: self.about(group, ["reason": "\(text)"]))
             self.core.snapshotRepairFailed(group, index: index)
         case .lent(let group, let index, let offset, let bytes, let member):
             self.core.snapshotLent(group, index: index, offset: offset, bytes: bytes, for: member)

@@ -104,7 +104,7 @@ extension Runtime: SpaceDirectory {
                 case .refused, .notDone, .unknown:
                     answer(
                         .failure(
-                            SpaceRefusal(.notInTime, "the space '\(space.name)' is made, and nobody serves it yet")))
+                            SpaceRefusal(.notInTime, "the space '\(space.name)' was created, but has no leader yet")))
                 }
             }
         }
@@ -125,7 +125,7 @@ extension Runtime: SpaceDirectory {
                     answer(.failure(SpaceRefusal(.refused, error.description)))
                 }
             case .refused(let refusal):
-                answer(.failure(SpaceRefusal(.notInTime, "the node does not take it now (\(refusal)): try again")))
+                answer(.failure(SpaceRefusal(.notInTime, "the node refused the request (\(refusal)): try again")))
             case .notDone:
                 answer(
                     .failure(SpaceRefusal(.notInTime, "nothing was changed: no majority of the nodes could be reached"))
@@ -133,7 +133,7 @@ extension Runtime: SpaceDirectory {
             case .unknown:
                 answer(
                     .failure(
-                        SpaceRefusal(.notInTime, "its outcome did not arrive in time: `kintsugi space list` tells")))
+                        SpaceRefusal(.notInTime, "timed out with an unknown outcome: check `kintsugi space list`")))
             }
         }
     }

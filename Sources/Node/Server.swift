@@ -101,7 +101,7 @@ package final class Server: Sendable {
         } catch let error as DirectoryRefused {
             outcome = .failure(ServerError(code: 73, message: error.description))
         } catch {
-            outcome = .failure(ServerError(code: 1, message: "The node cannot go on: \(error)."))
+            outcome = .failure(ServerError(code: 1, message: "The node cannot continue: \(error)."))
         }
         try? await servers.shutdownGracefully()
         try? await group.shutdownGracefully()
@@ -118,7 +118,7 @@ package final class Server: Sendable {
         while true {
             if let aside = directory.setAside {
                 logger.error(
-                    "what was on this disk counts as lost and was put aside; nothing was deleted",
+                    "this disk is treated as lost, and its files were set aside; nothing was deleted",
                     metadata: [
                         "aside": "\(directory.path)/\(aside)", "incarnation": "\(directory.identity.incarnation)",
                     ])
@@ -224,7 +224,7 @@ package final class Server: Sendable {
                 oldestSync: { journal.oldestUnfinishedSync.load(ordering: .relaxed) },
                 onStall: {
                     logger.warning(
-                        "this node has been busy with one thing for \(Heartbeats.stall / .seconds(1)) s, and serves nobody meanwhile: if it runs a state machine of your own, a call of that may never end"
+                        "the event loop has been blocked for \(Heartbeats.stall / .seconds(1)) s, and serves no clients: if it runs a state machine of your own, check that for an endless call"
                     )
                 })
         } catch {
@@ -332,7 +332,7 @@ package final class Server: Sendable {
     }
 
     private static func tell(_ damage: [JournalDamage], _ logger: Logger) {
-        for damage in damage { logger.error("damage in the journal", metadata: ["where": "\(damage)"]) }
+        for damage in damage { logger.error("corruption in the journal", metadata: ["where": "\(damage)"]) }
     }
 
     /// The journal is damaged so that what was promised on this disk is not known: the node begins anew where others have
@@ -349,7 +349,7 @@ package final class Server: Sendable {
         ServerError(
             code: 73,
             message:
-                "The journal in \(directory.journalPath) is damaged where no snapshot covers it (\(reason); see the lines above, or `kintsugi journal verify \(directory.path)`), and no other node has what was here: nothing was cut. Restore this directory from a copy."
+                "The journal in \(directory.journalPath) is corrupt where no snapshot covers it (\(reason); see the lines above, or `kintsugi journal verify \(directory.path)`), and no other node has what was here: nothing was truncated. Restore this directory from a copy."
         )
     }
 
@@ -363,7 +363,7 @@ package final class Server: Sendable {
     static func unusable(_ what: String, _ host: String, _ port: Int, _ reason: String) -> String {
         let problem = "The \(what) port \(host):\(port) cannot be used: \(reason)."
         guard reason.contains("assign requested address") else {
-            return "\(problem) Choose another with --\(what)-listen, or end what uses it."
+            return "\(problem) Choose another with --\(what)-listen, or stop the process that uses it."
         }
         return problem + " This machine has no such address: say which one it has with --\(what)-listen"
             + (what == "peer" ? ", and where the other nodes reach it now with --peer-advertise." : ".")

@@ -63,11 +63,11 @@ struct PostgresError: Error {
             self.init(
                 "57P03",
                 "nothing was written: no majority of the nodes could be reached in time, or this node's copy is behind",
-                hint: "`kintsugi status` tells which nodes are there, and which are sick or catching up.")
+                hint: "`kintsugi status` shows which nodes are up, unhealthy or catching up.")
         case .diskFull:
             self.init(
                 "53100", "nothing was written: the disks of a majority of the nodes are full, or refuse; reads go on",
-                hint: "`kintsugi status` tells which nodes are sick.")
+                hint: "`kintsugi status` shows which nodes are unhealthy.")
         case .memoryFull:
             self.init(
                 "53200", "nothing was written: the node is past `max-memory`; reads go on, and DELETE makes room",

@@ -168,7 +168,7 @@ final class PostgresSession {
         if error as? DatabaseError == .dropped || error is LocksLost { throw PostgresError(error) }
         if let lost = error as? TemporaryTablesLost {
             var error = PostgresError(lost.reason)
-            error.hint = "The session ends, as its temporary tables cannot be put back. Connect anew."
+            error.hint = "The session ends, as its temporary tables cannot be restored. Reconnect."
             throw error
         }
         var error = PostgresError(error)

@@ -231,7 +231,7 @@ package final class RedisServer {
         guard let largest = self.connections.values.max(by: { $0.heldBytes < $1.heldBytes }), largest.heldBytes > 0
         else { return false }
         self.logger.warning(
-            "clients hold too much: the connection of the one that holds the most is closed",
+            "client buffers are full; closing the connection that uses the most",
             metadata: [
                 "client": "\(largest.remoteAddress)", "bytes": "\(largest.heldBytes)", "all": "\(self.clientBytes)",
             ])
@@ -257,7 +257,7 @@ package final class RedisServer {
     func markDirty(_ connection: RedisConnection) { self.dirty.append(connection) }
 
     private static let wantsTLS =
-        "-ERR this node wants TLS: rediss:// in the place of redis://, redis-cli --tls --cacert FILE, kintsugi --tls-ca FILE\r\n"
+        "-ERR this node wants TLS: rediss:// instead of redis://, redis-cli --tls --cacert FILE, kintsugi --tls-ca FILE\r\n"
 
     private func accept(_ channel: any Channel) throws {
         let connection = RedisConnection(id: self.nextID(), server: self)

@@ -85,7 +85,7 @@ extension RedisServer {
         }
         connection.end { reply in
             if case .noSpace = refusal { return reply.error(RedisConnection.isDropped) }
-            reply.error("LOADING NOQUORUM this node cannot tell the others who listens here: try again")
+            reply.error("LOADING NOQUORUM this node cannot register the subscription with its peers: try again")
         }
         if case .noSpace = refusal { self.spaceDropped(clients.space) }
     }

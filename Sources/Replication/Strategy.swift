@@ -19,9 +19,9 @@ extension Strategy {
     public var promise: String {
         switch self {
         case .primaryBackup:
-            "a write is acknowledged when the primary has it on disk; what a crash cuts off is kept to be replayed"
+            "a write is acknowledged when the primary has it on disk; writes that a failover truncates are kept for replay"
         case .inSync:
-            "a write is acknowledged when every copy that counts has it on disk, so that any of them can take over"
+            "a write is acknowledged when every in-sync replica has it on disk, so that any of them can take over"
         case .consensus: "a write is acknowledged when a majority of the copies has it on disk"
         }
     }

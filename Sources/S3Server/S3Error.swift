@@ -120,7 +120,7 @@ struct S3Error: Error {
                 "Nothing was written: the disks of a majority of the nodes are full, or refuse. Reads go on.")
         case .unknownGroup: self = .noSuchBucket
         case .diverged:
-            self = .slowDown("The copies of this space differ, and nobody can tell yet which is right.")
+            self = .slowDown("The replicas of this space have diverged, and no majority agrees yet.")
         case .tooFewCopies: self = .slowDown("Fewer copies are there than this space asks for.")
         case .busy, .logFull: self = .slowDown("Too much is under way. Please reduce your request rate.")
         }

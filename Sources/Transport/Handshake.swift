@@ -122,7 +122,7 @@ package enum HandshakeRefusal: UInt8, Sendable, CustomStringConvertible {
         case .unknownMember: "this cluster has no such node: it was removed, or never added"
         case .wrongIncarnation: "another disk has taken the place of this one, and its node is here"
         case .versionOutOfRange:
-            "its program is older than the cluster's log, or much newer: start it with the one that the others have"
+            "its version is incompatible: run the same release as the other nodes. From release b23c1a7, stop all nodes and upgrade them all at once"
         case .wrongKey: "it does not have this cluster's key"
         case .misdirected: "it looked for another node at this address"
         case .malformed: "what it sent does not parse"

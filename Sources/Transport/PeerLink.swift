@@ -292,7 +292,7 @@ final class PeerLink: ChannelInboundHandler {
             self.transport.delegate?.received(message, from: self.peerHello!.member)
             return true
         } catch {
-            self.transport.logger.error("a damaged frame from a peer (\(error)): the connection is closed")
+            self.transport.logger.error("a corrupted frame from a peer (\(error)): the connection is closed")
             context.close(promise: nil)
             return false
         }

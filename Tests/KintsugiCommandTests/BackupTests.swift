@@ -101,7 +101,7 @@ struct BackupTests {
         #expect(try self.space("import", "default", file, "--replace", in: cluster).code == 1)
         #expect(try redis("-n", "5", "GET", "a").output == "b\n")
         #expect(!(try self.space("list", in: cluster).output.contains("other")))
-        #expect(try self.space("export", "default", file, in: cluster).output.contains("there already"))
+        #expect(try self.space("export", "default", file, in: cluster).output.contains("already exists"))
         #expect(try self.space("export", "default", "/nowhere/file", in: cluster).code == 1)
         let left = try FileManager.default.subpathsOfDirectory(atPath: cluster.path).filter { $0.hasSuffix(".part") }
         #expect(left.isEmpty, "\(left)")

@@ -1,3 +1,4 @@
+import Eventually
 import Foundation
 import Glibc
 import Testing
@@ -46,15 +47,6 @@ struct ChunkRecoveryTests {
         }
     }
 
-    private func eventually(_ condition: () throws -> Bool) throws -> Bool {
-        let deadline = Date().addingTimeInterval(60)
-        while try !condition() {
-            guard Date() < deadline else { return false }
-            usleep(50_000)
-        }
-        return true
-    }
-
     @Test("disks are replaced in turn, each when the incident of the one before is closed")
     func disksInTurn() throws {
         let photos = try Photos(TestCluster())
@@ -66,8 +58,7 @@ struct ChunkRecoveryTests {
                 try FileManager.default.removeItem(atPath: directory + "/" + name)
             }
             try photos.cluster.restart(node)
-            try #require(
-                try self.eventually { try photos.incidents("disk lost") == Array(repeating: "closed", count: node) })
+            try eventually { try photos.incidents("disk lost") == Array(repeating: "closed", count: node) }
             #expect(try !FileManager.default.contentsOfDirectory(atPath: directory + "/chunks").isEmpty)
         }
         #expect(try photos.isReadable("film", at: 1))
@@ -81,12 +72,11 @@ struct ChunkRecoveryTests {
         try photos.put("drained", at: 3)
         #expect(try photos.isReadable("before", at: 3))
         #expect(try Program.kintsugi("node", "drain", "3", "--undo", "--dir", photos.cluster.path).code == 0)
-        try #require(
-            try self.eventually {
-                let check = try Program.kintsugi("files", "check", "photos", "--json", "--dir", photos.cluster.path)
-                    .json()
-                return check["copies"] as? Int == 3 && check["short"] as? Int == 0
-            })
+        try eventually {
+            let check = try Program.kintsugi("files", "check", "photos", "--json", "--dir", photos.cluster.path)
+                .json()
+            return check["copies"] as? Int == 3 && check["short"] as? Int == 0
+        }
         try photos.put("after", at: 3)
         #expect(try photos.isReadable("after", at: 1))
     }
@@ -96,7 +86,7 @@ struct ChunkRecoveryTests {
         let photos = try Photos(TestCluster())
         let (cluster, directory) = (photos.cluster, try TemporaryDirectory())
         try photos.put("film", at: 1)
-        try #require(try self.eventually(photos.hasAllCopies))
+        try eventually { try photos.hasAllCopies() }
         #expect(try Program.kintsugi("cluster", "stop", "--dir", cluster.path).code == 0)
         try FileManager.default.removeItem(atPath: "\(cluster.path)/\(lacking)/chunks")
         let new = directory.path + "/new"
@@ -119,12 +109,12 @@ struct ChunkRecoveryTests {
         try #require(mount("tmpfs", disk, "tmpfs", 0, "size=4m") == 0)
         let photos = try Photos(cluster)
         try photos.put("film", at: 1)
-        try #require(try self.eventually { try photos.incidents("disk full") == ["open"] })
+        try eventually { try photos.incidents("disk full") == ["open"] }
         let full = try photos.status(of: 3)
         #expect(
             full.state == "sick" && full.chunks["disk_full"] as? Bool == true && full.chunks["missing"] as? Int == 3)
         try #require(mount("tmpfs", disk, "tmpfs", UInt(MS_REMOUNT), "size=64m") == 0)
-        #expect(try self.eventually { try photos.incidents("disk full") == ["closed"] })
+        try eventually { try photos.incidents("disk full") == ["closed"] }
         #expect(try photos.status(of: 3).state == "up" && photos.hasAllCopies())
     }
 }

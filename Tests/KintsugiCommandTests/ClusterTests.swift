@@ -153,8 +153,8 @@ struct ClusterTests {
         try cluster.restart(3)
         #expect(try Program.redisCLI(cluster.port(3), "get", "a") == "3")
         func log() throws -> String { try String(contentsOfFile: cluster.path + "/1.log", encoding: .utf8) }
-        for _ in 0..<300 where try !log().contains("a fault is over") { usleep(20_000) }
-        #expect(try log().contains("a fault is over"))
+        for _ in 0..<300 where try !log().contains("incident closed") { usleep(20_000) }
+        #expect(try log().contains("incident closed"))
     }
 
     @Test("a node that slept past compaction catches up by snapshot, under load")

@@ -1,3 +1,4 @@
+import Eventually
 import Foundation
 import Testing
 
@@ -80,16 +81,9 @@ struct EncryptionTests {
             ).output == "PONG\n"
         }
         func log() throws -> String { try String(contentsOfFile: cluster.path + "/1.log", encoding: .utf8) }
-        func eventually(_ what: String, _ condition: () throws -> Bool) throws {
-            for _ in 0..<300 {
-                if try condition() { return }
-                usleep(100_000)
-            }
-            Issue.record("it never came: \(what)")
-        }
         #expect(try ping(trusting: files + "ca.pem"))
         try "broken".write(toFile: files + "node.key", atomically: true, encoding: .utf8)
-        try eventually("the word of a broken one") { try log().contains("the one before it stays") }
+        try eventually("the word of a broken one") { try log().contains("keeping the previous one") }
         #expect(try ping(trusting: files + "ca.pem"))
         try renew(days: 90)
         try eventually("the new one") { try ping(trusting: files + "node.pem") }

@@ -64,7 +64,7 @@ struct InSyncTests {
     func ofOneSpace() throws {
         let cluster = try TestCluster()
         let made = try Program.kintsugi("space", "create", "carts", "--strategy", "in-sync", "--dir", cluster.path)
-        #expect(made.code == 0 && made.output.contains("every copy that counts has it"), "\(made)")
+        #expect(made.code == 0 && made.output.contains("every in-sync replica has it"), "\(made)")
         let listed = try Program.kintsugi("space", "list", "--dir", cluster.path, "--json").json()
         let carts = try #require((listed["spaces"] as? [[String: Any]])?.last)
         #expect(carts["strategy"] as? String == "in-sync" && carts["copies"] as? Int == 3)
@@ -143,7 +143,7 @@ struct InSyncTests {
         let refused = try space("recover", "carts", "--from", "\(worse)", "--accept-loss")
         #expect(refused.code == 1 && refused.errors.contains("Node \(better) has a better copy"), "\(refused.errors)")
         let done = try space("recover", "carts", "--from", "\(better)", "--accept-loss")
-        #expect(done.code == 0 && done.output.contains("node \(dead)'s disk is put aside"), "\(done)")
+        #expect(done.code == 0 && done.output.contains("node \(dead)'s disk is set aside"), "\(done)")
         #expect(try Program.redisCLI(cluster.port(worse), "-n", "16", "get", "a") == "1")
         #expect(try Program.redisCLI(cluster.port(worse), "-n", "16", "set", "c", "1") == "OK")
 

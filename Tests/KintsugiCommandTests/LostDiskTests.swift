@@ -46,7 +46,7 @@ struct LostDiskTests {
         try cluster.restart(others[0])
         #expect(try Program.redisCLI(cluster.port(others[0]), "get", "after") == "all")
         let log = try String(contentsOfFile: "\(cluster.path)/\(node).log", encoding: .utf8)
-        #expect(log.contains("this disk is empty, or not of this history"))
+        #expect(log.contains("this disk is empty or has a different history"))
     }
 
     /// Started as root once, what was written anew is root's.

@@ -1,3 +1,4 @@
+import Eventually
 import Foundation
 import Testing
 
@@ -14,14 +15,6 @@ struct NodeCommandTests {
             uniqueKeysWithValues: nodes.compactMap { node in
                 (node["id"] as? Int).map { ($0, node["state"] as? String ?? "") }
             })
-    }
-
-    /// Returns when it is so, or after half a minute.
-    private static func eventually(_ condition: () throws -> Bool) throws {
-        for _ in 0..<600 {
-            if try condition() { return }
-            usleep(50_000)
-        }
     }
 
     private static func peer(_ node: Int, _ cluster: TestCluster) -> String {
@@ -69,7 +62,7 @@ struct NodeCommandTests {
             Program.python, ["-c", Program.countingLoad, stop, "\(cluster.port(1))", "\(cluster.port(3))"])
         let fourth = try Self.serve(4, join, cluster)
         defer { Self.end(fourth) }
-        try Self.eventually { try Self.states(cluster)[4] == "up" }
+        try eventually { try Self.states(cluster)[4] == "up" }
         try #require(try Self.states(cluster)[4] == "up", "it counts")
 
         // Node 4 is killed while node 2 leaves: of four three are there, then of three two.
@@ -79,7 +72,7 @@ struct NodeCommandTests {
         defer { Self.end(again) }
         let removed = try #require(removal())
         #expect(removed.code == 0, "\(removed.errors)")
-        try Self.eventually { try Self.states(cluster) == [1: "up", 3: "up", 4: "up"] }
+        try eventually { try Self.states(cluster) == [1: "up", 3: "up", 4: "up"] }
         #expect(try Self.states(cluster) == [1: "up", 3: "up", 4: "up"])
         _ = FileManager.default.createFile(atPath: stop, contents: nil)
         let outcome = try #require(load())
@@ -97,7 +90,7 @@ struct NodeCommandTests {
         // Who was removed is told so, and ends.
         let old = try Self.serve(2, cluster.path + "/cluster.seed", cluster)
         defer { Self.end(old) }
-        try Self.eventually { !old.isRunning }
+        try eventually { !old.isRunning }
         #expect(!old.isRunning && old.terminationStatus == 1)
         let log = try String(contentsOfFile: "\(cluster.path)/2.log", encoding: .utf8)
         #expect(log.contains("Node 2 was removed from its cluster") && log.contains("kintsugi node add 2="))
@@ -116,7 +109,7 @@ struct NodeCommandTests {
             try #require(added.code == 0, "\(added.errors)")
             spares.append(try Self.serve(node, join, cluster))
         }
-        try Self.eventually { try Self.states(cluster) == [1: "up", 2: "up", 3: "up", 4: "spare", 5: "spare"] }
+        try eventually { try Self.states(cluster) == [1: "up", 2: "up", 3: "up", 4: "spare", 5: "spare"] }
         try #require(try Self.states(cluster)[5] == "spare")
         #expect(try Program.redisCLI(cluster.port(1) + 3, "set", "through", "a spare") == "OK")
 
@@ -125,11 +118,11 @@ struct NodeCommandTests {
             plan.output.contains("the cluster survives the loss of 1 node, as now; nothing is copied first"), "\(plan)")
         let replaced = try Self.node("replace", "2", "--with", "4", in: cluster)
         #expect(replaced.code == 0 && replaced.output.contains("node 4 has the place of node 2"), "\(replaced)")
-        try Self.eventually { try Self.states(cluster) == [1: "up", 3: "up", 4: "up", 5: "spare"] }
+        try eventually { try Self.states(cluster) == [1: "up", 3: "up", 4: "up", 5: "spare"] }
         #expect(try Self.states(cluster) == [1: "up", 3: "up", 4: "up", 5: "spare"])
 
         try cluster.kill(3)
-        try Self.eventually { try Self.states(cluster) == [1: "up", 4: "up", 5: "up"] }
+        try eventually { try Self.states(cluster) == [1: "up", 4: "up", 5: "up"] }
         #expect(try Self.states(cluster) == [1: "up", 4: "up", 5: "up"])
         #expect(try Program.redisCLI(cluster.port(1) + 4, "get", "through") == "a spare")
     }
@@ -169,12 +162,12 @@ struct NodeCommandTests {
         for node in [1, 3, 2] {
             try cluster.kill(node)
             running[node] = try move(node, 1)
-            try Self.eventually { serves(node) }
+            try eventually { serves(node) }
             #expect(serves(node), "node \(node) has moved")
             // Who goes next has to know where this one is.
-            try Self.eventually { try Self.peers(cluster)[node - 1] == address(node, 1) }
+            try eventually { try Self.peers(cluster)[node - 1] == address(node, 1) }
         }
-        try Self.eventually { try Self.peers(cluster) == (1...3).map { address($0, 1) } }
+        try eventually { try Self.peers(cluster) == (1...3).map { address($0, 1) } }
         #expect(try Self.peers(cluster) == (1...3).map { address($0, 1) })
 
         for process in running.values { Self.end(process) }
@@ -182,7 +175,7 @@ struct NodeCommandTests {
         running[1] = try move(1, 2)
         running[2] = try move(2, 2, ["--peer-find", "1=\(address(1, 2))"])
         running[3] = try move(3, 2, ["--peer-find", "1=\(address(1, 2)),2=\(address(2, 2))"])
-        try Self.eventually { (1...3).allSatisfy(serves) }
+        try eventually { (1...3).allSatisfy(serves) }
         #expect((1...3).allSatisfy(serves))
     }
 

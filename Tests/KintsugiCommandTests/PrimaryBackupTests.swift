@@ -59,7 +59,7 @@ struct PrimaryBackupTests {
         let made = try Program.kintsugi(
             "space", "create", "clicks", "--strategy", "primary-backup", "--max-lag", "1000,1mb,100ms", "--dir",
             cluster.path)
-        #expect(made.code == 0 && made.output.contains("kept to be replayed"), "\(made)")
+        #expect(made.code == 0 && made.output.contains("kept for replay"), "\(made)")
         for round in 0..<2 {
             let acknowledged = try self.crash(cluster, round: round)
             #expect(acknowledged.count > 50)

@@ -1,11 +1,6 @@
-import Foundation
-import Glibc
+import Eventually
 
-/// Waits until the condition holds, for a minute at most.
+/// `eventually`, at a pace that suits a condition which starts a process.
 func until(_ what: String, _ condition: () throws -> Bool) throws {
-    let deadline = ContinuousClock.now + .seconds(60)
-    while try !condition() {
-        guard ContinuousClock.now < deadline else { throw Failure("waited in vain for \(what)") }
-        usleep(100_000)
-    }
+    try eventually(what, every: .milliseconds(100), condition)
 }

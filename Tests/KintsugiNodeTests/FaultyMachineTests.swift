@@ -36,7 +36,7 @@ private func node(in directory: String, _ fault: Machine.Fault?) async throws ->
 
 /// A state machine of a user's own that goes wrong, in a process of its own.
 @Suite struct FaultyMachineTests {
-    @Test(arguments: [("traps", "the user's own bug"), ("neverEnds", "a call of that may never end")])
+    @Test(arguments: [("traps", "the user's own bug"), ("neverEnds", "check that for an endless call")])
     func isToldOfAndLosesNothing(fault: String, words: String) async throws {
         let directory = FileManager.default.temporaryDirectory.appending(path: "kintsugi-\(UUID())").path
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)

@@ -1,3 +1,4 @@
+import Eventually
 import FoundationEssentials
 import Glibc
 import KintsugiNode
@@ -93,7 +94,7 @@ private final class Cluster: Sendable {
         while cluster.messages.count(of: "checkpoint done default") < before + 3 {
             #expect(try await nodes[0].write(.init(item: items[0], tag: "a")) == false)
             try await Task.sleep(for: .milliseconds(100))
-            try #require(cluster.messages.count(of: "replicas of a group differ") == 0)
+            try #require(cluster.messages.count(of: "replicas diverged") == 0)
         }
 
         let leader = try #require(await nodes[0].node.statusChanges().compactMap(\.leader).first { _ in true })
@@ -114,9 +115,7 @@ private final class Cluster: Sendable {
         for _ in 0..<2 {
             let (node, waits) = (try cluster.node(1), cluster.messages.count(of: "kintsugi starts"))
             let start = Task { try await node.node.start() }
-            while cluster.messages.count(of: "kintsugi starts") == waits {
-                try await Task.sleep(for: .milliseconds(10))
-            }
+            try await eventually { () async in cluster.messages.count(of: "kintsugi starts") > waits }
             start.cancel()
             await #expect(throws: CancellationError.self) { try await start.value }
             try await node.node.stop()

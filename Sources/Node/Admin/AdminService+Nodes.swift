@@ -94,11 +94,11 @@ extension AdminService {
             return reply(.failure(AdminError(error)))
         }
         if let overfilling = plan.overfilling, !isForced, !isDry {
-            return refuse("\(overfilling): add a node first, or say --force")
+            return refuse("\(overfilling): add a node first, or pass --force")
         }
         guard plan.after >= plan.before || isForced || isDry else {
             return refuse(
-                "after this \(plan.nodes) nodes vote, and the cluster survives the loss of \(plan.after), not of \(plan.before) as now: add a node first, or say --force"
+                "after this \(plan.nodes) nodes vote, and the cluster survives the loss of \(plan.after), not of \(plan.before) as now: add a node first, or pass --force"
             )
         }
         let response = AdminResponse.nodePlan(
@@ -116,7 +116,7 @@ extension AdminService {
         self.countLostFiles { lost in
             guard lost == 0 else {
                 return refuse(
-                    "\(lost.map { "\($0) pieces of files are" } ?? "nobody can say whether pieces of files are") on node \(given) alone, which does not answer: start it first, or say --force to give them up"
+                    "\(lost.map { "\($0) pieces of files are" } ?? "it is unknown whether pieces of files are") on node \(given) alone, which does not answer: start it first, or pass --force to give them up"
                 )
             }
             carryOut()

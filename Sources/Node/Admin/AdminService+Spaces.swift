@@ -95,7 +95,7 @@ extension AdminService {
         }
         self.node.write(CatalogCommand.recover(recovery).encoded(), to: .system) { outcome in
             guard case .reply(let bytes) = outcome else {
-                return completion(.failure(.timedOut("nobody takes it now: try again")))
+                return completion(.failure(.timedOut("no leader accepted the request: try again")))
             }
             if let refusal = CatalogCommand.refusal(in: bytes) {
                 return completion(.failure(.refused(refusal.description)))

@@ -68,7 +68,7 @@ package struct AdminService {
             }
         }
         guard let leader = self.core.transfer(group, to: number.map { NodeID(requested: $0) }) else {
-            return .failure(AdminError(.noQuorum, "nobody is known to lead the group '\(name)'"))
+            return .failure(AdminError(.noQuorum, "the group '\(name)' has no known leader"))
         }
         return .success(.transfer(TransferOutcome(group: name, from: leader.number, to: number)))
     }

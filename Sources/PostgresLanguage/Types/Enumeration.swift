@@ -122,7 +122,7 @@ extension Translator {
             guard hasLabel || text.contains("pg_label") && text.containsExactly(labels) else { return }
             throw LanguageError(
                 "0A000", "the definition of \"\(name)\" has labels of type \(QualifiedName.plain(type.name))",
-                hint: "Drop that view, index or constraint first, and make it anew afterwards.")
+                hint: "Drop that view, index or constraint first, and recreate it afterwards.")
         }
         for (name, table) in self.schema.tables.sorted(by: { $0.key < $1.key }) where name != type.name {
             let columns = users.filter { $0.table == name }.map(\.column)
