@@ -102,7 +102,7 @@ struct EncryptionTests {
             [
                 "-c",
                 """
-                (until grep -q 'no certificate can be served' $2/1.log; do sleep 0.1; done; mv $0.away $0) &
+                (until grep -q 'no usable certificate' $2/1.log; do sleep 0.1; done; mv $0.away $0) &
                 exec $1 cluster restart --node 1 --dir $2
                 """, file, Program.kintsugi, cluster.path,
             ])
