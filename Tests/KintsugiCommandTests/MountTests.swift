@@ -202,6 +202,6 @@ struct MountTests {
         #expect(try Program.run("ls", [mounted.path]).output == "", "unmounted")
         let none = try Program.run(
             "/usr/bin/env", [Program.kintsugi, "mount", "none", mounted.path, "--dir", cluster.path])
-        #expect(none.code == 1 && none.errors.contains("'none' is no space of files"), "\(none)")
+        #expect(none.code == 1 && none.errors.contains("'none' is not a space of files"), "\(none)")
     }
 }

@@ -64,7 +64,7 @@ struct RefusalTests {
                 try Program.kintsugi("config", "show", "--config", file), 78, "Line \(text.contains("\n") ? 3 : 2)")
         }
         try write("heartbeat: 1s\nheartbeat: 2s")
-        Self.refused(try Program.kintsugi("config", "show", "--config", file), 78, "heartbeat stands twice")
+        Self.refused(try Program.kintsugi("config", "show", "--config", file), 78, "heartbeat appears twice")
         Self.refused(
             try Program.kintsugi("config", "show", environment: ["KINTSUGI_MAX_CLIENT": "1"]), 78, "KINTSUGI_MAX_CLIENT"
         )
