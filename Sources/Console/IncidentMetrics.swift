@@ -24,7 +24,7 @@ struct IncidentMetrics {
 
     mutating func follow(_ ledger: [LedgerEntry], node: Int) {
         func nanoseconds(_ milliseconds: Double) -> UInt64 { UInt64(exactly: (milliseconds * 1e6).rounded()) ?? .max }
-        for entry in ledger where entry.id != 0 && (entry.closed ?? self.start) >= self.start {
+        for entry in ledger.withDistinctFailovers where entry.id != 0 && (entry.closed ?? self.start) >= self.start {
             var counted = self.counted[entry.id] ?? Counted()
             if !counted.recovery, entry.isClosed, entry.observer == node, let recovery = entry.recovery_ms?.last {
                 self.recoveries[entry.kind]?.record(nanoseconds: nanoseconds(recovery))

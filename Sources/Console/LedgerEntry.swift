@@ -7,7 +7,7 @@ package struct LedgerEntry: Codable, Equatable, Sendable {
         package var before: String
     }
 
-    package struct LeaderChange: Codable, Equatable, Sendable {
+    package struct LeaderChange: Codable, Hashable, Sendable {
         package var group: String
         package var from: Int
         package var to: Int
@@ -23,8 +23,8 @@ package struct LedgerEntry: Codable, Equatable, Sendable {
     package var kind: String
     package var cause: String
     package var node: Int
-    /// The other end of a faulty link.
-    package var peer: Int?
+    /// The node at fault, the ends of a link, or one side of a partition.
+    package var nodes: [Int]?
     package var planned: Bool
     package var count: Int
     package var state: String
@@ -42,6 +42,7 @@ package struct LedgerEntry: Codable, Equatable, Sendable {
     package var observer: Int
 
     package var isClosed: Bool { self.state == "closed" }
+    package var blamed: [Int] { self.nodes ?? [self.node] }
     var writesLost: Int { self.groups.reduce(0) { $0 + ($1.writes_lost ?? 0) } }
 
     /// Oldest first; empty if the text is malformed.
@@ -50,5 +51,17 @@ package struct LedgerEntry: Codable, Equatable, Sendable {
             var incidents: [LedgerEntry]
         }
         return AdminJSON.decode(List.self, from: String(decoding: json, as: UTF8.self))?.incidents ?? []
+    }
+}
+
+extension [LedgerEntry] {
+    /// Each failover once, under the first incident that lists it, so that its lost writes can be added up.
+    package var withDistinctFailovers: [LedgerEntry] {
+        var seen: Set<LedgerEntry.LeaderChange> = []
+        return self.map { entry in
+            var entry = entry
+            entry.groups = entry.groups.filter { seen.insert($0).inserted }
+            return entry
+        }
     }
 }

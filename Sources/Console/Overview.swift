@@ -69,7 +69,8 @@ package struct Overview: Encodable, Sendable {
         self.last_hour = minutes.map { Self.sum($0.value, time: $0.key) }.sorted { $0.time < $1.time }
         self.incidents = incidents
         let situation = Situation(
-            own: own, reports: current, nodes: self.nodes, spaces: self.spaces, incidents: incidents,
+            own: own, reports: current, nodes: self.nodes, spaces: self.spaces,
+            incidents: incidents.withDistinctFailovers,
             servingPeers: peers.filter { $0.not_ready == nil }.map(\.status.id).sorted())
         self.summary = situation.summary
     }

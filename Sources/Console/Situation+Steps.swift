@@ -11,7 +11,7 @@ extension Situation {
                     command: "kintsugi files check SPACE"))
         }
         if steps.isEmpty, let incident = self.open.last(where: { $0.kind == "network" }) {
-            steps.append(Self.checkNetwork(of: [incident.node] + [incident.peer].compactMap { $0 }))
+            steps.append(Self.checkNetwork(of: incident.blamed))
         }
         if steps.isEmpty, self.own.not_ready == nil, !self.unserved.isEmpty {
             steps.append(

@@ -71,7 +71,7 @@ struct Situation {
             }
         }
         if let incident = self.open.last {
-            return (.degraded, "Serving, with an open \(incident.kind) incident on node \(incident.node).")
+            return (.degraded, "Serving, with an open \(incident.kind) incident on \(named(incident.blamed)).")
         }
         return needsAction ? (.degraded, "Serving, but the cluster needs attention.") : (.healthy, "All is well.")
     }
@@ -143,7 +143,9 @@ struct Situation {
         let awaited = self.nodes(in: "down", "cut-off", "sick").map(\.id).filter {
             self.own.has_majority || ($0 == self.own.status.id) == self.isPartitioned
         }
-        if !awaited.isEmpty { return Answer(title: "Waiting for \(named(awaited))", detail: "It then runs by itself.") }
+        if !awaited.isEmpty {
+            return Answer(title: "Waiting for \(named(awaited))", detail: "The repair then starts automatically.")
+        }
         if self.open.isEmpty, self.nodes(in: "recovering", "starting", "joining").isEmpty {
             return Answer(title: "None needed", detail: "No incident is open.")
         }

@@ -68,7 +68,8 @@ func failover(writesLost: String) -> [LedgerEntry] {
 
     @Test(arguments: [("0", "Nothing"), ("3", "3 writes"), ("null", "Up to 1000 writes")])
     func anUnknownLossIsNotCalledNothing(writesLost: String, title: String) {
-        #expect(self.summary(report(), failover(writesLost: writesLost)).lost.title == title)
+        let listedTwice = failover(writesLost: writesLost) + failover(writesLost: writesLost)
+        #expect(self.summary(report(), listedTwice).lost.title == title)
     }
 
     @Test func namesOfStoredObjectsAreLeftOut() {

@@ -80,7 +80,7 @@ paths:
         "503": {$ref: "#/components/responses/Error"}
   /api/v1/incidents:
     get:
-      summary: The latest 100 incidents, oldest first
+      summary: Up to 100 of the latest incidents, oldest first
       responses:
         "200":
           description: OK
@@ -247,7 +247,7 @@ components:
         kind: {type: string, enum: [node, network, data]}
         cause: {type: string}
         node: {type: integer}
-        peer: {type: integer, description: The other end of a faulty link}
+        nodes: {type: array, items: {type: integer}, description: The nodes at fault or the ends of a link}
         planned: {type: boolean}
         count: {type: integer}
         state: {type: string, enum: [open, repaired, closed]}

@@ -69,7 +69,7 @@ const state = (text, isBroken) => html`<span class="state ${isBroken ? "broken" 
 
 // Incidents
 
-const subject = (incident) => incident.peer ? `Link ${incident.node}–${incident.peer}` : `Node ${incident.node}`;
+const subject = (incident) => `${blamed(incident).length > 1 ? "Nodes" : "Node"} ${blamed(incident).join(", ")}`;
 const describe = (incident) => `${subject(incident)}: ${incident.cause === "rot" ? "corrupt data" : incident.cause}`;
 const longestDelay = (incident) => Object.values(incident.delay_ms).sort((a, b) => b - a)[0];
 
@@ -117,10 +117,10 @@ function timeline(incident) {
   const leaders = [...new Set(incident.groups.map((change) => change.to))].map((node) =>
     `Node ${node} leads ${listed(incident.groups.filter((change) => change.to === node).map((change) => change.group))}.`);
   return [
-    [occurred.after.slice(11, 23), `${subject(incident)} is last known to be healthy.`],
+    [occurred.after.slice(11, 23), "The last sign of health."],
     [after(incident.detection_ms[1]), `Node ${incident.observer} detects the fault.`],
     recovery && [after(recovery[1]), ["Service is restored.", ...leaders].join(" ")],
-    closed && [after(Date.parse(closed) - Date.parse(occurred.after)), `${subject(incident)} is in full service.`],
+    closed && [after(Date.parse(closed) - Date.parse(occurred.after)), "Every node is in full service."],
   ].filter(Boolean);
 }
 
@@ -150,7 +150,7 @@ function incidentsPage({ incidents }) {
   if (!incidents.length) return html`<h1>No incidents</h1><p class="lead">Each fault appears here when it is detected.</p>`;
   const open = incidents.filter((incident) => !incident.closed).length;
   return html`<h1>${counted(incidents.length, "incident")}, ${open || "none"} open</h1>
-    <p class="lead">This page shows the latest 100. <code>kintsugi incidents</code> lists earlier ones.</p>
+    <p class="lead">This page shows up to 100 of the latest. <code>kintsugi incidents</code> lists earlier ones.</p>
     ${table([...incidents].reverse(), [
       ["When", "", (i) => incidentLink(i, date(i.detected))],
       ["What", "", (i) => html`${describe(i)}<br>${state(`${i.kind}, ${i.state}`, !i.closed)}`],
@@ -158,7 +158,7 @@ function incidentsPage({ incidents }) {
       ["R", "r", (i) => duration(i.recovery_ms?.[1])],
       ["D", "r wide", (i) => duration(longestDelay(i))],
       ["Back after", "r wide", (i) => duration(returnTime(i))],
-      ["Writes lost", "r", writesLost],
+      ["Lost", "r", writesLost],
     ])}`;
 }
 
@@ -233,7 +233,8 @@ function scrubCard(scrub) {
   const age = scrub.oldest_unverified_seconds;
   return html`<section class="card cells"><h2>Node ${scrub.id}</h2>${scrub.state === "unknown"
     ? html`<p class="note">This node has sent no report.</p>`
-    : html`<p class="note">The scrubber is ${scrub.state}. It has checked ${size(scrub.checked_bytes)} of ${size(scrub.total_bytes)}.
+    : html`<p class="note">The scrubber is ${scrub.state}.
+        ${scrub.total_bytes > 0 && `It has checked ${size(Math.min(scrub.checked_bytes, scrub.total_bytes))} of ${size(scrub.total_bytes)}.`}
         ${age == null ? "No pass has ended since the node started." : `The oldest check is ${duration(Math.max(1, age) * 1000)} old.`}
         Corrupt items: ${scrub.damaged} found, ${scrub.repaired} repaired.</p>${drawing((width) => cells(scrub, width))}`}</section>`;
 }

@@ -175,7 +175,7 @@ package final class DrillRun {
 
     private func checkHistories() throws {
         self.workload.stop()
-        let changes = try self.ledger(.incidents).flatMap(\.groups)
+        let changes = try self.ledger(.incidents).withDistinctFailovers.flatMap(\.groups)
         for (at, var space) in self.result.spaces.enumerated() {
             let tally = try waitFor("the data of \(space.name)") {
                 try self.workload.tally(at * Workload.places..<(at + 1) * Workload.places, through: self.cluster.nodes)
@@ -183,11 +183,9 @@ package final class DrillRun {
             (space.acknowledged, space.lost, space.doubled, space.stale) = (
                 tally.acknowledged, tally.lost, tally.doubled, tally.stale
             )
-            // Two incidents can list the same failover.
-            let losses = changes.filter { $0.group == space.name }.map {
-                ($0.term, $0.writes_lost ?? $0.writes_lost_max)
+            for change in changes where change.group == space.name {
+                space.declared_lost += change.writes_lost ?? change.writes_lost_max
             }
-            space.declared_lost = Dictionary(losses, uniquingKeysWith: max).values.reduce(0, +)
             self.result.spaces[at] = space
             self.result.failures += space.failures
         }
