@@ -96,7 +96,7 @@ let package = Package(
             "Node",
             [
                 "AdminAPI", "ByteText", "CKintsugi", "Catalog", "Formats", "Journal", "Listening", "NodeCore",
-                "Platform", "Replication", "Telemetry", "TLS", "Transport", logging,
+                "PageStore", "Platform", "Replication", "Telemetry", "TLS", "Transport", logging,
             ] + nio),
 
         // Services, which plug into the node.
@@ -184,10 +184,11 @@ let package = Package(
             ] + nio),
         tests(of: "PostgresLanguage"),
         tests(of: "Journal", ["Eventually", "Formats", "Platform", "Replication", "CKintsugi"]),
+        tests(of: "Node", ["Cache", "Client", "Formats", "PostgresServer", "RedisServer", "Replication", "S3Server"]),
         tests(of: "TLS"),
         tests(of: "Transport", ["Eventually", "Digests", "Formats", "Listening", "Replication", logging] + nio),
         tests(of: "S3Server", ["AdminAPI", "Chunks", "Files", "Digests", "Fuzzing", "Replication", logging] + nio),
-        tests(of: "RedisServer", ["Cache", "Fuzzing", "Replication", logging] + nio),
+        tests(of: "RedisServer", ["Cache", "Fuzzing", "NodeCore", "Replication", logging] + nio),
         tests(of: "Linearizability", ["Replication", "Cache"]),
         tests(of: "Simulation", ["NodeCore", "Formats", "Cache", "Catalog", "Replication", "Counter"]),
         tests(of: "KintsugiNode", ["Eventually", "Formats", "Replication", lifecycle, logging]),

@@ -20,8 +20,6 @@ package enum FilesFailure: Error {
     case notDone
     /// It may or may not take effect.
     case unknown
-    /// Too much has been under way for seconds.
-    case busy
     case unreadable
 }
 
@@ -102,29 +100,22 @@ package struct FilesClient: Sendable {
         try await self.settle(command.encoded, isWrite: true, group)
     }
 
-    private static let maxTries = 100
-
-    /// What was not taken for want of room is sent again, for 5 s at most.
     private func settle(_ bytes: [UInt8], isWrite: Bool, _ group: GroupID) async throws -> FilesReply {
-        for _ in 0..<Self.maxTries {
-            let answer: SpaceAnswer = try await self.onCore { node, answer in
-                if isWrite {
-                    node.gateway.write(bytes, to: group, answer)
-                } else {
-                    node.gateway.read(bytes, in: group, answer)
-                }
-            }
-            switch answer {
-            case .reply(let reply):
-                guard let reply = try? FilesReply(reply) else { throw FilesFailure.unreadable }
-                if case .refused(let refusal) = reply { throw FilesFailure.refused(refusal) }
-                return reply
-            case .refused(.busy), .refused(.logFull): try await Task.sleep(for: .milliseconds(50))
-            case .refused(let refusal): throw FilesFailure.declined(refusal)
-            case .notDone: throw FilesFailure.notDone
-            case .unknown: throw FilesFailure.unknown
+        let answer: SpaceAnswer = try await self.onCore { node, answer in
+            if isWrite {
+                node.gateway.write(bytes, to: group, answer)
+            } else {
+                node.gateway.read(bytes, in: group, answer)
             }
         }
-        throw FilesFailure.busy
+        switch answer {
+        case .reply(let reply):
+            guard let reply = try? FilesReply(reply) else { throw FilesFailure.unreadable }
+            if case .refused(let refusal) = reply { throw FilesFailure.refused(refusal) }
+            return reply
+        case .refused(let refusal): throw FilesFailure.declined(refusal)
+        case .notDone: throw FilesFailure.notDone
+        case .unknown: throw FilesFailure.unknown
+        }
     }
 }

@@ -23,7 +23,9 @@ extension Runtime: SpaceGateway {
         self.lastQuestion += 1
         let question = Self.firstQuestion + self.lastQuestion
         do {
-            try bytes.withUnsafeBytes { try self.core.submit(kind, command: $0, from: question, to: group) }
+            try bytes.withUnsafeBytes {
+                _ = try self.core.submit(kind, command: $0, from: question, to: group, mayWait: true)
+            }
             self.questions[question] = answer
         } catch let refusal as Refusal {
             answer(.refused(refusal))
@@ -36,7 +38,7 @@ extension Runtime: SpaceGateway {
     static var firstQuestion: ClientID { 1 << 63 }
 
     func answer(_ question: ClientID, _ bytes: UnsafeRawBufferPointer, _ outcome: Reply.Outcome) {
-        guard let answer = self.questions.removeValue(forKey: question) else { return }
+        guard outcome != .admitted, let answer = self.questions.removeValue(forKey: question) else { return }
         self.core.closed(question)
         answer(SpaceAnswer(outcome, bytes))
     }

@@ -28,10 +28,7 @@ package struct ServerConfiguration: Sendable {
     package var memoryCeiling: Int
     /// Bytes of log in memory: a quarter of the state's, within bounds. Up to three quarters where that is little: it has to hold what is
     /// written during a snapshot.
-    package var maxLogBytes: Int {
-        let least = min(max(self.maxMemory / 4 * 3, 32 << 20), 64 << 20)
-        return min(max(self.maxMemory / 4, least), 1 << 30)
-    }
+    package var maxLogBytes: Int
     package var requestTimeoutMilliseconds: Int
     package var segmentBytes: Int
     package var checkpointBytes: Int
@@ -81,6 +78,8 @@ package struct ServerConfiguration: Sendable {
         self.services = services
         self.password = password
         self.maxMemory = maxMemory
+        let leastLog = min(max(maxMemory / 4 * 3, 32 << 20), 64 << 20)
+        self.maxLogBytes = min(max(maxMemory / 4, leastLog), 1 << 30)
         self.memoryCeiling = memoryCeiling
         self.requestTimeoutMilliseconds = requestTimeoutMilliseconds
         self.segmentBytes = segmentBytes

@@ -19,12 +19,15 @@ package struct ServiceHost {
     ///
     /// - Parameter client: from 1 to 2^63 - 1.
     package func submit(
-        _ kind: RequestKind, command: UnsafeRawBufferPointer, from client: ClientID, to space: GroupID
-    ) throws(Refusal) {
+        _ kind: RequestKind, command: UnsafeRawBufferPointer, from client: ClientID, to space: GroupID, mayWait: Bool
+    ) throws(Refusal) -> Admission {
         self.node.begin()
         self.node.scheduleTurn()
-        try self.node.core.submit(kind, command: command, from: client, to: space)
+        return try self.node.core.submit(kind, command: command, from: client, to: space, mayWait: mayWait)
     }
+
+    /// Takes back the client's queued request. False if it has already left the queue.
+    package func withdraw(_ client: ClientID) -> Bool { self.node.core.withdraw(client) }
 
     /// Replies when `replicas` other nodes hold the client's writes, or at the timeout.
     package func wait(

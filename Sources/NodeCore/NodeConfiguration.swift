@@ -60,6 +60,8 @@ package struct NodeConfiguration: Sendable {
     /// Bytes of a command that enters the log. At worst it has an entry, and a frame between nodes, to itself: a frame has to
     /// hold it, and a segment of the usual size too.
     package var maxCommandBytes = 14 << 20
+    /// Bytes of requests that may wait for room, in all groups.
+    package var maxQueuedBytes = 1 << 30
     /// Reads that may wait for an index.
     package var maxWaitingReads = 131_072
     /// Work of the state machine (about a nanosecond each) in one turn, but for the step that exceeds it.

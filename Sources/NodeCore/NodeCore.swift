@@ -14,6 +14,7 @@ package final class NodeCore {
     package let configuration: NodeConfiguration
     package var effects = NodeEffects()
 
+    var admission: AdmissionQueue
     var clients = ClientRequests()
     var waits = Waits()
     var journal: JournalBatcher
@@ -99,6 +100,7 @@ package final class NodeCore {
     ) {
         self.configuration = configuration
         self.now = now
+        self.admission = AdmissionQueue(maxBytes: configuration.maxQueuedBytes)
         self.random = Random(seed: configuration.seed)
         self.journal = JournalBatcher(bytes: configuration.journalBytes, now: now)
         self.incidents = IncidentTracker(
@@ -235,6 +237,7 @@ package final class NodeCore {
         self.considerConfirmations()
         for guest in self.guests where guest.isDue { self.advance(guest) }
         if self.tails.isUrgent { self.reportTails() }
+        self.admitQueued()
         self.considerWaits()
         self.settleRuns()
         self.gatherJournal()

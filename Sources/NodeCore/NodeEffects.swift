@@ -79,6 +79,10 @@ package struct Reply: Sendable, BitwiseCopyable {
         case noTime
         /// Of a wait: so many other nodes hold the client's earlier writes.
         case copies(Int)
+        /// The client's queued request has left the queue, and its reply will follow.
+        case admitted
+        /// The client's queued request is refused. This may overtake the replies to its earlier requests.
+        case refused(Refusal)
         /// No reply: the group's state machine says something to this node (`Call.notices`). The client is who sent
         /// the command that it comes of; 0: none of this node.
         case notice(GroupID)
@@ -265,7 +269,8 @@ extension SpaceAnswer {
         case .answered: self = .reply(Array(bytes))
         case .unknown: self = .unknown
         case .noTime: self = .refused(.disksFull)
-        case .notWritten, .notRead, .copies, .notice: self = .notDone
+        case .refused(let refusal): self = .refused(refusal)
+        case .notWritten, .notRead, .copies, .notice, .admitted: self = .notDone
         }
     }
 }

@@ -116,16 +116,7 @@ private struct GroupLog: DatabaseLog {
     let group: GroupID
 
     func write(_ command: [UInt8], _ answer: @escaping @Sendable (SpaceAnswer) -> Void) {
-        self.loop.execute { self.write(command, until: .now() + .seconds(5), answer) }
-    }
-
-    /// A log is full for moments, also by what other spaces write, and until its snapshot is done: that is waited for.
-    private func write(_ command: [UInt8], until end: NIODeadline, _ answer: @escaping @Sendable (SpaceAnswer) -> Void)
-    {
-        self.gateway.value.write(command, to: self.group) { result in
-            guard case .refused(.logFull) = result, .now() < end else { return answer(self.checked(result)) }
-            self.loop.scheduleTask(in: .milliseconds(20)) { self.write(command, until: end, answer) }
-        }
+        self.loop.execute { self.gateway.value.write(command, to: self.group) { answer(self.checked($0)) } }
     }
 
     func catchUp(_ query: [UInt8], _ answer: @escaping @Sendable (SpaceAnswer) -> Void) {

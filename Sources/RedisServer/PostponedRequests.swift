@@ -1,37 +1,27 @@
 import Cache
 import NIOCore
-import Replication
+import NodeCore
+package import Replication
 
-/// What the node cannot take in yet: it has just started and has nothing to serve from, as many requests are under way as may
-/// be, or its log is full until a snapshot is written. It waits, for as long as a request may, and what its client sends after
-/// it waits with it.
+/// A request that the node cannot take yet. Whatever its client sends next waits behind it.
 struct PostponedRequest {
     enum Work {
-        case operation(OperationKind, [UInt8], GroupID)
+        /// It waits for room in the core's admission queue.
+        case queued([UInt8])
+        /// These two wait here until the node has started.
+        case operation(RequestKind, [UInt8], GroupID)
         case subscription(SubscriptionChange)
     }
 
-    enum Reason {
-        case start, busy, logFull
-
-        /// What the client hears where it waits in vain.
-        var text: StaticString {
-            switch self {
-            case .start:
-                "LOADING NOQUORUM nothing was written: this node has just started, and has nothing to serve yet: `kintsugi status` tells what it waits for"
-            case .busy: "BUSY too many requests are under way: try again"
-            case .logFull: "BUSY nothing was written: the log is full until a snapshot can be written; try again"
-            }
-        }
-    }
+    static let loading: StaticString =
+        "LOADING NOQUORUM nothing was written: this node has just started, and has nothing to serve yet: `kintsugi status` tells what it waits for"
 
     var work: Work
-    var reason: Reason
     var since = NIODeadline.now()
 
     var byteCount: Int {
         switch self.work {
-        case .operation(_, let command, _): command.count
+        case .queued(let command), .operation(_, let command, _): command.count
         case .subscription(let change): change.names.reduce(0) { $0 + $1.count }
         }
     }
@@ -40,6 +30,11 @@ struct PostponedRequest {
 extension RedisServer {
     /// A node that starts for longer than a request may wait is not worth waiting for.
     var isStarting: Bool { NIODeadline.now() - self.startedAt < self.options.requestTimeout }
+
+    /// The connection's queued request was admitted, or refused.
+    package func leftQueue(_ connection: ConnectionID, refusal: Replication.Refusal?) {
+        self.connections[connection]?.leftQueue(refusal)
+    }
 
     /// The node may take them by now: to be called when it begins to serve, and with each of its ticks. Not with each turn, as
     /// asking brings the next one. Where many in a row are refused the rest is asked the next time.
@@ -58,53 +53,66 @@ extension RedisServer {
 
 extension RedisConnection {
     /// Takes it up again later, or refuses it: where it has waited for long enough, or its client sends no more.
-    func postpone(
-        _ kind: OperationKind, _ command: [UInt8], to space: GroupID, _ reason: PostponedRequest.Reason,
-        since: NIODeadline?
-    ) {
-        let (now, options) = (NIODeadline.now(), self.server.options)
-        let waited = now - (since ?? now)
-        let isInTime =
-            reason == .start
-            ? self.server.isStarting && waited < options.patienceAtStart : waited < options.requestTimeout
-        guard isInTime, !self.isInputEnded else { return self.refuse(reason, command) }
-        self.postpone(
-            PostponedRequest(work: .operation(kind, command, space), reason: reason, since: since ?? now))
+    func postponeUntilServing(_ kind: RequestKind, _ command: [UInt8], to space: GroupID, since: NIODeadline?) {
+        let since = since ?? .now()
+        guard self.server.isStarting, .now() - since < self.server.options.patienceAtStart, !self.isInputEnded else {
+            return self.refuseAsLoading(command)
+        }
+        self.postpone(PostponedRequest(work: .operation(kind, command, space), since: since))
     }
 
-    private func refuse(_ reason: PostponedRequest.Reason, _ command: [UInt8]) {
-        if reason == .start { self.beginRefusing() }
-        self.refuse(reason.text, command)
+    private func refuseAsLoading(_ command: [UInt8]) {
+        self.beginRefusing()
+        self.refuse(PostponedRequest.loading, command)
     }
 
     func postpone(_ request: PostponedRequest) {
         self.postponed = request
         self.isBlocked = true
+        if case .queued = request.work { return }
         self.server.postponed.append(self)
+    }
+
+    private func endPostponement() {
+        self.postponed = nil
+        if case .operation(let purpose, _, _, _)? = self.owed.last { self.isBlocked = purpose != .command }
+    }
+
+    fileprivate func leftQueue(_ refusal: Refusal?) {
+        guard case .queued(let command)? = self.postponed?.work, !self.isClosing else { return }
+        self.endPostponement()
+        if let refusal { self.refuse(refusal, command) }
+        self.process()
     }
 
     fileprivate func askPostponed() {
         guard let request = self.postponed, !self.isClosing else { return }
-        self.postponed = nil
         switch request.work {
+        case .queued: return
         case .operation(let kind, let command, let space):
-            if case .operation(let purpose, _, _, _)? = self.owed.last { self.isBlocked = purpose != .command }
+            self.endPostponement()
             self.offer(kind, command, to: space, since: request.since)
         case .subscription(let change):
+            self.postponed = nil
             self.server.change(change, of: self)
         }
         if self.postponed == nil { self.process() }
     }
 
-    /// The server ends, or the client sends no more. It may have given up, and asked another node since: what it asked for is not
-    /// done.
-    func giveUpPostponed() {
-        guard let request = self.postponed else { return }
+    /// The server stops, or the client sends no more. It may have tried another node since, so its request must not run.
+    ///
+    /// - Returns: whether a request was refused.
+    @discardableResult
+    func giveUpPostponed() -> Bool {
+        guard let request = self.postponed, !self.isClosing else { return false }
+        if case .queued = request.work, self.server.backend?.withdraw(self.id) == false { return false }
         self.postponed = nil
         switch request.work {
-        case .operation(_, let command, _): self.refuse(request.reason, command)
-        case .subscription: self.end { $0.error(request.reason.text) }
+        case .queued(let command): self.refuse(.busy, command)
+        case .operation(_, let command, _): self.refuseAsLoading(command)
+        case .subscription: self.end { $0.error(PostponedRequest.loading) }
         }
         self.process()
+        return true
     }
 }

@@ -1,14 +1,22 @@
 package import AdminAPI
 package import Cache
+package import NodeCore
 package import Replication
 
 /// What the Redis protocol needs of the node behind it. All calls, and all deliveries back, are made on the core loop.
 package protocol RedisBackend: AnyObject {
     /// Hands one command in canonical form on. Its reply comes by `RedisServer.deliver(_:to:)`, for each connection in
-    /// the order of submission, possibly before this call returns.
+    /// the order of submission, possibly before this call returns. A queued request first gets `RedisServer.leftQueue`.
     func submit(
-        _ kind: OperationKind, command: UnsafeRawBufferPointer, from connection: ConnectionID, to space: GroupID
-    ) -> Submission
+        _ kind: RequestKind, command: UnsafeRawBufferPointer, from connection: ConnectionID, to space: GroupID,
+        mayWait: Bool
+    ) throws(Refusal) -> Admission
+
+    /// Takes back the connection's queued request. False if it has already left the queue.
+    func withdraw(_ connection: ConnectionID) -> Bool
+
+    /// False while the node starts. Nothing may be submitted until then.
+    var hasServed: Bool { get }
 
     /// The cache that SELECT names by a number from 16 on; nil where nobody has made it.
     func space(numbered number: UInt32) -> GroupID?
@@ -48,37 +56,20 @@ package protocol RedisBackend: AnyObject {
     func describeSpaces() -> [(space: SpaceInfo, expiring: Int)]
 }
 
+extension RedisBackend {
+    func submit(
+        _ kind: RequestKind, _ command: [UInt8], from connection: ConnectionID, to space: GroupID, mayWait: Bool
+    ) -> Result<Admission, Refusal> {
+        command.withUnsafeBytes { bytes in
+            Result { () throws(Refusal) in
+                try self.submit(kind, command: bytes, from: connection, to: space, mayWait: mayWait)
+            }
+        }
+    }
+}
+
 /// Names a client's connection for as long as the process lives.
 package typealias ConnectionID = UInt64
-
-package enum OperationKind: Sendable {
-    /// Changes nothing; answered from an applied state no older than the request.
-    case read
-    /// Enters the log.
-    case write
-}
-
-package enum Submission: Sendable {
-    case accepted
-    /// The node has just started: there is nothing to serve from yet.
-    case loading
-    /// The window is full: nothing was taken.
-    case busy
-    /// No majority has a disk that takes it: nothing was taken.
-    case disksFull
-    /// The log has no room until a snapshot is written: nothing was taken.
-    case logFull
-    /// Fewer copies are there than the space asks for: nothing was taken.
-    case tooFewCopies
-    /// Past `max-memory`, and the command may grow the state: nothing was taken.
-    case outOfMemory
-    /// The space is dropped: nothing was taken.
-    case noSpace
-    /// It is larger than what the node's log takes: nothing was taken.
-    case tooLarge
-    /// The replicas differ, and nobody can tell which is right: nothing was taken.
-    case diverged
-}
 
 /// The node as INFO and ROLE show it.
 package struct RedisNodeDescription: Sendable {

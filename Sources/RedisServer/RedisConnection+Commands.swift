@@ -1,6 +1,7 @@
 import Cache
 import Glibc
 import NIOCore
+import NodeCore
 import Replication
 
 /// What each request does. Texts as in Redis 7.0.15.

@@ -1,4 +1,5 @@
 import Cache
+import NodeCore
 import Replication
 
 /// CONFIG.

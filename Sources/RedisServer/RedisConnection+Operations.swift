@@ -2,6 +2,7 @@ import Cache
 import DequeModule
 import Logging
 import NIOCore
+import NodeCore
 import Replication
 
 /// What goes to the node, and waits there for its reply.
@@ -22,30 +23,36 @@ extension RedisConnection {
         self.submit(spec.kind == .read ? .read : .write, self.scratch, purpose)
     }
 
-    func submit(_ kind: OperationKind, _ command: [UInt8], _ purpose: Purpose, to space: GroupID? = nil) {
+    func submit(_ kind: RequestKind, _ command: [UInt8], _ purpose: Purpose, to space: GroupID? = nil) {
         guard self.server.backend != nil else { return self.answer { $0.error("ERR the node is stopping") } }
         self.isBlocked = purpose != .command
         self.owe(purpose, for: command)
         if self.hasGivenUp, kind == .write {
             return self.refuse(Self.tooLate, command)
         }
-        if self.refusesStill { return self.refuse(PostponedRequest.Reason.start.text, command) }
+        if self.refusesStill { return self.refuse(PostponedRequest.loading, command) }
         self.offer(kind, command, to: space ?? self.space)
     }
 
     /// Its reply is owed already.
     ///
     /// - Parameter since: it has waited from then on.
-    func offer(_ kind: OperationKind, _ command: [UInt8], to space: GroupID, since: NIODeadline? = nil) {
+    func offer(_ kind: RequestKind, _ command: [UInt8], to space: GroupID, since: NIODeadline? = nil) {
         guard let backend = self.server.backend else { return self.refuse("ERR the node is stopping", command) }
         self.usedSpace = space
-        let submission = command.withUnsafeBytes { backend.submit(kind, command: $0, from: self.id, to: space) }
-        switch submission {
-        case .accepted:
-            return
-        case .loading: self.postpone(kind, command, to: space, .start, since: since)
-        case .busy: self.postpone(kind, command, to: space, .busy, since: since)
-        case .logFull: self.postpone(kind, command, to: space, .logFull, since: since)
+        guard backend.hasServed else { return self.postponeUntilServing(kind, command, to: space, since: since) }
+        switch backend.submit(kind, command, from: self.id, to: space, mayWait: !self.isInputEnded) {
+        case .success(.accepted): break
+        case .success(.queued): self.postpone(PostponedRequest(work: .queued(command)))
+        case .failure(let refusal): self.refuse(refusal, command)
+        }
+    }
+
+    func refuse(_ refusal: Refusal, _ command: [UInt8]) {
+        switch refusal {
+        case .busy, .malformed: self.refuse("BUSY too many requests are under way: try again", command)
+        case .logFull:
+            self.refuse("BUSY nothing was written: the log is full until a snapshot can be written; try again", command)
         case .disksFull:
             self.refuse(
                 "MISCONF nothing was written: the disks of a majority of the nodes are full or refuse; reads go on",
@@ -53,7 +60,7 @@ extension RedisConnection {
         case .tooFewCopies:
             self.refuse(
                 "NOREPLICAS nothing was written: fewer copies are there than this space asks for (min-copies)", command)
-        case .noSpace:
+        case .unknownGroup:
             self.refuse(Self.isDropped, command)
             self.server.spaceDropped(self.space)
         case .outOfMemory:
@@ -82,13 +89,13 @@ extension RedisConnection {
     func submitWaiting(_ spec: CommandSpec, _ arguments: RedisArguments) {
         var command: [UInt8] = []
         arguments.encode(spec.id, database: self.database, into: &command)
-        let kind: OperationKind = spec.kind == .read ? .read : .write
+        let kind: RequestKind = spec.kind == .read ? .read : .write
         let waits = self.server.noteWaiting(self, kind, command)
         self.submit(kind, command, waits ? .blocking : .command)
     }
 
     /// Its reply is owed already.
-    func askAgain(_ kind: OperationKind, _ command: [UInt8]) {
+    func askAgain(_ kind: RequestKind, _ command: [UInt8]) {
         guard !self.isClosing else { return }
         self.offer(kind, command, to: self.space)
         // Refused: what came in meanwhile goes on.

@@ -168,7 +168,8 @@ extension RedisConnection {
 
     /// The server stops.
     func endAfterReplies() {
-        if self.postponed?.reason == .start { self.giveUpPostponed() }
+        // Each refusal lets the next request of a pipeline run, which may be postponed in turn.
+        while self.giveUpPostponed() {}
         if !self.isClosing { self.closeAfterReplies() }
     }
 

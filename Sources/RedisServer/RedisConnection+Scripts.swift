@@ -1,6 +1,7 @@
 import Cache
 import DequeModule
 import NIOCore
+import NodeCore
 
 /// Scripts that take long.
 ///

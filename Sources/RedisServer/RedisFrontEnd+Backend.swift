@@ -8,16 +8,15 @@ import Replication
 
 extension RedisFrontEnd: RedisBackend {
     func submit(
-        _ kind: OperationKind, command: UnsafeRawBufferPointer, from connection: ConnectionID, to space: GroupID
-    ) -> Submission {
-        guard self.node.hasServed else { return .loading }
-        do {
-            try self.node.submit(kind == .read ? .read : .write, command: command, from: connection, to: space)
-            return .accepted
-        } catch {
-            return Self.submission(error)
-        }
+        _ kind: RequestKind, command: UnsafeRawBufferPointer, from connection: ConnectionID, to space: GroupID,
+        mayWait: Bool
+    ) throws(Refusal) -> Admission {
+        try self.node.submit(kind, command: command, from: connection, to: space, mayWait: mayWait)
     }
+
+    func withdraw(_ connection: ConnectionID) -> Bool { self.node.withdraw(connection) }
+
+    var hasServed: Bool { self.node.hasServed }
 
     func closed(_ connection: ConnectionID) { self.node.closed(connection) }
 
@@ -45,19 +44,6 @@ extension RedisFrontEnd: RedisBackend {
     var listener: Listener { Listener(node: self.context.configuration.node, run: self.context.directory.identity.run) }
 
     func turn() { self.node.scheduleTurn() }
-
-    private static func submission(_ refusal: Refusal) -> Submission {
-        switch refusal {
-        case .busy, .malformed: .busy
-        case .unknownGroup: .noSpace
-        case .disksFull: .disksFull
-        case .logFull: .logFull
-        case .tooFewCopies: .tooFewCopies
-        case .outOfMemory: .outOfMemory
-        case .tooLarge: .tooLarge
-        case .diverged: .diverged
-        }
-    }
 
     func describeSpaces() -> [(space: SpaceInfo, expiring: Int)] {
         self.node.admin.knownSpaces.map { space in

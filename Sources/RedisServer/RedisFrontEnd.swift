@@ -138,6 +138,8 @@ extension RedisFrontEnd: CoreLoopClients {
             if let notice = Notice(bytes) { self.server.notice(notice, of: reply.client, in: group) }
             return
         case .answered: return self.server.deliver(bytes, to: reply.client)
+        case .admitted: return self.server.leftQueue(reply.client, refusal: nil)
+        case .refused(let refusal): return self.server.leftQueue(reply.client, refusal: refusal)
         case .copies(let count):
             var reply = (buffer: ReplyBuffer(), client: reply.client)
             reply.buffer.integer(Int64(count))

@@ -1,6 +1,7 @@
 import Cache
 import DequeModule
 import Logging
+import NodeCore
 import Replication
 
 struct Subscription: Hashable, Comparable {
@@ -80,14 +81,14 @@ extension RedisServer {
         guard !clients.subscribers.unsaid.isEmpty else { return self.confirm(change, to: connection, clients) }
         guard let refusal = self.noteListeners(clients, for: connection.id, change) else { return }
         self.takeBack(change, of: connection, clients)
-        if case .loading = refusal, self.isStarting {
-            return connection.postpone(PostponedRequest(work: .subscription(change), reason: .start))
+        if self.backend?.hasServed == false, self.isStarting {
+            return connection.postpone(PostponedRequest(work: .subscription(change)))
         }
         connection.end { reply in
-            if case .noSpace = refusal { return reply.error(RedisConnection.isDropped) }
+            if case .unknownGroup = refusal { return reply.error(RedisConnection.isDropped) }
             reply.error("LOADING NOQUORUM this node cannot register the subscription with its peers: try again")
         }
-        if case .noSpace = refusal { self.spaceDropped(clients.space) }
+        if case .unknownGroup = refusal { self.spaceDropped(clients.space) }
     }
 
     /// Tells the others what has changed.
@@ -95,20 +96,20 @@ extension RedisServer {
     @discardableResult
     func noteListeners(
         _ clients: SpaceClients, for connection: ConnectionID = 0, _ change: SubscriptionChange? = nil
-    ) -> Submission? {
+    ) -> Replication.Refusal? {
         guard !clients.subscribers.unsaid.isEmpty, let backend = self.backend else { return nil }
+        guard backend.hasServed else { return .busy }
         let said = Array(clients.subscribers.unsaid.sorted().prefix(10_000))
         let command = CommandCoding.subscriptions(
             of: backend.listener, said.map { ($0.kind, $0.name, clients.subscribers.wanted[$0, default: 0]) })
         clients.subscribers.unsaid.subtract(said)
         clients.subscribers.saying.append((said, connection, change))
-        let submission = command.withUnsafeBytes {
-            backend.submit(.write, command: $0, from: clients.speaker, to: clients.space)
-        }
-        if case .accepted = submission { return nil }
+        // The speaker serves many connections, so it cannot wait in the queue.
+        let outcome = backend.submit(.write, command, from: clients.speaker, to: clients.space, mayWait: false)
+        guard case .failure(let refusal) = outcome else { return nil }
         clients.subscribers.saying.removeLast()
         clients.subscribers.unsaid.formUnion(said)
-        return submission
+        return refusal
     }
 
     /// The log has it, or does not.

@@ -1,5 +1,6 @@
 import Cache
 import NIOCore
+import NodeCore
 
 /// Clients of this node that wait for a key to have elements (BLPOP and its kin), the longest waiting first.
 ///
@@ -12,7 +13,7 @@ import NIOCore
 struct WaitingClients {
     struct Waiting {
         var connection: ConnectionID
-        var kind: OperationKind
+        var kind: RequestKind
         var command: [UInt8]
         var keys: [DatabaseKey]
         /// Nil: for ever.
@@ -138,7 +139,7 @@ struct WaitingClients {
 
 extension RedisServer {
     /// Notes that a client waits, before its command is sent; false where it is none that waits.
-    func noteWaiting(_ connection: RedisConnection, _ kind: OperationKind, _ command: [UInt8]) -> Bool {
+    func noteWaiting(_ connection: RedisConnection, _ kind: RequestKind, _ command: [UInt8]) -> Bool {
         guard let (keys, seconds) = command.withUnsafeBytes({ CommandTable.patience(of: $0) }) else { return false }
         let limit = TimeAmount.nanoseconds(Int64(min(seconds, 3e9) * 1e9))
         let clients = self.clients(besides: connection)

@@ -134,7 +134,7 @@ public struct Call {
 }
 
 /// Why a request is not taken: nothing of it enters the log. Each server words it for its clients.
-public enum Refusal: Error, Sendable {
+public enum Refusal: Error, Sendable, BitwiseCopyable {
     case malformed
     /// Larger than what an entry takes.
     case tooLarge

@@ -101,7 +101,6 @@ struct S3Error: Error {
             self.init(
                 .internalServerError, "InternalError",
                 "The request may or may not take effect: its outcome did not arrive in time. Please try again.")
-        case .busy: self = .slowDown("Too much is under way. Please reduce your request rate.")
         case .unreadable: self = .internalError
         }
     }

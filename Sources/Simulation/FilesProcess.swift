@@ -59,8 +59,9 @@ final class FilesProcess {
         self.world.begin(self.node)
         self.world.scheduleTurn(self.node)
         let client = self.world.files!.nextClient()
-        if (try? bytes.withUnsafeBytes { try self.core.submit(kind, command: $0, from: client, to: self.group) }) != nil
-        {
+        if (try? bytes.withUnsafeBytes {
+            _ = try self.core.submit(kind, command: $0, from: client, to: self.group, mayWait: true)
+        }) != nil {
             self.questions[client] = done
         } else {
             self.after(.milliseconds(1)) { try done(nil) }

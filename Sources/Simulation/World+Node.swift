@@ -324,7 +324,7 @@ extension World {
         self.flush(node)
         if core.effects.hasNewRegister { self.keepRegister(of: node) }
         self.noteSkips(core.effects.events, node)
-        for reply in core.effects.replies where reply.client < NodeChanges.firstClient {
+        for reply in core.effects.replies where reply.client < NodeChanges.firstClient && reply.outcome != .admitted {
             let bytes = core.effects.replyBytes[reply.offset..<reply.offset + reply.count]
             if try self.takePlaced(reply, bytes, node) || self.takeForDatabase(reply, bytes, node) { continue }
             if self.takeForFiles(reply, bytes, node) { continue }

@@ -3,6 +3,7 @@ import Glibc
 import Logging
 import NIOCore
 import NIOPosix
+import NodeCore
 import Replication
 
 @testable import RedisServer
@@ -16,11 +17,17 @@ final class DirectBackend: RedisBackend {
     private var numbers: [UInt32: GroupID] = [:]
     let isDeferred: Bool
     let maxMemory: Int
-    /// So many requests are refused: as there is nothing to serve from yet, or for another reason.
+    /// This many more requests find the node still starting.
     var refusals = 0
-    var refusal = Submission.loading
+    var hasServed: Bool {
+        defer { self.refusals = max(0, self.refusals - 1) }
+        return self.refusals == 0
+    }
+    /// Requests are queued until `endQueue`.
+    var isFull = false
+    private(set) var waiting: [(connection: ConnectionID, submit: () -> Void)] = []
     /// Nil: any.
-    var refusedCommand: CommandID?
+    var queuedCommand: CommandID?
     /// What came is not carried out yet, where replies are deferred.
     var isHeld = false { didSet { if !self.isHeld { self.drain() } } }
     private unowned let server: RedisServer
@@ -81,16 +88,20 @@ final class DirectBackend: RedisBackend {
     func copy(_ space: GroupID, to copy: RedisCopy) { copy.refuse("ERR there are no snapshots here") }
 
     func submit(
-        _ kind: OperationKind, command: UnsafeRawBufferPointer, from connection: ConnectionID, to space: GroupID
-    ) -> Submission {
-        if self.refusals > 0, self.refusedCommand == nil || self.refusedCommand == CommandReader(command)?.id {
-            self.refusals -= 1
-            return self.refusal
+        _ kind: RequestKind, command: UnsafeRawBufferPointer, from connection: ConnectionID, to space: GroupID,
+        mayWait: Bool
+    ) throws(Refusal) -> Admission {
+        if self.isFull, self.queuedCommand == nil || self.queuedCommand == CommandReader(command)?.id {
+            guard mayWait else { throw .busy }
+            let copy = Array(command)
+            self.waiting.append(
+                (connection, { _ = self.submit(kind, copy, from: connection, to: space, mayWait: false) }))
+            return .queued
         }
-        guard let machine = self.machines[space] ?? (space == .system ? self.machine : nil) else { return .noSpace }
+        guard let machine = self.machines[space] ?? (space == .system ? self.machine : nil) else { throw .unknownGroup }
         if kind == .write {
             let growth = machine.growth(by: command)
-            if growth > 0, machine.usedMemory + growth > self.maxMemory { return .outOfMemory }
+            if growth > 0, machine.usedMemory + growth > self.maxMemory { throw .outOfMemory }
         }
         guard self.isDeferred else {
             self.run(kind, command, from: connection, in: space, machine)
@@ -99,6 +110,21 @@ final class DirectBackend: RedisBackend {
         let copy = Array(command)
         self.later { copy.withUnsafeBytes { self.run(kind, $0, from: connection, in: space, machine) } }
         return .accepted
+    }
+
+    func withdraw(_ connection: ConnectionID) -> Bool {
+        defer { self.waiting.removeAll { $0.connection == connection } }
+        return self.waiting.contains { $0.connection == connection }
+    }
+
+    /// Needs `isDeferred`, because a node admits a request before it replies.
+    func endQueue(refusal: Refusal? = nil) {
+        self.isFull = false
+        while !self.waiting.isEmpty {
+            let request = self.waiting.removeFirst()
+            if refusal == nil { request.submit() }
+            self.server.leftQueue(request.connection, refusal: refusal)
+        }
     }
 
     private func later(_ work: @escaping () -> Void) {
@@ -125,11 +151,12 @@ final class DirectBackend: RedisBackend {
     }
 
     private func run(
-        _ kind: OperationKind, _ command: UnsafeRawBufferPointer, from connection: ConnectionID, in space: GroupID,
+        _ kind: RequestKind, _ command: UnsafeRawBufferPointer, from connection: ConnectionID, in space: GroupID,
         _ machine: CacheMachine
     ) {
         self.reply.removeAll()
         switch kind {
+        case .wait: fatalError("WAIT has a call of its own")
         // A look at the catalog, which has nothing.
         case .read where command.isEmpty: break
         case .write:

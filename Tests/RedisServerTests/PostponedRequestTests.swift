@@ -1,5 +1,6 @@
 import Cache
 import NIOCore
+import Replication
 import Testing
 
 @testable import RedisServer
@@ -88,43 +89,50 @@ import Testing
     }
 
     /// Its log is full for a moment, or the others have asked for as much as it takes.
-    @Test(arguments: [Submission.busy, .logFull], [false, true])
-    func aRequestWaitsUntilThereIsRoom(refusal: Submission, isDeferred: Bool) throws {
-        let server = try TestServer(isDeferred: isDeferred)
+    @Test(arguments: [nil, Refusal.busy, .logFull])
+    func aPipelineWaitsBehindAQueuedRequest(refusal: Refusal?) throws {
+        let server = try TestServer(isDeferred: true)
         defer { try? server.stop() }
-        try server.inspect { _, backend in (backend.refusals, backend.refusal) = (.max, refusal) }
+        try server.inspect { _, backend in backend.isFull = true }
         let sockets = try (0..<200).map { _ in try server.connect() }
         for socket in sockets { try socket.pushAll(Self.pipeline) }
-        while try server.inspect({ server, _ in server.postponed.count }) < sockets.count {}
-        try server.inspect { _, backend in backend.refusals = 0 }
-        for socket in sockets { #expect(try socket.replies(to: [], count: 3).map(\.first) == [0x2b, 0x2b, 0x3a]) }
+        while try server.inspect({ _, backend in backend.waiting.count }) < sockets.count {}
+        try server.inspect { _, backend in backend.endQueue(refusal: refusal) }
+        for socket in sockets {
+            for (reply, start) in zip(
+                try socket.replies(to: [], count: 3), [refusal == nil ? "+OK" : "-BUSY ", "+PONG", ":"])
+            {
+                #expect(reply.starts(with: start.utf8))
+            }
+        }
         #expect(try server.inspect { server, _ in server.asked.count + server.asked.bytes } == 0)
     }
 
-    @Test(arguments: [Submission.busy, .logFull])
-    func itIsToldWhatItWaitedForInVain(refusal: Submission) throws {
-        let server = try TestServer(requestTimeout: .milliseconds(300))
+    @Test(arguments: [false, true]) func aQueuedRequestIsWithdrawnWhenEitherSideEnds(serverEnds: Bool) throws {
+        let server = try TestServer(isDeferred: true)
         defer { try? server.stop() }
-        try server.inspect { _, backend in (backend.refusals, backend.refusal) = (.max, refusal) }
+        try server.inspect { _, backend in backend.isFull = true }
         let socket = try server.connect()
-        #expect(try socket.ask("SET", "k", "1").hasPrefix("-BUSY "))
-        try server.inspect { _, backend in backend.refusals = 0 }
-        #expect(try socket.ask("INCR", "k") == ":1\r\n")
+        try socket.pushAll(Self.pipeline)
+        while try server.inspect({ _, backend in backend.waiting.isEmpty }) {}
+        if serverEnds { try server.inspect { server, _ in server.endAfterReplies() } } else { socket.endOutput() }
+        #expect(try socket.replies(to: [], count: 3).map(\.first) == [0x2d, 0x2b, 0x2d])
+        #expect(try server.inspect { _, backend in backend.waiting.isEmpty })
     }
 
     /// The list got its element while the node took nothing in.
     @Test func whoWaitsForElementsWaitsOn() throws {
-        let server = try TestServer()
+        let server = try TestServer(isDeferred: true)
         defer { try? server.stop() }
         let (socket, other) = (try server.connect(), try server.connect())
         try socket.pushAll(encode(["BLPOP", "jobs", "0"].map { Array($0.utf8) }))
         while try server.inspect({ server, _ in server.waitingCount }) == 0 {}
         try server.inspect { _, backend in
-            (backend.refusals, backend.refusal, backend.refusedCommand) = (.max, .logFull, .blpop)
+            (backend.isFull, backend.queuedCommand) = (true, .blpop)
         }
         #expect(try other.ask("RPUSH", "jobs", "a") == ":1\r\n")
-        while try server.inspect({ server, _ in server.postponed.isEmpty }) {}
-        try server.inspect { _, backend in backend.refusals = 0 }
+        while try server.inspect({ _, backend in backend.waiting.isEmpty }) {}
+        try server.inspect { _, backend in backend.endQueue() }
         let reply = String(decoding: try socket.replies(to: [], count: 1)[0], as: UTF8.self)
         #expect(reply == "*2\r\n$4\r\njobs\r\n$1\r\na\r\n")
         #expect(try other.ask("LLEN", "jobs") == ":0\r\n")

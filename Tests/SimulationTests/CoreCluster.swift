@@ -48,6 +48,9 @@ final class CoreCluster {
     }
     /// Bytes of log in memory.
     var maxLogBytes = 1 << 30
+    /// Requests wait for room, up to this many bytes of them.
+    var mayWait = false
+    var maxQueuedBytes = 1 << 30
     /// Work of one turn.
     var maxTurnWork = 8 << 20
     /// Of a node, where it has a limit.
@@ -101,6 +104,7 @@ final class CoreCluster {
         configuration.peerRuns = disk.peerRuns ?? PeerRuns()
         configuration.openIncidents = disk.openIncidents.map { OpenIncidents(file: $0)! } ?? OpenIncidents()
         configuration.boot = 1
+        configuration.maxQueuedBytes = self.maxQueuedBytes
         configuration.wall = self.wall(node)
         configuration.checkpointInterval = self.checkpointInterval
         configuration.maxLogBytes = self.maxLogBytes
@@ -429,7 +433,9 @@ final class CoreCluster {
     ) {
         self.cores[node]!.begin(now: self.now, wall: self.wall(node))
         do {
-            try command.withUnsafeBytes { try self.cores[node]!.submit(kind, command: $0, from: client, to: group) }
+            try command.withUnsafeBytes {
+                _ = try self.cores[node]!.submit(kind, command: $0, from: client, to: group, mayWait: self.mayWait)
+            }
         } catch {
             self.replies[client, default: []].append("refused: \(error)")
         }

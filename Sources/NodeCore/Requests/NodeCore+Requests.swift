@@ -1,36 +1,15 @@
 import DequeModule
 import Formats
-package import Replication
+import Replication
 
 /// Requests of clients. Commands of one connection take effect in the order sent: a read waits until the connection's
 /// earlier writes are applied, a write until its earlier reads are answered; a run of either kind goes at full speed.
 /// So a read that has no answer may always be asked again. Reads between two writes go with the second
 /// (`NodeCore+AttachedReads.swift`).
 extension NodeCore {
-    /// Takes one command in canonical form. Its reply comes in `effects.replies`, for each client in the order of
-    /// submission. O(bytes).
-    package func submit(
-        _ kind: RequestKind, command: UnsafeRawBufferPointer, from client: ClientID, to id: GroupID = .default
-    ) throws(Refusal) {
-        guard let group = self.entrance(id) else { throw .unknownGroup }
-        if group.copy?.divergence?.isStuck ?? false { throw .diverged }
-        switch kind {
-        case .write:
-            guard !self.lacksDisks(group) || group.machine.freesDisk(command) else { throw .disksFull }
-            guard !self.refusesWrites(group) else { throw .logFull }
-            guard !self.lacksCopies(group) else { throw .tooFewCopies }
-            guard
-                group.origin.outstandingCommands + self.clients.held.count < self.configuration.maxOutstandingCommands,
-                group.origin.outstandingBytes + self.clients.held.bytes < self.configuration.maxOutstandingBytes
-            else { throw .busy }
-            guard command.count <= self.configuration.maxCommandBytes else { throw .tooLarge }
-            let growth = try group.machine.growth(by: command)
-            if growth > 0, !self.hasRoom(for: growth, in: group) { throw .outOfMemory }
-        case .read, .wait:
-            guard group.reads.count + self.clients.held.count < self.configuration.maxWaitingReads,
-                group.reads.byteCount + self.clients.held.bytes < self.configuration.maxOutstandingBytes
-            else { throw .busy }
-        }
+    /// Starts an admitted request, or holds it behind the client's earlier ones.
+    func accept(_ kind: RequestKind, _ command: UnsafeRawBufferPointer, from client: ClientID, in group: Entrance) {
+        let id = group.id
         if self.clients.mayStart(kind, from: client, in: id), kind != .write || self.hasTurn(command.count, in: group) {
             self.start(kind, command, from: client, in: group)
         } else {
@@ -39,8 +18,9 @@ extension NodeCore {
         }
     }
 
-    /// The client is gone. What it sent still takes effect; nobody wants the replies.
+    /// The client is gone. What was admitted still takes effect; nobody wants the replies.
     package func closed(_ client: ClientID) {
+        self.admission.remove(client)
         guard let slot = self.clients.remove(client) else { return }
         if slot.writes > 0 { self.entrance(slot.group)?.origin.forget(client) }
         self.waits.cancel(client)

@@ -13,7 +13,7 @@ extension NodeCore {
         let outcome = request.withUnsafeBytes { bytes in
             Result { () throws(Refusal) in try self.submit(.wait, command: bytes, from: client, to: group) }
         }
-        try outcome.get()
+        _ = try outcome.get()
     }
 
     func startWait(_ request: UnsafeRawBufferPointer, from client: ClientID) {

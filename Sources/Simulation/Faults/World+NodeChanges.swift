@@ -71,7 +71,7 @@ extension World {
         let command = CatalogCommand.changeNodes(change, madeOf: core.register.version).encoded()
         // One that is refused, or whose outcome nobody hears, is as good as any other: the register says what became of it.
         command.withUnsafeBytes {
-            try? core.submit(.write, command: $0, from: self.changes!.lastClient, to: .system)
+            _ = try? core.submit(.write, command: $0, from: self.changes!.lastClient, to: .system)
         }
         self.scheduleTurn(asked)
     }

@@ -22,7 +22,7 @@ extension World {
         self.counts.strategyWishes += 1
         let client = Self.firstOperator + self.counts.strategyWishes
         // Refused where another change is under way, or a copy is away.
-        try? command.withUnsafeBytes { try core.submit(.write, command: $0, from: client, to: .system) }
+        try? command.withUnsafeBytes { _ = try core.submit(.write, command: $0, from: client, to: .system) }
         self.scheduleTurn(node)
     }
 

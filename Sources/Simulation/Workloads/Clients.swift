@@ -101,6 +101,8 @@ package struct Clients {
         var ordinal = 0
         /// Once progress is demanded: the operation that has to succeed, and how many had to.
         var demand: Int?
+        /// The last operation that had to wait for admission.
+        var queued: Int?
         var satisfied = 0
     }
 
@@ -168,6 +170,7 @@ package struct Clients {
         case .answered: break
         case .unknown: return kind == .get ? nil : .unknown
         case .notWritten, .notRead, .noTime: return .refused
+        case .admitted, .refused: return nil
         case .notice: return nil
         case .copies(let count): return kind == .wait ? .number(UInt64(count)) : nil
         }

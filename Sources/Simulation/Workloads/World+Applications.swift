@@ -135,7 +135,7 @@ extension World {
         self.applications!.open[client] = question
         do {
             try CommandCoding.encode(id, words).withUnsafeBytes {
-                try node.core!.submit(.write, command: $0, from: client)
+                _ = try node.core!.submit(.write, command: $0, from: client)
             }
             if self.options.bug == .publishesAtOnce, case .message(let number) = question {
                 self.applications!.heardBeforehand(number, node)

@@ -81,20 +81,28 @@ extension World {
             if operation.kind == .wait {
                 try node.core!.wait(replicas: 1, timeoutMilliseconds: 60, from: operation.connection)
             } else {
-                try command.withUnsafeBytes {
+                let admission = try command.withUnsafeBytes {
                     try node.core!.submit(
-                        operation.kind == .get ? .read : .write, command: $0, from: operation.connection)
+                        operation.kind == .get ? .read : .write, command: $0, from: operation.connection, mayWait: true)
                 }
+                if admission == .queued { self.clients.slots[slot].queued = number }
             }
         } catch {
-            self.clients.withdraw(number, of: slot, at: self.now)
-            if self.clients.slots[slot].demand == number { self.clients.slots[slot].demand = nil }
+            self.refused(number, of: slot)
         }
         self.scheduleTurn(node)
     }
 
+    private func refused(_ number: Int, of slot: Int) {
+        self.clients.withdraw(number, of: slot, at: self.now)
+        if self.clients.slots[slot].demand == number { self.clients.slots[slot].demand = nil }
+    }
+
     func clientAnswered(_ connection: UInt64, _ reply: ArraySlice<UInt8>, _ outcome: Reply.Outcome) throws {
         guard let slot = self.clients.slot(of: connection) else { return }
+        if case .refused = outcome, let number = self.clients.slots[slot].queued.take() {
+            return self.refused(number, of: slot)
+        }
         guard !self.clients.slots[slot].owed.isEmpty else {
             throw Violation(
                 .repliesInOrder, "connection \(connection) gets a reply it did not ask for: \(Self.text(reply))")

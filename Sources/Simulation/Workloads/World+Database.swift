@@ -59,7 +59,7 @@ final class DatabaseProcess: DatabaseLog, @unchecked Sendable {
             let client = self.world.database!.lastClient
             do {
                 try bytes.withUnsafeBytes {
-                    try self.node.core!.submit(kind, command: $0, from: client, to: self.group)
+                    _ = try self.node.core!.submit(kind, command: $0, from: client, to: self.group, mayWait: true)
                 }
                 self.questions[client] = answer
             } catch {
@@ -101,7 +101,7 @@ extension World {
                 self.begin(node)
                 load.lastClient += 1
                 CatalogCommand.create(wish).encoded().withUnsafeBytes {
-                    try? core.submit(.write, command: $0, from: load.lastClient, to: .system)
+                    _ = try? core.submit(.write, command: $0, from: load.lastClient, to: .system)
                 }
                 self.scheduleTurn(node)
             }

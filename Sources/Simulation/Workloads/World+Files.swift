@@ -66,7 +66,7 @@ extension World {
                 wish.strategy = self.mayLoseTails ? .inSync : self.options.strategy
                 self.begin(node)
                 CatalogCommand.create(wish).encoded().withUnsafeBytes {
-                    try? core.submit(.write, command: $0, from: load.nextClient(), to: .system)
+                    _ = try? core.submit(.write, command: $0, from: load.nextClient(), to: .system)
                 }
                 self.scheduleTurn(node)
             }

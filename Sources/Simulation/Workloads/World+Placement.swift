@@ -102,7 +102,7 @@ extension World {
         }
         // The catalog says what became of it.
         command.encoded().withUnsafeBytes {
-            try? core.submit(.write, command: $0, from: PlacedLoad.clients.lowerBound, to: .system)
+            _ = try? core.submit(.write, command: $0, from: PlacedLoad.clients.lowerBound, to: .system)
         }
     }
 
@@ -119,7 +119,7 @@ extension World {
         let client = PlacedLoad.client(at: node, of: group)
         do {
             try command.withUnsafeBytes {
-                try node.core!.submit(kind == .length ? .read : .write, command: $0, from: client, to: group)
+                _ = try node.core!.submit(kind == .length ? .read : .write, command: $0, from: client, to: group)
             }
             let request = PlacedLoad.Request(
                 kind: kind, number: number, least: self.placed!.spaces[group]?.longest ?? 0)

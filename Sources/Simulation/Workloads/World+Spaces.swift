@@ -82,7 +82,7 @@ extension World {
         let client = self.spaces!.lastClient
         self.spaces!.open[client] = question
         do {
-            try command.withUnsafeBytes { try node.core!.submit(.write, command: $0, from: client, to: group) }
+            try command.withUnsafeBytes { _ = try node.core!.submit(.write, command: $0, from: client, to: group) }
         } catch {
             // Nothing was taken.
             if case .increment(let group) = question { self.spaces!.spaces[group]!.asked -= 1 }
