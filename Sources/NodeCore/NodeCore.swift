@@ -184,6 +184,7 @@ package final class NodeCore {
             self.superviseDisks(of: group)
             self.superviseJournalling(of: group)
             self.superviseDivergence(of: group)
+            self.superviseEligibility(of: group)
         }
         self.proposeCheckpoints()
         self.superviseGuests()
@@ -193,8 +194,8 @@ package final class NodeCore {
         self.superviseRollback()
         self.superviseRestoration()
         self.considerPlacements()
-        self.superviseDisk()
         self.superviseClock()
+        self.superviseEligibility()
         self.superviseRot()
         self.considerPatience()
         self.considerRetirements()

@@ -61,13 +61,17 @@ final class Group: Entrance {
     var checkpoint = Checkpointer()
     var incoming: IncomingSnapshot?
     /// Its snapshot file is bad, and something is done about it.
-    var healing: SnapshotHealing?
+    var healing: SnapshotHealing? {
+        didSet { self.replica.isReluctant = self.isRebuildingState }
+    }
     /// Entries of its log are missing, and something is done about it.
     var holes: HoleRepair?
     /// What is known of the states at the last checkpoints, here and elsewhere.
     var digests = DigestTable()
     /// Its state differs from the others'.
-    var divergence: Divergence?
+    var divergence: Divergence? {
+        didSet { self.replica.isReluctant = self.isRebuildingState }
+    }
     /// As its leader in this term: who has committed entries that are not this log's.
     var contradicting: (term: Term, members: Set<MemberID>) = (0, [])
     /// When this replica last said what its state is at checkpoints that nobody confirmed.
@@ -78,6 +82,7 @@ final class Group: Entrance {
     var rebuilds = 0
     /// When the state was last as a majority has it: the beginning of the last checkpoint that was confirmed.
     var confirmedAt = Instant(nanoseconds: 0)
+    var backoff = TransferBackoff()
     var outgoing: [OutgoingSnapshot] = []
     /// Entries that the leader lacks, on their way to a file.
     var tail: TailKeeping?

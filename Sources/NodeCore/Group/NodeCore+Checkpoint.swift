@@ -59,13 +59,21 @@ extension NodeCore {
     /// batches, each of which fills its last block, and what it held at its start counts too. Beyond twice what is due it
     /// asks.
     func considerAskingForCheckpoint(of group: Group) {
-        guard !group.isLeader, let leader = group.replica.leader, group.hasState, group.checkpoint.running == nil,
+        guard !group.isLeader, group.hasState, group.checkpoint.running == nil,
             group.appliedIndex > group.checkpoint.lastIndex,
-            self.journalSince(group) >= 2 * self.journalDistance(of: group),
-            self.now - (group.checkpoint.askedAt ?? self.startedAt) >= .seconds(1)
+            self.journalSince(group) >= 2 * self.journalDistance(of: group)
         else { return }
-        group.checkpoint.askedAt = self.now
-        self.effects.messages.append((leader.node, .checkpointWanted(group: group.id)))
+        self.requestCheckpoint(of: group, atMostEvery: .seconds(1))
+    }
+
+    /// Proposes a checkpoint soon if this node leads, and otherwise asks the leader.
+    func requestCheckpoint(of group: Group, atMostEvery pause: Nanoseconds = 0) {
+        if group.isLeader {
+            group.checkpoint.isWanted = true
+        } else if let leader = group.replica.leader, self.now - (group.checkpoint.askedAt ?? self.startedAt) >= pause {
+            group.checkpoint.askedAt = self.now
+            self.effects.messages.append((leader.node, .checkpointWanted(group: group.id)))
+        }
     }
 
     /// Bytes of log from one checkpoint to the next. A larger state is written again only after more log, so that

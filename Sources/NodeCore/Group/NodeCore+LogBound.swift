@@ -17,9 +17,8 @@ struct LogBound {
     /// The same of disks (`NodeCore+Disk`), and since when this leader has found none.
     var lacksDisksUntil: Instant?
     var lacksDisksSince: Instant?
-    /// When leadership was last given up because of it, and how often.
-    var handedOverAt: Instant?
-    var handOvers = 0
+    /// The log is long, and this node fails to shorten it. Another leader might succeed.
+    var isStuck = false
 }
 
 /// | log in memory | what happens |
@@ -62,7 +61,7 @@ extension NodeCore {
             group.bound.fullAt = group.replica.isLogFull ? self.now : nil
         }
         guard bytes >= limit - limit / 4 else {
-            group.bound.handOvers = 0
+            group.bound.isStuck = false
             self.considerTryingAgain(group)
             return
         }
@@ -75,7 +74,8 @@ extension NodeCore {
         self.askForSnapshot(of: group)
         if group.bound.closedAt != nil { self.announce(.log, of: group) }
         if let full = group.bound.fullAt, self.now - full >= Self.patience { self.snapshotAnywhere(group) }
-        self.considerGivingUp(group)
+        group.bound.isStuck =
+            group.bound.failures >= 2 || group.bound.closedAt.map { self.now - $0 >= 2 * Self.patience } ?? false
     }
 
     /// A disk did not take a snapshot, and there is room yet. The next checkpoint comes only with news: without this a quiet
@@ -100,13 +100,7 @@ extension NodeCore {
     }
 
     func askForSnapshot(of group: Group) {
-        guard self.mayTry(group), let leader = group.replica.leader else { return }
-        if group.isLeader {
-            group.checkpoint.isWanted = true
-        } else if self.now - (group.checkpoint.askedAt ?? self.startedAt) >= self.snapshotPause(of: group) {
-            group.checkpoint.askedAt = self.now
-            self.effects.messages.append((leader.node, .checkpointWanted(group: group.id)))
-        }
+        if self.mayTry(group) { self.requestCheckpoint(of: group, atMostEvery: self.snapshotPause(of: group)) }
     }
 
     /// The disk did not take a snapshot, or did.
@@ -148,18 +142,5 @@ extension NodeCore {
         case .log: group.bound.refusedUntil = self.now + 3 * Self.announcement
         case .disks: group.bound.lacksDisksUntil = self.now + 3 * Self.announcement
         }
-    }
-
-    /// Another's disk may take snapshots.
-    private func considerGivingUp(_ group: Group) {
-        let isHopeless =
-            group.bound.failures >= 2 || group.bound.closedAt.map({ self.now - $0 >= 2 * Self.patience }) ?? false
-        guard group.isLeader, !self.peers.isEmpty, !group.replica.isTransferring, isHopeless
-        else { return }
-        let pause = Nanoseconds.seconds(10) << UInt64(min(group.bound.handOvers, 6))
-        if let last = group.bound.handedOverAt, group.bound.handOvers > 0, self.now - last < pause { return }
-        guard group.replica.transfer(to: nil, now: self.now, into: &group.effects) else { return }
-        group.bound.handedOverAt = self.now
-        group.bound.handOvers += 1
     }
 }

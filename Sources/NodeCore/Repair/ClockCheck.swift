@@ -15,8 +15,6 @@ struct ClockCheck {
     /// In nanoseconds, while it is off.
     private(set) var ahead: Int64?
     private var changesSince: Instant?
-    /// When this node last tried to have others lead.
-    var handedOverAt: Instant?
 
     /// - Parameters:
     ///   - others: how far each of the other voters' clocks is ahead of this one's.
@@ -72,13 +70,6 @@ extension NodeCore {
                 let wall = WallTime(nanoseconds: self.wall.nanoseconds &- UInt64(bitPattern: ahead))
                 self.clockAccount.failed(.clock, lastGood: began, led: led, now: self.now, wall: wall)
             }
-        }
-        // A hand-over that comes to nothing holds up writes: it is not worth another one soon.
-        let last = self.clockCheck.handedOverAt
-        guard self.clockCheck.ahead != nil, last.map({ self.now - $0 >= .seconds(60) }) ?? true else { return }
-        self.clockCheck.handedOverAt = self.now
-        for group in self.wakeAll() where group.isLeader && !group.replica.isTransferring {
-            _ = group.replica.transfer(to: nil, now: self.now, into: &group.effects)
         }
     }
 

@@ -50,15 +50,7 @@ extension NodeCore {
         } else if self.disk.isWell {
             self.effects.events.append(.diskRecovered)
         }
-        self.superviseDisk()
-    }
-
-    /// As long as the disk is sick this node tries to hand over what it leads.
-    func superviseDisk() {
-        guard !self.disk.isWell, !self.peers.isEmpty else { return }
-        for group in self.wakeAll() where group.isLeader && !group.replica.isTransferring {
-            _ = group.replica.transfer(to: nil, now: self.now, into: &group.effects)
-        }
+        self.superviseEligibility()
     }
 
     /// Acknowledgements of appends, and denials of entries, are not kept for a disk that is sick, or they would pile up for as long as it is: the

@@ -23,9 +23,8 @@ struct Divergence {
     /// What a majority has there, once that is known.
     var expected: Hash128?
     var began: Instant
-    /// When this replica last asked another to lead. Where that one has no state either, leadership does not go to and
-    /// fro with every tick.
-    var handedOverAt: Instant?
+    /// The state was discarded, to be rebuilt.
+    var isStateDiscarded = false
     var isBooked = false
     /// The state is to be dropped when the reading that is under way is over.
     var isDropDue = false
@@ -309,7 +308,7 @@ extension NodeCore {
         // Nobody is served from it any more, and memory is not to hold two of them.
         self.replaceState(of: group, with: self.emptyMachine(group.kind, group.id))
         group.isMidEntry = false
-        group.replica.isReluctant = true
+        group.divergence!.isStateDiscarded = true
         group.rebuilds += 1
         let durable = group.checkpoint.durable
         let hadFile = group.checkpoint.pending.contains { $0.mark.index == divergence.index }
@@ -381,7 +380,6 @@ extension NodeCore {
         guard let divergence = group.divergence else { return }
         group.divergence = nil
         group.settledIndex = max(group.settledIndex, divergence.index)
-        group.replica.isReluctant = group.healing?.lacksState ?? false
         self.effects.wantsTurn = true
         guard divergence.isBooked else { return }
         self.incidents.repaired(.diverged, bytes: 0, action: action)
@@ -407,14 +405,6 @@ extension NodeCore {
     func superviseDivergence(of group: Group) {
         self.tellAgain(group)
         guard let divergence = group.divergence else { return }
-        if divergence.stage != .waiting, group.isLeader, !self.peers.isEmpty,
-            !group.replica.isTransferring,
-            divergence.handedOverAt.map({ self.now - $0 >= Self.patience }) ?? true
-        {
-            if group.replica.transfer(to: nil, now: self.now, into: &group.effects) {
-                group.divergence!.handedOverAt = self.now
-            }
-        }
         if divergence.stage == .replaying, group.incoming?.machine == nil, group.checkpoint.running == nil,
             group.appliedIndex == divergence.index, self.now - divergence.began >= Self.patience
         {

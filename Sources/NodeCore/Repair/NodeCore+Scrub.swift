@@ -157,13 +157,7 @@ extension NodeCore {
 
     /// The damaged segment goes when snapshots cover it. Who has no state takes none.
     private func askForCheckpoints(of groups: [Group]) {
-        for group in groups where group.hasState {
-            if group.isLeader {
-                group.checkpoint.isWanted = true
-            } else if let leader = group.replica.leader {
-                self.effects.messages.append((leader.node, .checkpointWanted(group: group.id)))
-            }
-        }
+        for group in groups where group.hasState { self.requestCheckpoint(of: group) }
     }
 
     /// Once a turn, behind what the groups write to the journal in it: what stands in memory is then what the journal says

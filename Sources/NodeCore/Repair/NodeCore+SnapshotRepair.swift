@@ -34,8 +34,6 @@ struct SnapshotHealing {
     /// When the leader was asked for a replacement last, and when that stage began.
     var leaderAsked: Instant?
     var stageBegan: Instant
-    /// With bad pages, as the leader: when it may ask another to lead, and the pause after that.
-    var handOver = (at: Instant(nanoseconds: 0), pause: Nanoseconds.seconds(5))
     /// The scrubber found it, and counts it.
     var isScrubbed = false
     /// Every peer within reach was asked, and none has what is bad here.
@@ -79,7 +77,6 @@ extension NodeCore {
             // 1. The file is bad, and being rebuilt beside a state that is served from.
             // 2. The log is cut, and that state dropped: the file is wanted now. The empty state must not be taken for it.
             (group.healing!.mark, group.healing!.lacksState) = (incoming.mark, true)
-            group.replica.isReluctant = true
             return self.startAgain(group)
         }
         self.beginHealing(group, incoming.mark, lacksState: true, reason: reason)
@@ -101,7 +98,6 @@ extension NodeCore {
             .rot, run: self.configuration.run, window: 0, now: self.now, wall: self.wall)
         group.healing = SnapshotHealing(
             mark: mark, lacksState: lacksState, began: self.now, stage: .replacing, stageBegan: self.now)
-        group.replica.isReluctant = lacksState
         self.beginStage(.rebuilding, of: group)
     }
 
@@ -109,7 +105,6 @@ extension NodeCore {
     func beginReplacing(_ group: Group, _ mark: SnapshotMark) {
         group.healing = SnapshotHealing(
             mark: mark, lacksState: true, isOfRot: false, began: self.now, stage: .replacing, stageBegan: self.now)
-        group.replica.isReluctant = true
         self.beginStage(.replacing, of: group)
     }
 
@@ -250,10 +245,8 @@ extension NodeCore {
             if let leader = group.replica.leader, leader != self.configuration.me {
                 self.effects.messages.append((leader.node, .snapshotWanted(group: group.id, atLeast: least)))
             }
-        } else if group.isLeader {
-            group.checkpoint.isWanted = true
-        } else if let leader = group.replica.leader {
-            self.effects.messages.append((leader.node, .checkpointWanted(group: group.id)))
+        } else {
+            self.requestCheckpoint(of: group)
         }
     }
 
@@ -269,7 +262,6 @@ extension NodeCore {
     /// 2. That page never comes, and the follower serves nothing any more.
     func giveUpState(of group: Group, for mark: SnapshotMark) {
         group.healing!.lacksState = true
-        group.replica.isReluctant = true
         self.abandonCheckpoint(of: group)
         // That one's file is the one that has come.
         group.checkpoint.dropPending { $0 == mark.index }
@@ -302,11 +294,6 @@ extension NodeCore {
             self.rotten(.snapshot(group.id, index: index, reason: "a page cannot be read"), window: 0)
         }
         guard let healing = group.healing else { return }
-        if healing.lacksState, group.isLeader, !self.peers.isEmpty,
-            !group.replica.isTransferring
-        {
-            _ = group.replica.transfer(to: nil, now: self.now, into: &group.effects)
-        }
         if !healing.isHopeless, self.now - healing.began >= 2 * Self.roundOfStage || self.peers.isEmpty,
             healing.stage == .replacing, healing.lacksState, group.incoming == nil
         {
@@ -330,12 +317,6 @@ extension NodeCore {
             self.askForBlocks(of: group)
         case .replacing:
             if let incoming = group.incoming, incoming.from != self.configuration.me { return }
-            if group.hasBadPages, group.isLeader, !self.peers.isEmpty, self.now >= healing.handOver.at {
-                // Ever more seldom: the next leader may have the same trouble.
-                let pause = healing.handOver.pause
-                group.healing!.handOver = (self.now + pause, min(2 * pause, .seconds(300)))
-                _ = group.replica.transfer(to: nil, now: self.now, into: &group.effects)
-            }
             if self.now - healing.stageBegan >= Self.roundOfStage, !self.peers.isEmpty {
                 group.healing!.usesOld = true
                 return self.beginStage(.rebuilding, of: group)
@@ -377,7 +358,6 @@ extension NodeCore {
         guard let healing = group.healing else { return }
         group.healing = nil
         if healing.isScrubbed { self.rot.repaired += 1 }
-        group.replica.isReluctant = group.divergence != nil
         self.effects.snapshots.append(.abandonRepair(group.id))
         guard healing.isOfRot else { return }
         self.settleRot()
