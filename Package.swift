@@ -161,7 +161,7 @@ let package = Package(
         layer(
             "KintsugiNode",
             ["ByteText", "Formats", "Journal", "Node", "NodeCore", "Platform", "Replication", lifecycle, logging]),
-        layer("KintsugiTesting", ["Formats", "KintsugiNode", "NodeCore", "Replication"] + collections),
+        layer("KintsugiTesting", ["Formats", "KintsugiNode", "NodeCore", "PageStore", "Replication"] + collections),
         // A package of its own, which `make example` builds. Here it only has to keep compiling.
         .executableTarget(name: "SchedulerExample", dependencies: ["KintsugiNode"], path: "Examples/Scheduler/Sources"),
         .executableTarget(name: "Counter", dependencies: ["KintsugiNode"], path: "Examples/Counter"),
@@ -183,7 +183,7 @@ let package = Package(
                 logging,
             ] + nio),
         tests(of: "PostgresLanguage"),
-        tests(of: "Journal", ["Eventually", "Formats", "Platform", "Replication", "CKintsugi"]),
+        tests(of: "Journal", ["Eventually", "Formats", "PageStore", "Platform", "Replication", "CKintsugi"]),
         tests(of: "Node", ["Cache", "Client", "Formats", "PostgresServer", "RedisServer", "Replication", "S3Server"]),
         tests(of: "TLS"),
         tests(of: "Transport", ["Eventually", "Digests", "Formats", "Listening", "Replication", logging] + nio),

@@ -1,7 +1,8 @@
 import Formats
 import Glibc
+import PageStore
 import Platform
-package import Replication
+import Replication
 
 /// The files of `quarantine/`: entries that a change of primary cut off.
 extension SnapshotStore {
@@ -15,22 +16,16 @@ extension SnapshotStore {
     /// Empty if it cannot be read. To be called as `perform`'s work.
     package func readTail(_ name: String) -> [UInt8] { (try? Files.read(self.quarantine + "/" + name)) ?? [] }
 
-    package func dropTail(_ name: String) { self.perform { unlink(self.quarantine + "/" + name) } }
+    func dropTail(_ name: String) { unlink(self.quarantine + "/" + name) }
 
-    package func copyTail(_ name: String, _ bytes: [UInt8]) {
-        self.perform { self.completion(.tailCopied(name: name, failure: self.writeTail(name, bytes))) }
-    }
-
-    package func lendTail(_ name: String, offset: UInt64, to node: NodeID) {
-        self.perform {
-            let file = try? DirectReader(self.quarantine + "/" + name) { _ in }
-            let (size, start) = (file?.size ?? 0, Int(clamping: offset))
-            let bytes =
-                start < size ? try? file?.read(at: start, count: min(size - start, TailTransfer.pieceBytes)) : nil
-            self.completion(
-                .tailLent(
-                    name: name, offset: offset, size: bytes == nil ? 0 : UInt64(size), bytes: bytes ?? [], to: node))
-        }
+    func lendTail(_ name: String, offset: UInt64, to node: NodeID) {
+        let file = try? DirectReader(self.quarantine + "/" + name) { _ in }
+        let (size, start) = (file?.size ?? 0, Int(clamping: offset))
+        let bytes =
+            start < size ? try? file?.read(at: start, count: min(size - start, TailTransfer.pieceBytes)) : nil
+        self.completion(
+            .tailLent(
+                name: name, offset: offset, size: bytes == nil ? 0 : UInt64(size), bytes: bytes ?? [], to: node))
     }
 
     /// - Returns: why the file is not durable; nil if it is.

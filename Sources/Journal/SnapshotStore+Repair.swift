@@ -57,7 +57,7 @@ extension SnapshotStore {
         _ shelves: PageShelves
     ) {
         let (group, index) = (repairing[at].group, repairing[at].index)
-        let done: Done
+        let done: SnapshotResult
         do {
             if let (frame, offset) = try self.take(bytes, at: offset, into: &repairing[at], shelves) {
                 return self.completion(.repairNeeds(group, index, frame: frame, offset: offset))

@@ -1,5 +1,5 @@
 import CKintsugi
-package import Formats
+import Formats
 import Glibc
 package import PageStore
 package import Platform
@@ -13,56 +13,10 @@ import Synchronization
 /// the header's and the blocks' checksums, u64 count of blocks. Nothing in it is a node's own: equal states give equal files,
 /// so that a bad block may come from a peer. Pages that a file names lie beside it (`PageShelf`).
 package final class SnapshotStore: Sendable {
-    package enum Done: Sendable {
-        case blockWritten(GroupID)
-        /// `digest`: of the state in the file.
-        case durable(GroupID, LogIndex, digest: Hash128, pages: StoredPages?)
-        case failed(GroupID, LogIndex, String)
-        /// `bytes` nil: the file is gone or bad.
-        case read(GroupID, LogIndex, offset: UInt64, size: UInt64, bytes: [UInt8]?, for: MemberID)
-        case staged(GroupID, LogIndex, nextOffset: UInt64, isWhole: Bool, isDamaged: Bool)
-        /// This disk did not take the piece: nothing is said of the bytes.
-        case notStaged(GroupID, LogIndex, String)
-        /// Blocks come in order; after the last an empty one with `isLast`, the digest of them all and the pages that
-        /// the file names. `failure`: it is bad from here.
-        case loaded(
-            GroupID, LogIndex, number: UInt64, block: [UInt8], isLast: Bool, digest: Hash128?, pages: StoredPages?,
-            failure: String?)
-        /// Entries that were cut off are in their file, durably; or the disk refused it.
-        case tailKept(GroupID, after: LogIndex, failure: String?)
-        /// The same for a peer's file.
-        case tailCopied(name: String, failure: String?)
-        /// A piece of such a file for a peer. A size of 0 means that it cannot be read.
-        case tailLent(name: String, offset: UInt64, size: UInt64, bytes: [UInt8], to: NodeID)
-        /// A file's rebuilding needs a peer's bytes from `offset` on, for the frame that begins at `frame`.
-        case repairNeeds(GroupID, LogIndex, frame: UInt64, offset: UInt64)
-        /// The file is rebuilt and durable; `bytes` of it are new.
-        case repaired(GroupID, LogIndex, bytes: Int)
-        /// The disk refused the new file.
-        case repairFailed(GroupID, LogIndex, String)
-        /// Bytes for a peer that rebuilds its file; nil: the file is gone, cannot be read or ends before.
-        case lent(GroupID, LogIndex, offset: UInt64, bytes: [UInt8]?, for: MemberID)
-    }
-
     private enum Work: Sendable {
-        case begin(GroupID, SnapshotMark)
-        case block(GroupID, [UInt8])
-        case pages(GroupID, PageStretch)
+        case request(SnapshotRequest)
         case doubt(GroupID, [PagePlace], @Sendable (Bool) -> Void)
-        case finish(GroupID)
-        case abandon(GroupID)
-        case read(GroupID, LogIndex, offset: UInt64, MemberID)
-        case stage(SnapshotPiece)
-        case load(GroupID, SnapshotMark, number: UInt64)
         case loadMore(GroupID, number: UInt64)
-        case repair(GroupID, SnapshotMark, usesOld: Bool)
-        case lent(GroupID, LogIndex, offset: UInt64, [UInt8])
-        case lend(GroupID, LogIndex, offset: UInt64, MemberID)
-        case abandonRepair(GroupID)
-        case abandonStaging(GroupID)
-        case setAside(GroupID, LogIndex)
-        case drop(GroupID, LogIndex)
-        case keepTail(GroupID, after: LogIndex, name: String, [UInt8])
         case remove(GroupID, below: LogIndex, keeping: [LogIndex])
         case other(@Sendable () throws -> Void)
         case close
@@ -74,11 +28,11 @@ package final class SnapshotStore: Sendable {
     private let work = Mutex<[Work]>([])
     private let signal = Signal()
     private let thread = JoinableThread()
-    let completion: @Sendable (Done) -> Void
+    let completion: @Sendable (SnapshotResult) -> Void
 
     /// - Parameter completion: called on the store's thread.
     package init(
-        directory: String, hashKey: HashKey, completion: @escaping @Sendable (Done) -> Void
+        directory: String, hashKey: HashKey, completion: @escaping @Sendable (SnapshotResult) -> Void
     ) throws(FileError) {
         self.directory = directory
         self.hashKey = hashKey
@@ -92,10 +46,7 @@ package final class SnapshotStore: Sendable {
         for name in Files.list(directory) where name.hasSuffix(".part") { unlink(directory + "/" + name) }
     }
 
-    package func begin(_ group: GroupID, _ mark: SnapshotMark) { self.add(.begin(group, mark)) }
-    package func block(_ group: GroupID, _ bytes: [UInt8]) { self.add(.block(group, bytes)) }
-    /// Answered as a block is.
-    package func pages(_ group: GroupID, _ stretch: PageStretch) { self.add(.pages(group, stretch)) }
+    package func submit(_ request: SnapshotRequest) { self.add(.request(request)) }
     /// See `PageShelves.doubt`. Waits for the store's thread, a few seconds at most.
     package func doubt(_ places: [PagePlace], of group: GroupID) -> Bool {
         let matters = Atomic(false)
@@ -107,41 +58,8 @@ package final class SnapshotStore: Sendable {
             })
         return done.wait(atMost: .seconds(5)) && matters.load(ordering: .relaxed)
     }
-    package func finish(_ group: GroupID) { self.add(.finish(group)) }
-    package func abandon(_ group: GroupID) { self.add(.abandon(group)) }
-    package func read(_ group: GroupID, index: LogIndex, offset: UInt64, for member: MemberID) {
-        self.add(.read(group, index, offset: offset, member))
-    }
-    package func stage(_ piece: SnapshotPiece) { self.add(.stage(piece)) }
-    /// Reads back the file of this very snapshot. `number` tells one load from another of the same file. After a few blocks
-    /// more come as `loadMore` asks for them.
-    package func load(_ group: GroupID, _ mark: SnapshotMark, number: UInt64) {
-        self.add(.load(group, mark, number: number))
-    }
     /// A block that was loaded has been taken in: the next may come.
     package func loadMore(_ group: GroupID, number: UInt64) { self.add(.loadMore(group, number: number)) }
-    /// Begins to rebuild a snapshot's file (`SnapshotRepair`). One of a group at a time: an earlier one is dropped.
-    package func repair(_ group: GroupID, _ mark: SnapshotMark, usesOld: Bool) {
-        self.add(.repair(group, mark, usesOld: usesOld))
-    }
-    /// Goes on with a rebuilding, with bytes of a peer's file.
-    package func lent(_ group: GroupID, index: LogIndex, offset: UInt64, _ bytes: [UInt8]) {
-        self.add(.lent(group, index, offset: offset, bytes))
-    }
-    /// Reads bytes for a peer's rebuilding.
-    package func lend(_ group: GroupID, index: LogIndex, offset: UInt64, for member: MemberID) {
-        self.add(.lend(group, index, offset: offset, member))
-    }
-    package func abandonRepair(_ group: GroupID) { self.add(.abandonRepair(group)) }
-    package func abandonStaging(_ group: GroupID) { self.add(.abandonStaging(group)) }
-    /// Takes a file out of use and keeps it for a person to look at, as `GROUP-INDEX.diverged`: one of a group.
-    package func setAside(_ group: GroupID, index: LogIndex) { self.add(.setAside(group, index)) }
-    /// Writes a file of `quarantine/`, beside the snapshots' directory.
-    package func keepTail(_ group: GroupID, after index: LogIndex, name: String, _ bytes: [UInt8]) {
-        self.add(.keepTail(group, after: index, name: name, bytes))
-    }
-    /// Removes one file.
-    package func drop(_ group: GroupID, index: LogIndex) { self.add(.drop(group, index)) }
     /// Files of snapshots before `index`, but for those that are named, are not needed any more: the journal durably names a
     /// newer one.
     package func remove(_ group: GroupID, below index: LogIndex, keeping kept: [LogIndex] = []) {
@@ -225,35 +143,40 @@ package final class SnapshotStore: Sendable {
             }
             for item in items {
                 switch item {
-                case .begin(let group, let mark): self.begin(group, mark, &writing, &spare)
-                case .block(let group, let bytes): self.block(group, bytes, &writing)
-                case .pages(let group, let stretch): self.write(stretch, of: group, &writing, shelves)
+                case .request(.begin(let group, let mark)): self.begin(group, mark, &writing, &spare)
+                case .request(.block(let group, let bytes)): self.block(group, bytes, &writing)
+                case .request(.pages(let group, let stretch)): self.write(stretch, of: group, &writing, shelves)
                 case .doubt(let group, let places, let answer): answer(shelves.doubt(places, of: group))
-                case .finish(let group): self.finish(group, &writing)
-                case .abandon(let group): Self.drop(group, &writing)
-                case .read(let group, let index, let offset, let member):
+                case .request(.finish(let group)): self.finish(group, &writing)
+                case .request(.abandon(let group)): Self.drop(group, &writing)
+                case .request(.read(let group, let index, let offset, let member, _)):
                     self.read(group, index, offset, member, shelves)
-                case .stage(let piece):
+                case .request(.stage(let piece)):
                     if spare.take() != nil { unlink(self.sparePath) }
                     self.stage(piece, &staging, shelves)
-                case .load(let group, let mark, let number): self.beginReading(group, mark, number, &readings, shelves)
+                case .request(.load(let group, let mark, let number)):
+                    self.beginReading(group, mark, number, &readings, shelves)
                 case .loadMore(let group, let number): self.readOn(group, number, &readings, shelves)
-                case .repair(let group, let mark, let usesOld):
+                case .request(.repair(let group, let mark, let usesOld)):
                     self.beginRepair(group, mark, usesOld: usesOld, &repairing, shelves)
-                case .lent(let group, let index, let offset, let bytes):
+                case .request(.lent(let group, let index, let offset, let bytes)):
                     self.continueRepair(group, index, offset, bytes, &repairing, shelves)
-                case .lend(let group, let index, let offset, let member):
+                case .request(.lend(let group, let index, let offset, let member)):
                     self.lend(group, index, offset, member, shelves)
-                case .abandonRepair(let group): Self.dropRepair(group, &repairing)
-                case .abandonStaging(let group): Self.dropStaging(group, &staging)
-                case .setAside(let group, let index):
+                case .request(.abandonRepair(let group)): Self.dropRepair(group, &repairing)
+                case .request(.abandonStaging(let group)): Self.dropStaging(group, &staging)
+                case .request(.setAside(let group, let index)):
                     self.setAside(group, index)
                     shelves.tidy(group)
-                case .drop(let group, let index):
+                case .request(.drop(let group, let index)):
                     self.retire(self.path(group, index), of: group, &spare)
                     shelves.tidy(group)
-                case .keepTail(let group, let index, let name, let bytes):
+                case .request(.keepTail(let group, let index, let name, let bytes)):
                     self.completion(.tailKept(group, after: index, failure: self.writeTail(name, bytes)))
+                case .request(.copyTail(let name, let bytes)):
+                    self.completion(.tailCopied(name: name, failure: self.writeTail(name, bytes)))
+                case .request(.lendTail(let name, let offset, let node)): self.lendTail(name, offset: offset, to: node)
+                case .request(.dropTail(let name)): self.dropTail(name)
                 case .remove(let group, let index, let kept):
                     self.removeOlder(group, than: index, keeping: kept, &spare)
                     shelves.tidy(group, isDropped: index == .max)

@@ -1,5 +1,6 @@
 import Formats
 import NodeCore
+import PageStore
 import Replication
 
 /// What survives a simulated crash. Writes are durable at once, and nothing is ever corrupt.
@@ -60,7 +61,7 @@ final class MemoryDisk {
         }
     }
 
-    func perform(_ action: SnapshotAction, for core: NodeCore) {
+    func perform(_ action: SnapshotRequest, for core: NodeCore) {
         switch action {
         case .begin(let group, let mark): self.unfinished[group] = Snapshot(mark: mark)
         case .block(let group, let bytes):
@@ -70,12 +71,12 @@ final class MemoryDisk {
             let snapshot = self.unfinished.removeValue(forKey: group)!
             self.snapshots[group, default: [:]][snapshot.mark.index] = snapshot
             core.snapshotDurable(group, index: snapshot.mark.index, digest: snapshot.digest)
-        case .read(let group, let index, let offset, let member):
+        case .read(let group, let index, let offset, let member, _):
             let file = self.snapshots[group]![index]!.file
             core.snapshotRead(
                 group, index: index, offset: offset, size: UInt64(file.count), bytes: Array(file[Int(offset)...]),
                 for: member)
-        case .stage(let piece, _):
+        case .stage(let piece):
             // `read` sends a whole file in one piece.
             let snapshot = Snapshot(mark: piece.mark, blocks: try! SnapshotFormat.read(piece.bytes).blocks)
             self.snapshots[piece.group, default: [:]][piece.mark.index] = snapshot

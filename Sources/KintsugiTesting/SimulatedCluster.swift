@@ -1,6 +1,7 @@
 import DequeModule
 import Formats
 import NodeCore
+import PageStore
 import Replication
 
 /// Three real cores in one thread. A message takes one step of time, so a fault finds some under way.

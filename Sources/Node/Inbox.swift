@@ -2,6 +2,7 @@ import Formats
 import Journal
 import NIOCore
 import NodeCore
+import PageStore
 import Platform
 import Synchronization
 
@@ -50,7 +51,7 @@ final class Inbox: Sendable {
         self.loop.execute { runtime.value.openIncidentsWritten(number, error) }
     }
 
-    func snapshot(_ done: SnapshotStore.Done) {
+    func snapshot(_ done: SnapshotResult) {
         guard let runtime = self.runtime.withLock({ $0 }) else { return }
         self.loop.execute { runtime.value.snapshotDone(done) }
     }

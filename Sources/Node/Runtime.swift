@@ -4,6 +4,7 @@ import Journal
 import Logging
 import NIOCore
 import NodeCore
+import PageStore
 import Platform
 import Replication
 import Telemetry
@@ -66,8 +67,6 @@ final class Runtime {
     /// `NodeCore.namedSnapshotsVersion` that the scrubber was told of.
     var expectedVersion: UInt64?
     var expectedTailsVersion: UInt64?
-    /// Of the snapshot that was last sent: its bytes, and how far its group had come with the piece before.
-    var sending: [GroupID: (size: UInt64, applied: LogIndex)] = [:]
     /// What the journal's disk last said, for the log.
     var diskText = ""
     private var tick: Scheduled<Void>?
@@ -152,7 +151,9 @@ final class Runtime {
         // What the start found and could do without is booked, and written elsewhere, by a first pass at once.
         if self.isJournalDamaged { _ = self.scrubber.begin() }
         for rot in self.unreadableTails { self.core.rotten(rot, window: 0) }
-        for (group, mark, number) in self.core.snapshotsToLoad { self.snapshots.load(group, mark, number: number) }
+        for (group, mark, number) in self.core.snapshotsToLoad {
+            self.snapshots.submit(.load(group, mark, number: number))
+        }
         self.transport.start()
         for (node, address) in self.configuration.peersElsewhere { self.transport.mayBe(NodeID(node), at: address) }
         self.scheduleTick()

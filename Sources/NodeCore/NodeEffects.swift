@@ -16,7 +16,7 @@ package struct NodeEffects: ~Copyable {
     /// All replies of the turn, one after the other.
     package var replyBytes: [UInt8] = []
     package var replies: [Reply] = []
-    package var snapshots: [SnapshotAction] = []
+    package var snapshots: [SnapshotRequest] = []
     /// The journal durably names a newer snapshot of the group: files of older ones may go, and not before.
     ///
     /// 1. The journal names the snapshot at 50. The one at 100 is finished; its mark waits behind a slow sync.
@@ -87,50 +87,6 @@ package struct Reply: Sendable, BitwiseCopyable {
         /// the command that it comes of; 0: none of this node.
         case notice(GroupID)
     }
-}
-
-/// Work on snapshot files. Each is answered by the input of `NodeCore` that its comment names.
-package enum SnapshotAction: Sendable {
-    /// A file begins; blocks follow, then `finish`.
-    case begin(GroupID, SnapshotMark)
-    /// Answered by `snapshotBlockWritten`.
-    case block(GroupID, [UInt8])
-    /// Pages of the state, of which those are written that have changed: answered in the same way.
-    case pages(GroupID, PageStretch)
-    /// Make it durable and the newest: answered by `snapshotDurable` or `snapshotFailed`.
-    case finish(GroupID)
-    /// What was begun is not wanted.
-    case abandon(GroupID)
-    /// Read a stretch of a finished file for a peer: answered by `snapshotRead`.
-    case read(GroupID, index: LogIndex, offset: UInt64, to: MemberID)
-    /// Append a received stretch to a file that is not yet whole: answered by `snapshotStaged`.
-    case stage(SnapshotPiece, from: MemberID)
-    /// Read all blocks of the finished file of this very snapshot: each answered by `snapshotLoaded`; `snapshotUnreadable`
-    /// where it is bad. Both say the number again: a load that was given up may still be under way when the next begins.
-    case load(GroupID, SnapshotMark, number: UInt64)
-    /// Rebuild the file of this snapshot: answered by `snapshotRepairNeeds` for each frame that is bad, in the end by
-    /// `snapshotRepaired` or `snapshotRepairFailed`.
-    case repair(GroupID, SnapshotMark, usesOld: Bool)
-    /// A peer's bytes for that: answered in the same way.
-    case lent(GroupID, index: LogIndex, offset: UInt64, [UInt8])
-    /// The rebuilding is not wanted any more.
-    case abandonRepair(GroupID)
-    /// The rest of the snapshot that was being staged is not waited for any more. No answer.
-    case abandonStaging(GroupID)
-    /// Take a finished file out of use and keep it: its state is not what a majority has. No answer.
-    case setAside(GroupID, index: LogIndex)
-    /// Remove a finished file: it never came to count, and a newer one may. No answer.
-    case drop(GroupID, index: LogIndex)
-    /// Keep entries that are to be cut off, in a file of this name: answered by `tailKept`.
-    case keepTail(GroupID, after: LogIndex, name: String, [UInt8])
-    /// Write such a file, which came from a peer: answered by `tailCopied`.
-    case copyTail(name: String, [UInt8])
-    /// Read a piece of such a file for a peer: answered by `tailLent`.
-    case lendTail(name: String, offset: UInt64, to: NodeID)
-    /// Remove such a file. No answer.
-    case dropTail(name: String)
-    /// Read bytes of a finished file for a peer that rebuilds its own: answered by `snapshotLent`.
-    case lend(GroupID, index: LogIndex, offset: UInt64, to: MemberID)
 }
 
 /// What the shell writes to its log.

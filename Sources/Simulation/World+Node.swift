@@ -3,6 +3,7 @@ import Catalog
 import Database
 import Formats
 import NodeCore
+import PageStore
 import Replication
 
 /// The shell around a core: what `Runtime` does with an event loop, threads, sockets and files is done here by events,
@@ -539,17 +540,12 @@ extension World {
             }
         case .rewritten(let file, let bytes):
             core.fileRewritten(file, bytes: bytes)
-        case .blockWritten(let group):
-            core.snapshotBlockWritten(group)
-        case .durable(let group, let index, let digest, let pages):
-            self.note(.snapshotDone, node, group.rawValue, index)
-            core.snapshotDurable(group, index: index, digest: digest, pages: pages)
-        case .failed(let group, let index): core.snapshotFailed(group, index: index)
-        case .notStaged(let group, let index): core.snapshotNotStaged(group, index: index)
-        case .read(let group, let index, let offset, let size, let bytes, let member):
-            core.snapshotRead(group, index: index, offset: offset, size: size, bytes: bytes, for: member)
-        case .staged(let group, let index, let next, let isWhole, let isDamaged):
-            core.snapshotStaged(group, index: index, nextOffset: next, isWhole: isWhole, isDamaged: isDamaged)
+        case .result(let result):
+            if case .durable(let group, let index, _, _) = result {
+                self.note(.snapshotDone, node, group.rawValue, index)
+            }
+            if case .tailKept(let group, _, failure: nil) = result { try self.noteKept(group, node) }
+            core.snapshotCompleted(result)
         case .loaded(let group, let index, let number, let blocks, let digest, let pages):
             guard let blocks else {
                 try self.checkUnreadable(node, group, index)
@@ -568,20 +564,6 @@ extension World {
             } catch {
                 throw Violation(.snapshotReadable, "node \(node.number): \(error)")
             }
-        case .tailKept(let group, let index, let isDurable):
-            if isDurable { try self.noteKept(group, node) }
-            core.tailKept(group, after: index, isDurable: isDurable)
-        case .tailCopied(let name, let isDurable): core.tailCopied(name, isDurable: isDurable)
-        case .tailLent(let name, let offset, let size, let bytes, let peer):
-            core.tailLent(name, offset: offset, size: size, bytes: bytes, to: peer)
-        case .repairNeeds(let group, let index, let frame, let offset):
-            core.snapshotRepairNeeds(group, index: index, frame: frame, offset: offset)
-        case .repaired(let group, let index, let bytes):
-            core.snapshotRepaired(group, index: index, bytes: bytes)
-        case .repairFailed(let group, let index):
-            core.snapshotRepairFailed(group, index: index)
-        case .lent(let group, let index, let offset, let bytes, let member):
-            core.snapshotLent(group, index: index, offset: offset, bytes: bytes, for: member)
         }
         self.scheduleTurn(node)
     }

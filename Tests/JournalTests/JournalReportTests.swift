@@ -1,6 +1,7 @@
 import Formats
 import Glibc
 import Journal
+import PageStore
 import Platform
 import Replication
 import Testing
@@ -25,13 +26,13 @@ import Testing
             guard hasSnapshot, index == 10 else { continue }
             let mark = SnapshotMark(
                 index: 10, term: 2, hash: hash, time: WallTime(nanoseconds: 1), membership: Membership(voters: []))
-            let done = Collected<SnapshotStore.Done>()
+            let done = Collected<SnapshotResult>()
             let store = try SnapshotStore(directory: directory.snapshotsPath, hashKey: HashKey(low: 1, high: 2)) {
                 done.add($0)
             }
-            store.begin(.default, mark)
-            store.block(.default, [1, 2, 3])
-            store.finish(.default)
+            store.submit(.begin(.default, mark))
+            store.submit(.block(.default, [1, 2, 3]))
+            store.submit(.finish(.default))
             _ = done.wait(for: 2)
             store.close()
             journal.submit([.snapshot(.default, mark, .own)], ticket: 100)

@@ -2,6 +2,7 @@ import Eventually
 import Formats
 import Glibc
 import Journal
+import PageStore
 import Platform
 import Replication
 import Synchronization
@@ -123,14 +124,14 @@ import Testing
         let mark = SnapshotMark(
             index: 7, term: 1, hash: .zero, time: WallTime(nanoseconds: 1),
             membership: Membership(voters: [fixture.directory.identity.member]))
-        let done = Collected<SnapshotStore.Done>()
+        let done = Collected<SnapshotResult>()
         let store = try SnapshotStore(directory: fixture.directory.snapshotsPath, hashKey: HashKey(low: 1, high: 2)) {
             done.add($0)
         }
         defer { store.close() }
-        store.begin(.default, mark)
-        store.block(.default, [UInt8](repeating: 3, count: 700_000))
-        store.finish(.default)
+        store.submit(.begin(.default, mark))
+        store.submit(.block(.default, [UInt8](repeating: 3, count: 700_000)))
+        store.submit(.finish(.default))
         _ = done.wait(for: 2)
         fixture.scrubber.expect([(.default, mark)])
         #expect(fixture.pass().isEmpty)
@@ -153,8 +154,8 @@ import Testing
         try eventually(every: .microseconds(100)) { (fixture.scrubber.progress.running?.number ?? 0) >= number + 2 }
         #expect(fixture.box.found.withLock { $0.isEmpty })
         #expect(fixture.scrubber.progress.last!.number < number)
-        store.read(.default, index: 7, offset: 0, for: fixture.directory.identity.member)
-        store.read(.default, index: 8, offset: 0, for: fixture.directory.identity.member)
+        store.submit(.read(.default, index: 7, offset: 0, to: fixture.directory.identity.member))
+        store.submit(.read(.default, index: 8, offset: 0, to: fixture.directory.identity.member))
         guard case .read(.default, 8, _, _, nil, _) = done.wait(for: 3)[2] else {
             Issue.record("what could not be opened was said to be bad")
             return

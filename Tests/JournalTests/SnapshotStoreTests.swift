@@ -1,6 +1,7 @@
 import Formats
 import Glibc
 import Journal
+import PageStore
 import Platform
 import Replication
 import Testing
@@ -18,17 +19,17 @@ import Testing
         (0..<4).map { [UInt8](repeating: UInt8($0) &+ UInt8(truncatingIfNeeded: index), count: 1000 * $0 + 1) }
     }
 
-    func store(_ scratch: Scratch, _ done: Collected<SnapshotStore.Done>) throws -> SnapshotStore {
+    func store(_ scratch: Scratch, _ done: Collected<SnapshotResult>) throws -> SnapshotStore {
         try SnapshotStore(directory: scratch.path + "/snapshots", hashKey: HashKey(low: 1, high: 2)) { done.add($0) }
     }
 
     /// Writes one and waits for it; gives the number of reports so far.
     func write(
-        _ index: LogIndex, _ store: SnapshotStore, _ done: Collected<SnapshotStore.Done>, from count: Int
+        _ index: LogIndex, _ store: SnapshotStore, _ done: Collected<SnapshotResult>, from count: Int
     ) -> Int {
-        store.begin(.default, self.mark(index))
-        for block in self.blocks(index) { store.block(.default, block) }
-        store.finish(.default)
+        store.submit(.begin(.default, self.mark(index)))
+        for block in self.blocks(index) { store.submit(.block(.default, block)) }
+        store.submit(.finish(.default))
         let items = done.wait(for: count + 5)
         guard case .durable(.default, index, _, _) = items[count + 4] else {
             Issue.record("not durable: \(items[count + 4])")
@@ -40,7 +41,7 @@ import Testing
     /// A file's digest is the same when it is written and when it is read back; one that is taken out of use is kept, the
     /// last of its group.
     @Test func digestsAndFilesSetAside() throws {
-        let (scratch, done) = (Scratch(), Collected<SnapshotStore.Done>())
+        let (scratch, done) = (Scratch(), Collected<SnapshotResult>())
         let store = try self.store(scratch, done)
         defer { store.close() }
         var count = self.write(7, store, done, from: 0)
@@ -48,7 +49,7 @@ import Testing
             Issue.record("the snapshot was not written")
             return
         }
-        store.load(.default, self.mark(7), number: 5)
+        store.submit(.load(.default, self.mark(7), number: 5))
         guard
             case .loaded(.default, 7, number: 5, _, isLast: true, let read, _, nil) = done.wait(for: count + 5)[
                 count + 4]
@@ -63,9 +64,9 @@ import Testing
             return
         }
         #expect(second != written)
-        store.setAside(.default, index: 7)
-        store.setAside(.default, index: 8)
-        store.load(.default, self.mark(8), number: 5)
+        store.submit(.setAside(.default, index: 7))
+        store.submit(.setAside(.default, index: 8))
+        store.submit(.load(.default, self.mark(8), number: 5))
         guard case .loaded(_, _, _, _, _, _, _, .some) = done.wait(for: count + 1)[count] else {
             Issue.record("it is still in use")
             return
@@ -78,17 +79,17 @@ import Testing
 
     /// Blocks are read back as they are taken in, a few ahead.
     @Test func readingBackWaitsForWhoTakesIt() throws {
-        let (scratch, done) = (Scratch(), Collected<SnapshotStore.Done>())
+        let (scratch, done) = (Scratch(), Collected<SnapshotResult>())
         let store = try self.store(scratch, done)
         defer { store.close() }
-        store.begin(.default, self.mark(7))
-        for number in 0..<30 { store.block(.default, [UInt8](repeating: UInt8(number), count: 100)) }
-        store.finish(.default)
+        store.submit(.begin(.default, self.mark(7)))
+        for number in 0..<30 { store.submit(.block(.default, [UInt8](repeating: UInt8(number), count: 100))) }
+        store.submit(.finish(.default))
         _ = done.wait(for: 31)
-        store.load(.default, self.mark(7), number: 5)
+        store.submit(.load(.default, self.mark(7), number: 5))
         _ = done.wait(for: 31 + 8)
         // Answered after all that the load brings by itself.
-        store.read(.default, index: 7, offset: 1 << 40, for: self.member)
+        store.submit(.read(.default, index: 7, offset: 1 << 40, to: self.member))
         guard case .read = done.wait(for: 31 + 9)[31 + 8] else {
             Issue.record("it reads on")
             return
@@ -107,7 +108,7 @@ import Testing
 
     @Test func writtenReadStagedAndLoaded() throws {
         let (scratch, other) = (Scratch(), Scratch())
-        let (done, received) = (Collected<SnapshotStore.Done>(), Collected<SnapshotStore.Done>())
+        let (done, received) = (Collected<SnapshotResult>(), Collected<SnapshotResult>())
         let store = try self.store(scratch, done)
         let second = try self.store(other, received)
         defer {
@@ -117,7 +118,7 @@ import Testing
         var count = self.write(7, store, done, from: 0)
         let name = "/snapshots/\(GroupID.default.rawValue)-7.snapshot"
         #expect(try SnapshotFile.verify(scratch.path + name) == self.mark(7))
-        store.read(.default, index: 7, offset: 0, for: self.member)
+        store.submit(.read(.default, index: 7, offset: 0, to: self.member))
         guard
             case .read(.default, 7, offset: 0, let size, let bytes?, for: self.member) = done.wait(for: count + 1)[
                 count]
@@ -133,10 +134,12 @@ import Testing
         var pieces = 0
         while offset < bytes.count {
             let piece = Array(bytes[offset..<min(offset + 1500, bytes.count)])
-            second.stage(
-                SnapshotPiece(
-                    group: .default, term: 1, mark: self.mark(7), standing: .own, size: size, offset: UInt64(offset),
-                    bytes: piece))
+            second.submit(
+                .stage(
+                    SnapshotPiece(
+                        group: .default, term: 1, mark: self.mark(7), standing: .own, size: size,
+                        offset: UInt64(offset),
+                        bytes: piece)))
             offset += piece.count
             pieces += 1
             guard
@@ -149,7 +152,7 @@ import Testing
             #expect(next == UInt64(offset) && isWhole == (offset == bytes.count))
         }
         #expect(try other.read(name) == scratch.read(name))
-        second.load(.default, self.mark(7), number: 5)
+        second.submit(.load(.default, self.mark(7), number: 5))
         let loaded = received.wait(for: pieces + 5)[pieces...]
         var found: [[UInt8]] = []
         for case .loaded(.default, 7, _, let block, let isLast, _, _, let failure) in loaded {
@@ -158,7 +161,7 @@ import Testing
         }
         #expect(found == self.blocks(7))
 
-        store.read(.default, index: 8, offset: 0, for: self.member)
+        store.submit(.read(.default, index: 8, offset: 0, to: self.member))
         guard case .read(_, 8, _, _, bytes: nil, _) = done.wait(for: count + 1)[count] else {
             Issue.record("a file that is not there was read")
             return
@@ -167,7 +170,7 @@ import Testing
 
     @Test func everyChangedByteIsFound() throws {
         let scratch = Scratch()
-        let done = Collected<SnapshotStore.Done>()
+        let done = Collected<SnapshotResult>()
         let store = try self.store(scratch, done)
         _ = self.write(7, store, done, from: 0)
         store.close()
@@ -192,17 +195,18 @@ import Testing
 
     @Test func aDamagedBlockIsToldWhenLoadedAndWhenStaged() throws {
         let scratch = Scratch()
-        let done = Collected<SnapshotStore.Done>()
+        let done = Collected<SnapshotResult>()
         let store = try self.store(scratch, done)
         defer { store.close() }
         var count = self.write(7, store, done, from: 0)
         let name = "snapshots/\(GroupID.default.rawValue)-7.snapshot"
         var bytes = try scratch.read(name)
         bytes[bytes.count - 40] ^= 1
-        store.stage(
-            SnapshotPiece(
-                group: .system, term: 1, mark: self.mark(9), standing: .own, size: UInt64(bytes.count), offset: 0,
-                bytes: bytes))
+        store.submit(
+            .stage(
+                SnapshotPiece(
+                    group: .system, term: 1, mark: self.mark(9), standing: .own, size: UInt64(bytes.count), offset: 0,
+                    bytes: bytes)))
         guard case .staged(.system, 9, 0, isWhole: false, isDamaged: true) = done.wait(for: count + 1)[count] else {
             Issue.record("a damaged file was taken")
             return
@@ -210,7 +214,7 @@ import Testing
         count += 1
         #expect(!Files.list(scratch.path + "/snapshots").contains { $0.hasPrefix("0-") })
         try scratch.write(name, bytes)
-        store.load(.default, self.mark(7), number: 5)
+        store.submit(.load(.default, self.mark(7), number: 5))
         let loaded = done.wait(for: count + 4)[count...]
         var failure: String?
         for case .loaded(_, _, _, _, _, _, _, let text?) in loaded { failure = text }
@@ -220,7 +224,7 @@ import Testing
     /// Older files stay until the journal names their successor.
     @Test func olderOnesGoWhenAsked() throws {
         let scratch = Scratch()
-        let done = Collected<SnapshotStore.Done>()
+        let done = Collected<SnapshotResult>()
         let store = try self.store(scratch, done)
         var count = 0
         for index in [3, 7, 20, 100] as [LogIndex] { count = self.write(index, store, done, from: count) }
@@ -256,24 +260,24 @@ extension SnapshotStoreTests {
 
     /// Rebuilds the file of a snapshot in one store with the bytes of another; gives the bytes that were fetched.
     private func rebuild(
-        _ index: LogIndex, in store: SnapshotStore, _ done: Collected<SnapshotStore.Done>, from count: Int,
-        with peer: SnapshotStore, _ lent: Collected<SnapshotStore.Done>, from lentCount: Int
+        _ index: LogIndex, in store: SnapshotStore, _ done: Collected<SnapshotResult>, from count: Int,
+        with peer: SnapshotStore, _ lent: Collected<SnapshotResult>, from lentCount: Int
     ) throws -> Int {
         var (count, lentCount) = (count, lentCount)
-        store.repair(.default, self.mark(index), usesOld: true)
+        store.submit(.repair(.default, self.mark(index), usesOld: true))
         while true {
             count += 1
             switch done.wait(for: count)[count - 1] {
             case .repaired(.default, index, let bytes):
                 return bytes
             case .repairNeeds(.default, index, _, let offset):
-                peer.lend(.default, index: index, offset: offset, for: self.member)
+                peer.submit(.lend(.default, index: index, offset: offset, to: self.member))
                 lentCount += 1
                 guard
                     case .lent(.default, index, offset, let bytes?, self.member) = lent.wait(for: lentCount)[
                         lentCount - 1]
                 else { throw MalformedBytes("nothing lent") }
-                store.lent(.default, index: index, offset: offset, bytes)
+                store.submit(.lent(.default, index: index, offset: offset, bytes))
             case let other:
                 throw MalformedBytes("\(other)")
             }
@@ -282,7 +286,7 @@ extension SnapshotStoreTests {
 
     @Test(arguments: [0, 20, 200, 900, 3000]) func aBadFileIsRebuiltFromAPeers(place: Int) throws {
         let (scratch, other) = (Scratch(), Scratch())
-        let (done, lent) = (Collected<SnapshotStore.Done>(), Collected<SnapshotStore.Done>())
+        let (done, lent) = (Collected<SnapshotResult>(), Collected<SnapshotResult>())
         let store = try self.store(scratch, done)
         let peer = try self.store(other, lent)
         defer {
@@ -304,7 +308,7 @@ extension SnapshotStoreTests {
 
     @Test func aMissingFileIsMadeAnew() throws {
         let (scratch, other) = (Scratch(), Scratch())
-        let (done, lent) = (Collected<SnapshotStore.Done>(), Collected<SnapshotStore.Done>())
+        let (done, lent) = (Collected<SnapshotResult>(), Collected<SnapshotResult>())
         let store = try self.store(scratch, done)
         let peer = try self.store(other, lent)
         defer {
@@ -317,7 +321,7 @@ extension SnapshotStoreTests {
         #expect(try Files.read(scratch.path + self.name(7)) == good)
         // Counted before it is asked: all that came until then has been waited for.
         let before = lent.wait(for: lentCount).count
-        peer.lend(.default, index: 8, offset: 0, for: self.member)
+        peer.submit(.lend(.default, index: 8, offset: 0, to: self.member))
         let last = lent.wait(for: before + 1)[before]
         guard case .lent(.default, 8, offset: 0, bytes: nil, _) = last else {
             Issue.record("a file lent that is not there: \(last)")
@@ -326,7 +330,7 @@ extension SnapshotStoreTests {
     }
 
     @Test func aFileOfAnotherSnapshotIsNotReadBack() throws {
-        let (scratch, done) = (Scratch(), Collected<SnapshotStore.Done>())
+        let (scratch, done) = (Scratch(), Collected<SnapshotResult>())
         let store = try self.store(scratch, done)
         defer { store.close() }
         var count = self.write(7, store, done, from: 0)
@@ -334,7 +338,7 @@ extension SnapshotStoreTests {
         try Files.replace(
             scratch.path + self.name(8), with: try Files.read(scratch.path + self.name(7)),
             directory: scratch.path + "/snapshots")
-        store.load(.default, self.mark(8), number: 5)
+        store.submit(.load(.default, self.mark(8), number: 5))
         let items = done.wait(for: count + 1)
         guard case .loaded(.default, 8, number: 5, _, isLast: true, _, _, .some) = items[count] else {
             Issue.record("read back: \(items[count])")

@@ -1,5 +1,6 @@
 import Formats
 import NodeCore
+import PageStore
 import Replication
 
 /// Snapshot files that are written and read at once.
@@ -24,7 +25,7 @@ extension CoreCluster {
 
     static var hashKey: HashKey { HashKey(ClusterID(high: 1, low: 2)) }
 
-    func perform(_ action: SnapshotAction, _ node: UInt32, _ core: NodeCore) {
+    func perform(_ action: SnapshotRequest, _ node: UInt32, _ core: NodeCore) {
         func at(_ group: GroupID, _ index: LogIndex) -> Int? {
             self.disks[node]!.files[group]?.lastIndex { $0.mark.index == index && $0.isWhole }
         }
@@ -48,12 +49,12 @@ extension CoreCluster {
             core.snapshotDurable(group, index: file.mark.index, digest: file.digest)
         case .abandon(let group):
             self.disks[node]!.files[group]?.removeAll { !$0.isWhole }
-        case .read(let group, let index, let offset, let member):
+        case .read(let group, let index, let offset, let member, _):
             let bytes = at(group, index).map { self.disks[node]!.files[group]![$0].bytes }
             core.snapshotRead(
                 group, index: index, offset: offset, size: UInt64(bytes?.count ?? 0),
                 bytes: bytes.map { Array($0[Int(offset)...]) }, for: member)
-        case .stage(let piece, _):
+        case .stage(let piece):
             if self.failsSnapshots.contains(node) {
                 return core.snapshotNotStaged(piece.group, index: piece.mark.index)
             }

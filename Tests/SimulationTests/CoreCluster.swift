@@ -2,6 +2,7 @@ import Cache
 import Catalog
 import Formats
 import NodeCore
+import PageStore
 import Replication
 import Testing
 

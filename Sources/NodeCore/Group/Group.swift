@@ -189,6 +189,9 @@ struct OutgoingSnapshot {
     var sentAt: Instant
     /// Where that begins.
     var offset: UInt64 = 0
+    /// The snapshot's bytes, and the group's applied index when the last piece was read.
+    var size: UInt64 = 0
+    var appliedIndex: LogIndex = 0
     /// The peer found what it had received damaged.
     var wasDamaged = false
     /// Asked for to cover holes of the peer's log: sent by whoever has it, in the name of no leader.

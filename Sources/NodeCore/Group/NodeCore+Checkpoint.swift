@@ -165,7 +165,7 @@ extension NodeCore {
         self.hand(.block(group.id, block), bytes: block.count, of: group)
     }
 
-    private func hand(_ action: SnapshotAction, bytes: Int, of group: Group) {
+    private func hand(_ action: SnapshotRequest, bytes: Int, of group: Group) {
         group.checkpoint.handed(bytes: bytes)
         self.effects.snapshots.append(action)
     }
@@ -244,7 +244,7 @@ extension NodeCore {
 
     /// Whether a snapshot on its way to a peer may take its time: the log that follows it is far from being too long to keep. Else the
     /// peer would need the next one as soon as it had this, for ever.
-    package func keepsLogForPeers(_ id: GroupID) -> Bool {
+    func keepsLogForPeers(_ id: GroupID) -> Bool {
         self.groups[id].map { $0.replica.log.memoryBytes < self.reach(of: $0) / 2 } ?? false
     }
 

@@ -1,6 +1,7 @@
 import Catalog
 import DequeModule
 import Formats
+import PageStore
 import Replication
 
 /// Groups come and go as the catalog has it. Those of the system and of `default` are there from the beginning.

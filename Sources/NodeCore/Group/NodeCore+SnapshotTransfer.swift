@@ -47,10 +47,18 @@ extension NodeCore {
             group.outgoing.remove(at: at)
             return self.withhold(group, from: member)
         }
+        group.outgoing[at].size = size
         let piece = SnapshotPiece(
             group: id, term: group.outgoing[at].isLent ? 0 : group.replica.term, mark: group.outgoing[at].mark,
             standing: group.outgoing[at].standing, size: size, offset: offset, bytes: bytes)
         self.effects.messages.append((member.node, .snapshot(piece)))
+    }
+
+    /// While clients write, a large snapshot is limited to 64 pieces of 1 MiB a second. At full speed it took two thirds of their rate.
+    private func delayOfNextPiece(of transfer: OutgoingSnapshot, in group: Group) -> Nanoseconds {
+        let isPaced =
+            transfer.size > 256 << 20 && group.appliedIndex > transfer.appliedIndex && self.keepsLogForPeers(group.id)
+        return isPaced ? .milliseconds(16) : 0
     }
 
     func receiveSnapshotReply(_ reply: SnapshotReply, from member: MemberID) {
@@ -65,8 +73,10 @@ extension NodeCore {
             guard reply.nextOffset != group.outgoing[at].offset else { return }
             group.outgoing[at].offset = reply.nextOffset
             group.outgoing[at].sentAt = self.now
+            let delay = self.delayOfNextPiece(of: group.outgoing[at], in: group)
+            group.outgoing[at].appliedIndex = group.appliedIndex
             self.effects.snapshots.append(
-                .read(group.id, index: reply.index, offset: reply.nextOffset, to: member))
+                .read(group.id, index: reply.index, offset: reply.nextOffset, to: member, delay: delay))
         case .damaged where !group.outgoing[at].wasDamaged:
             // On the way, perhaps.
             group.outgoing[at].wasDamaged = true
@@ -188,7 +198,7 @@ extension NodeCore {
             return
         }
         group.incoming?.isStaging = true
-        self.effects.snapshots.append(.stage(piece, from: member))
+        self.effects.snapshots.append(.stage(piece))
     }
 
     /// A piece is staged. `isWhole`: all bytes are there, checked and durable. `isDamaged`: they are there and wrong.

@@ -1,5 +1,6 @@
 import Catalog
 import Formats
+import PageStore
 import Replication
 
 /// A replica's state is not what the others' is at a checkpoint, or may not be. It serves nothing meanwhile.

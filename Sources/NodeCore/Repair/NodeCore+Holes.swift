@@ -1,5 +1,6 @@
 import Catalog
 import Formats
+import PageStore
 import Replication
 
 /// What a group does about entries of its log that are missing. The replica fills them (`Replica+Holes`); here are the

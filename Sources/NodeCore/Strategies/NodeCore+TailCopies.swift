@@ -1,5 +1,6 @@
 package import Catalog
 import Formats
+import PageStore
 package import Replication
 
 /// A file of the quarantine on its way to this node.

@@ -1,5 +1,6 @@
 package import Catalog
 package import Formats
+import PageStore
 package import Replication
 
 /// What this node has to tell the catalog of writes that a change of primary cut off. Told until its own copy of the catalog has

@@ -1,5 +1,6 @@
 import Catalog
 import Formats
+import PageStore
 package import Replication
 
 /// Entries that the leader lacks, and that clients may have been told of: on their way to a file of `quarantine/`.

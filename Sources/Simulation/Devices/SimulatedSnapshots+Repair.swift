@@ -13,7 +13,7 @@ extension SimulatedSnapshots {
         var pages: PageGathering?
     }
 
-    mutating func performRepair(_ action: SnapshotAction) -> Done? {
+    mutating func performRepair(_ action: SnapshotRequest) -> SnapshotResult? {
         switch action {
         case .repair(let group, let mark, let usesOld):
             self.dropRepair(group)
@@ -39,7 +39,7 @@ extension SimulatedSnapshots {
         }
     }
 
-    private mutating func advanceRepair(_ at: Int, with bytes: [UInt8] = [], at offset: UInt64 = 0) -> Done? {
+    private mutating func advanceRepair(_ at: Int, with bytes: [UInt8] = [], at offset: UInt64 = 0) -> SnapshotResult? {
         let (group, index) = (self.repairing[at].group, self.repairing[at].repair.mark.index)
         do {
             guard self.disk.condition == .well else { throw SimulatedPageDirectory.Refused() }
@@ -51,7 +51,7 @@ extension SimulatedSnapshots {
             return .repaired(group, index, bytes: done.repair.repaired + (done.pages?.written ?? 0))
         } catch {
             self.dropRepair(group)
-            return .repairFailed(group, index)
+            return .repairFailed(group, index, Self.refusal)
         }
     }
 

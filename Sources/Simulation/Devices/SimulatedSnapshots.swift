@@ -6,28 +6,16 @@ import Replication
 /// A node's snapshot files on a simulated disk: what `SnapshotStore` does on its thread, one piece of work at a time.
 struct SimulatedSnapshots {
     enum Done {
-        case blockWritten(GroupID)
-        case durable(GroupID, LogIndex, digest: Hash128, pages: StoredPages?)
-        case failed(GroupID, LogIndex)
-        case notStaged(GroupID, LogIndex)
-        case read(GroupID, LogIndex, offset: UInt64, size: UInt64, bytes: [UInt8]?, for: MemberID)
-        case staged(GroupID, LogIndex, nextOffset: UInt64, isWhole: Bool, isDamaged: Bool)
+        case result(SnapshotResult)
         /// All blocks in order; nil where the file is gone or bad.
         case loaded(GroupID, LogIndex, number: UInt64, blocks: [[UInt8]]?, digest: Hash128, pages: StoredPages?)
         case peerRunsReplaced(UInt64, isDurable: Bool)
         case openIncidentsReplaced(UInt64, isDurable: Bool)
         case rewritten(NodeFile, bytes: Int?)
-        case tailKept(GroupID, after: LogIndex, isDurable: Bool)
-        case tailCopied(name: String, isDurable: Bool)
-        case tailLent(name: String, offset: UInt64, size: UInt64, bytes: [UInt8], to: NodeID)
-        case repairNeeds(GroupID, LogIndex, frame: UInt64, offset: UInt64)
-        case repaired(GroupID, LogIndex, bytes: Int)
-        case repairFailed(GroupID, LogIndex)
-        case lent(GroupID, LogIndex, offset: UInt64, bytes: [UInt8]?, for: MemberID)
     }
 
     enum Work {
-        case action(SnapshotAction)
+        case action(SnapshotRequest)
         /// The journal durably names the snapshot at the index: older ones go.
         case removeOlder(GroupID, than: LogIndex, keeping: [LogIndex])
         /// Both copies of `peer.runs` are replaced by what has this number, one after the other.
@@ -62,6 +50,7 @@ struct SimulatedSnapshots {
 
     /// Bytes of a file sent at once. Small, so that transfers take several steps.
     static let stretchBytes = 6 << 10
+    static let refusal = "the disk refuses"
 
     let disk: SimulatedDisk
     let hashKey: HashKey
@@ -116,8 +105,11 @@ struct SimulatedSnapshots {
             self.removeOlder(group, than: index, keeping: kept)
             self.shelves.tidy(group, isDropped: index == .max)
             return nil
+        case .action(.load(let group, let mark, let number)):
+            return self.load(group, mark, number)
+                ?? .loaded(group, mark.index, number: number, blocks: nil, digest: .zero, pages: nil)
         case .action(let action):
-            return self.perform(action)
+            return self.perform(action).map(Done.result)
         }
     }
 
@@ -127,7 +119,7 @@ struct SimulatedSnapshots {
         return true
     }
 
-    private mutating func perform(_ action: SnapshotAction) -> Done? {
+    private mutating func perform(_ action: SnapshotRequest) -> SnapshotResult? {
         switch action {
         case .begin(let group, let mark):
             self.drop(group)
@@ -163,27 +155,26 @@ struct SimulatedSnapshots {
         case .abandon(let group):
             self.drop(group)
             return nil
-        case .read(let group, let index, let offset, let member):
+        case .read(let group, let index, let offset, let member, _):
             let (bytes, size) = self.piece(group, index, at: offset)
             return .read(group, index, offset: offset, size: UInt64(size), bytes: bytes, for: member)
-        case .stage(let piece, _):
+        case .stage(let piece):
             return self.stage(piece)
         case .abandonStaging(let group):
             for file in self.staging where file.group == group { self.disk.remove(file.name) }
             self.staging.removeAll { $0.group == group }
             return nil
-        case .load(let group, let mark, let number):
-            return self.load(group, mark, number)
-                ?? .loaded(group, mark.index, number: number, blocks: nil, digest: .zero, pages: nil)
+        case .load: fatalError("a load has several results")
         case .setAside(let group, let index), .drop(let group, let index):
             self.disk.remove(Self.name(group, index))
             self.disk.syncDirectory()
             self.shelves.tidy(group)
             return nil
         case .keepTail(let group, let index, let name, let bytes):
-            return .tailKept(group, after: index, isDurable: self.replace("quarantine/" + name, bytes))
+            return .tailKept(
+                group, after: index, failure: self.replace("quarantine/" + name, bytes) ? nil : Self.refusal)
         case .copyTail(let name, let bytes):
-            return .tailCopied(name: name, isDurable: self.replace("quarantine/" + name, bytes))
+            return .tailCopied(name: name, failure: self.replace("quarantine/" + name, bytes) ? nil : Self.refusal)
         case .lendTail(let name, let offset, let node):
             let file = self.disk.file("quarantine/" + name)?.bytes ?? []
             // In small pieces, so that most files take several.
@@ -218,13 +209,13 @@ struct SimulatedSnapshots {
         disk.write(file.file, file.framing.frame(block), at: file.file.bytes.count)
     }
 
-    private mutating func finish(_ group: GroupID) -> Done? {
+    private mutating func finish(_ group: GroupID) -> SnapshotResult? {
         guard let at = self.writing.firstIndex(where: { $0.group == group }) else { return nil }
         var done = self.writing.remove(at: at)
         let pages = done.hasFailed ? nil : try? done.pages?.finish(at: done.mark.index)
         guard !done.hasFailed, self.disk.takesSnapshots, pages != nil || done.pages == nil else {
             self.disk.remove(done.name)
-            return .failed(group, done.mark.index)
+            return .failed(group, done.mark.index, Self.refusal)
         }
         if let pages { for block in pages.list.blocks { Self.append(block, to: &done, on: self.disk) } }
         self.disk.write(done.file, done.framing.footer, at: done.file.bytes.count)
@@ -254,12 +245,12 @@ struct SimulatedSnapshots {
         self.writing.removeAll { $0.group == group }
     }
 
-    private mutating func stage(_ piece: SnapshotPiece) -> Done {
+    private mutating func stage(_ piece: SnapshotPiece) -> SnapshotResult {
         let index = piece.mark.index
         let part = Self.name(piece.group, index) + ".part"
         guard self.disk.takesSnapshots else {
             self.staging.removeAll { $0.group == piece.group }
-            return .notStaged(piece.group, index)
+            return .notStaged(piece.group, index, Self.refusal)
         }
         if piece.offset == 0 {
             for file in self.staging where file.group == piece.group && file.index != index {
@@ -283,7 +274,7 @@ struct SimulatedSnapshots {
             return .staged(piece.group, index, nextOffset: piece.size, isWhole: true, isDamaged: false)
         } catch {
             self.disk.remove(self.staging.remove(at: at).name)
-            guard error is MalformedBytes else { return .notStaged(piece.group, index) }
+            guard error is MalformedBytes else { return .notStaged(piece.group, index, Self.refusal) }
             return .staged(piece.group, index, nextOffset: 0, isWhole: false, isDamaged: true)
         }
     }
