@@ -24,7 +24,7 @@ struct ChunkFrame: Sendable {
 
         case done = 32
         case absent = 33
-        /// In words.
+        /// A `CopyFailure`.
         case failed = 34
     }
 

@@ -169,7 +169,8 @@ private final class ChunkAnswerer: ChannelInboundHandler {
             disk.write(chunk, bytes, sums: sums, in: group) { outcome in
                 switch outcome {
                 case .durable: answered(.done, [], [])
-                case .full(let reason), .failed(let reason): answered(.failed, Array(reason.utf8), [])
+                case .full(let reason): answered(.failed, CopyFailure(reason, code: .diskFull).encoded, [])
+                case .failed(let reason): answered(.failed, CopyFailure(reason).encoded, [])
                 }
             }
         case .fetch(let group, let chunk, let range):

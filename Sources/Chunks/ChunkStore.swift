@@ -262,13 +262,10 @@ package final class ChunkStore: SpaceServer, Sendable {
         }
     }
 
-    /// What a holder's reason ends with then, which comes as text.
-    private static let diskIsFull = String(cString: strerror(ENOSPC))
-
     /// - Returns: the placement for which there are enough copies now.
     func bring(_ chunk: Chunk, _ bytes: [UInt8], _ sums: [UInt32], in group: GroupID) async throws -> UInt64 {
         let contents = ByteBuffer(bytes: bytes)
-        var reasons: [String] = []
+        var reasons: [CopyFailure] = []
         for attempt in 0..<24 {
             if attempt > 0 {
                 // A holder may have been restarted at another address, or be about to claim a new space.
@@ -284,7 +281,8 @@ package final class ChunkStore: SpaceServer, Sendable {
             self.disk.write(chunk, bytes, sums: sums, in: group) { outcome in
                 switch outcome {
                 case .durable: copies.made(me)
-                case .full(let reason), .failed(let reason): copies.failed(me, "this node: \(reason)")
+                case .full(let reason): copies.failed(me, CopyFailure("this node: \(reason)", code: .diskFull))
+                case .failed(let reason): copies.failed(me, CopyFailure("this node: \(reason)"))
                 }
             }
             for peer in asked {
@@ -294,18 +292,20 @@ package final class ChunkStore: SpaceServer, Sendable {
                         let answer = try await peer.ask(
                             .bring, ChunkQuestion.head(group, chunk), contents, patience: Self.bringPatience)
                         if answer.kind == .done { return copies.made(member) }
-                        copies.failed(member, "node \(member): \(String(buffer: answer.body))")
-                    } catch { copies.failed(member, "\(error)") }
+                        let failure = CopyFailure(encoded: Array(buffer: answer.body))
+                        copies.failed(member, CopyFailure("node \(member): \(failure.text)", code: failure.code))
+                    } catch { copies.failed(member, CopyFailure("\(error)")) }
                 }
             }
             reasons = await copies.outcome()
             if reasons.isEmpty { return placement.version }
             // Another attempt finds them as full, and whoever writes is to know at once.
-            if reasons.allSatisfy({ $0.hasSuffix(Self.diskIsFull) }) { throw FilesFailure.declined(.disksFull) }
+            if reasons.allSatisfy({ $0.code == .diskFull }) { throw FilesFailure.declined(.disksFull) }
         }
         throw ChunkFailure(
             description:
-                "Contents could not be written to a majority of the nodes: \(reasons.joined(separator: "; ")).")
+                "Contents could not be written to a majority of the nodes: \(reasons.map(\.text).joined(separator: "; "))."
+        )
     }
 
     // MARK: Reading
@@ -369,10 +369,12 @@ package final class ChunkStore: SpaceServer, Sendable {
 private final class CopyCount: Sendable {
     private struct State {
         var tally: CopyTally
-        var reasons: [String] = []
-        var waiting: CheckedContinuation<[String], Never>?
-        var outcome: [String]? {
-            self.tally.isEnough.map { $0 ? [] : self.reasons.isEmpty ? ["too few nodes are reachable"] : self.reasons }
+        var reasons: [CopyFailure] = []
+        var waiting: CheckedContinuation<[CopyFailure], Never>?
+        var outcome: [CopyFailure]? {
+            self.tally.isEnough.map {
+                $0 ? [] : self.reasons.isEmpty ? [CopyFailure("too few nodes are reachable")] : self.reasons
+            }
         }
     }
 
@@ -383,10 +385,10 @@ private final class CopyCount: Sendable {
     }
 
     func made(_ member: MemberID) { self.answered(by: member, failure: nil) }
-    func failed(_ member: MemberID, _ reason: String) { self.answered(by: member, failure: reason) }
+    func failed(_ member: MemberID, _ reason: CopyFailure) { self.answered(by: member, failure: reason) }
 
-    private func answered(by member: MemberID, failure: String?) {
-        let waiting = self.state.withLock { state -> (CheckedContinuation<[String], Never>, [String])? in
+    private func answered(by member: MemberID, failure: CopyFailure?) {
+        let waiting = self.state.withLock { state -> (CheckedContinuation<[CopyFailure], Never>, [CopyFailure])? in
             state.tally.answered(by: member, isDurable: failure == nil)
             if let failure { state.reasons.append(failure) }
             guard let outcome = state.outcome, let waiting = state.waiting else { return nil }
@@ -397,7 +399,7 @@ private final class CopyCount: Sendable {
     }
 
     /// Empty once there are enough; else why not.
-    func outcome() async -> [String] {
+    func outcome() async -> [CopyFailure] {
         await withCheckedContinuation { continuation in
             let outcome = self.state.withLock { state in
                 if state.outcome == nil { state.waiting = continuation }

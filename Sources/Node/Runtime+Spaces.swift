@@ -55,8 +55,6 @@ extension Runtime: SpaceDirectory {
         }
     }
 
-    var members: (members: [MemberID], version: UInt64) { self.core.agreedNodes }
-
     func isUp(_ node: NodeID) -> Bool { self.core.isUp(node) }
 
     func isDropped(_ group: GroupID) -> Bool { self.core.hasDropped(group) }

@@ -34,8 +34,6 @@ package protocol SpaceDirectory: AnyObject {
     /// Answers once the space serves, or with one sentence that says why there is none.
     func create(_ name: String, _ kind: SpaceKind, _ answer: @escaping (Result<GroupID, SpaceRefusal>) -> Void)
     func drop(_ name: String, _ kind: SpaceKind, _ answer: @escaping (SpaceRefusal?) -> Void)
-    /// Who is to have the contents of every space: the cluster's voters, and a number that grows with each change of them.
-    var members: (members: [MemberID], version: UInt64) { get }
     /// Whether a node answers this one just now.
     func isUp(_ node: NodeID) -> Bool
     /// The catalog says that the group is gone; that it lacks one says nothing.
@@ -49,14 +47,6 @@ package protocol SpaceDirectory: AnyObject {
 
 extension SpaceDirectory {
     package func mayLoseWrites(_ group: GroupID) -> Bool { false }
-
-    /// A directory without a core knows only its members, and begins no rounds.
-    package var contentsView: ContentsView {
-        let (members, version) = self.members
-        return ContentsView(
-            round: 0, voters: members, votersVersion: version, reachable: members.filter { self.isUp($0.node) },
-            expected: members.map(\.node), agreedVersion: Call().version)
-    }
     package func contentsChanged(_ progress: ContentsProgress, of group: GroupID) {}
 }
 

@@ -17,6 +17,13 @@ private final class AgreedSpace: SpaceGateway, SpaceDirectory {
     var members = (members: Stores.members([1, 2, 3]), version: UInt64(1))
     var names = ["photos"]
 
+    var contentsView: ContentsView {
+        let (members, version) = self.members
+        return ContentsView(
+            round: 0, voters: members, votersVersion: version, reachable: members.filter { self.isUp($0.node) },
+            expected: members.map(\.node), agreedVersion: Call().version)
+    }
+
     func needs(_ node: UInt32) -> Bool { self.machine.needs(Stores.members([node])[0]) }
 
     private func call() -> Call { Call(index: 1, time: WallTime(nanoseconds: 1), random: 0) }

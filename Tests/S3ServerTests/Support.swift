@@ -54,7 +54,11 @@ final class LocalSpaces: SpaceGateway, SpaceDirectory {
         answer(.success(group))
     }
 
-    var members: (members: [MemberID], version: UInt64) { ([Self.member], 1) }
+    var contentsView: ContentsView {
+        ContentsView(
+            round: 0, voters: [Self.member], votersVersion: 1, reachable: [Self.member], expected: [Self.member.node],
+            agreedVersion: Call().version)
+    }
     static let member = MemberID(node: NodeID(1), incarnation: Incarnation(high: 1, low: 1))
     func isUp(_ node: NodeID) -> Bool { true }
     func isDropped(_ group: GroupID) -> Bool { false }
