@@ -24,4 +24,7 @@ package struct IncidentInfo: Decodable, Equatable, Sendable {
     package var recovery_rate: [String: Double?]
     package var bytes_repaired: UInt64?
     package var actions: [String]?
+    package var way_back_ms: Double?
+    /// More than one for a link, a partition or an outage of all nodes.
+    package var nodes: [Int]?
 }

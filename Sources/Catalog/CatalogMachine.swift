@@ -381,25 +381,31 @@ package final class CatalogMachine: StateMachine, DigestedState {
     /// The ledger as the command line prints it, oldest first.
     /// - Parameter seenHere: what one node sees. It comes last, without a number, where the ledger does not have it.
     package func incidentsJSON(into out: inout [UInt8], seenHere: [Incident] = [], latest: Int = .max) {
-        var rows: [String] = []
-        for at in self.incidents.indices.suffix(latest) where !self.isSeenFromACut(at) {
-            rows.append(
-                self.incidents[at].json(
-                    id: self.firstNumber &+ UInt64(at), name: { self.spaces[$0]?.name ?? "\($0)" }, loss: self.loss))
-        }
-        for incident in seenHere where !self.knows(incident.accounts[0]) {
-            rows.append(incident.json(id: 0, name: { self.spaces[$0]?.name ?? "\($0)" }, loss: self.loss))
+        let rows = self.faults(latest: latest, seenHere: seenHere).map {
+            $0.json(name: { self.spaces[$0]?.name ?? "\($0)" }, loss: self.loss)
         }
         out.append(contentsOf: "{\"incidents\":[\(rows.joined(separator: ","))]}".utf8)
     }
 
+    /// The faults that begin among the `latest` records, oldest first.
+    package func faults(latest: Int = .max, seenHere: [Incident] = []) -> [DiagnosedFault] {
+        let first = max(0, self.incidents.count - latest)
+        let records = (max(0, first - Diagnosis.reach)..<self.incidents.count).map {
+            LedgerRecord(self.incidents[$0], number: self.firstNumber &+ UInt64($0))
+        }
+        let unreported = seenHere.filter { !self.knows($0.accounts[0]) }.map { LedgerRecord($0, number: 0) }
+        return Diagnosis(records + unreported).faults.filter {
+            $0.id == 0 || $0.id >= self.firstNumber &+ UInt64(first)
+        }
+    }
+
     /// What a change of leader cost: writes that had been acknowledged, or may have been.
-    private func loss(_ group: GroupID, _ term: Term) -> Incident.Loss {
+    private func loss(_ group: GroupID, _ term: Term) -> DiagnosedFault.Loss {
         let item = self.tails.item(of: group, term)
         // Of a space that has another strategy by now, or is dropped, nothing more is to be found out.
         let record = self.records[group].flatMap { $0.strategy.fateOfTail == .quarantined ? $0 : nil }
         guard record != nil || item != nil else { return .none }
-        var loss = Incident.Loss(
+        var loss = DiagnosedFault.Loss(
             writes: item?.writes ?? 0, quarantine: item.flatMap { $0.writes > 0 && !$0.isDropped ? $0.number : nil })
         loss.max = loss.writes ?? 0
         if let record, !record.isSettled(term) {
@@ -411,11 +417,10 @@ package final class CatalogMachine: StateMachine, DigestedState {
 
     /// The quarantine as the command line prints it, oldest first.
     package func tailsJSON() -> String {
+        let faults = self.tails.listed.isEmpty ? [] : self.faults()
         let rows = self.tails.listed.map { item in
-            let at = self.incidents.lastIndex { incident in
-                incident.changes.contains { $0.group == item.group && $0.term == item.term }
-            }
-            let incident = at.map { "\"\(self.firstNumber &+ UInt64($0))\"" } ?? "null"
+            let fault = faults.last { $0.timing.changes.contains { $0.group == item.group && $0.term == item.term } }
+            let incident = fault.map { "\"\($0.id)\"" } ?? "null"
             return """
                 {"id":"q-\(item.number)","space":"\(self.spaces[item.group]?.name ?? "\(item.group)")",\
                 "incident":\(incident),"writes":\(item.writes),"bytes":\(item.bytes),"replayed":\(item.isReplayed),\
@@ -423,23 +428,5 @@ package final class CatalogMachine: StateMachine, DigestedState {
                 """
         }
         return "{\"items\":[\(rows.joined(separator: ","))]}"
-    }
-
-    /// Whether a silence is the other side of another one:
-    ///
-    /// 1. Node 3 is cut off. The others say that it is silent.
-    /// 2. Node 3 says the same of each of them, when it is back.
-    ///
-    /// One fault, and one line: the one that more nodes saw. O(1): the ledger heard of both at about the same time.
-    private func isSeenFromACut(_ at: Int) -> Bool {
-        let incident = self.incidents[at]
-        guard incident.kind == .node, incident.cause == .silent else { return false }
-        let near = self.incidents[max(0, at - 16)..<min(self.incidents.count, at + 16)]
-        return incident.accounts.allSatisfy { account in
-            near.contains { other in
-                other.node == account.observer && other.kind == .node && other.cause == .silent
-                    && other.accounts.count > incident.accounts.count && other.overlaps(incident)
-            }
-        }
     }
 }

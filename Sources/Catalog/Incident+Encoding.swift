@@ -4,9 +4,11 @@ import Replication
 ///
 /// Version 1 is of incidents without repaired bytes and actions, and is written for those: nodes that know only it go on
 /// reading what they can have meant. Version 2 adds to each account u64 bytes repaired, u32 actions, each u32 length, UTF-8.
+/// Version 3, from protocol version 7, adds u8 whether the account is detailed and, if so, u64 back and u64 outage.
 extension Incident {
     private var version: UInt8 {
-        self.accounts.contains { $0.bytesRepaired > 0 || !$0.actions.isEmpty } ? 2 : 1
+        if self.accounts.contains(where: \.isDetailed) { return 3 }
+        return self.accounts.contains { $0.bytesRepaired > 0 || !$0.actions.isEmpty } ? 2 : 1
     }
 
     package func encoded() -> [UInt8] {
@@ -52,6 +54,10 @@ extension Incident {
                 put(UInt32(action.utf8.count))
                 out.append(contentsOf: action.utf8)
             }
+            if version > 2 { put(UInt8(account.isDetailed ? 1 : 0)) }
+            guard account.isDetailed else { continue }
+            put(account.back ?? .max)
+            put(account.outage ?? .max)
         }
         return out
     }
@@ -60,7 +66,7 @@ extension Incident {
     package init?(_ bytes: UnsafeRawBufferPointer, at offset: inout Int) {
         var reader = Reader(bytes: bytes, offset: offset)
         let version = reader.take(UInt8.self)
-        guard version == 1 || version == 2, let kind = Kind(rawValue: reader.take(UInt8.self)),
+        guard (1...3).contains(version), let kind = Kind(rawValue: reader.take(UInt8.self)),
             let cause = Cause(rawValue: reader.take(UInt8.self))
         else { return nil }
         let isPlanned = reader.take(UInt8.self) != 0
@@ -113,6 +119,10 @@ extension Incident {
             if reader.isShort { break }
             account.note(action: reader.text())
         }
+        guard version > 2, reader.take(UInt8.self) != 0 else { return account }
+        account.isDetailed = true
+        account.back = duration(reader.take(UInt64.self))
+        account.outage = duration(reader.take(UInt64.self))
         return account
     }
 

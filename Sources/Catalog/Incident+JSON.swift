@@ -1,6 +1,6 @@
 package import Replication
 
-extension Incident {
+extension DiagnosedFault {
     /// What a change of leader cost.
     struct Loss {
         /// Nil while it is not known.
@@ -15,18 +15,17 @@ extension Incident {
     /// - Parameters:
     ///   - name: of a group.
     ///   - loss: of a group's change to a term.
-    func json(id: UInt64, name: (GroupID) -> String, loss: (GroupID, Term) -> Loss) -> String {
-        let authority = self.authority
-        let (repair, closed, changes, samples) = (self.repair, self.closed, self.changes, self.samples)
+    func json(name: (GroupID) -> String, loss: (GroupID, Term) -> Loss) -> String {
+        let authority = self.timing.authority
+        let (repair, closed, changes, samples) = (self.repair, self.closed, self.timing.changes, self.timing.samples)
         let detected = authority.detected.nanoseconds
         let occurredAfter = WallTime(nanoseconds: detected - min(authority.window, detected))
         func at(_ duration: Nanoseconds?) -> String {
             duration.map { "\"\(timestamp(WallTime(nanoseconds: detected &+ $0)))\"" } ?? "null"
         }
-        let state = closed != nil ? "closed" : repair != nil ? "repaired" : "open"
-        let delays = self.accounts.sorted { $0.observer < $1.observer }.compactMap { account in
-            account.delay.map { "\"\(account.observer)\":\(milliseconds($0))" }
-        }
+        let delays = self.delays.sorted { $0.key < $1.key }.map { "\"\($0.key)\":\(milliseconds($0.value))" }
+        let peer = self.links.count == 1 ? self.nodes.first { $0 != self.timing.node } : nil
+        func list(_ nodes: [NodeID]) -> String { "[\(nodes.map { "\($0)" }.joined(separator: ","))]" }
         let rates = zip(["1s", "5s", "30s", "close"], samples).map { name, sample in
             "\"\(name)\":" + (sample.map { ratio($0.serving, $0.all) } ?? "null")
         }
@@ -38,21 +37,23 @@ extension Incident {
                 "writes_lost_max":\(loss.max),"quarantine":\(loss.quarantine.map { "\"q-\($0)\"" } ?? "null")}
                 """
         }
-        let recovery = repair.map { "[\(milliseconds($0)),\(milliseconds($0 &+ authority.window))]" } ?? "null"
+        let recovery = self.outage.map { "[\(milliseconds($0)),\(milliseconds($0 &+ authority.window))]" } ?? "null"
         let actions =
             authority.actions.map(quoted)
             + changes.map { "\"node \($0.to) leads \(name($0.group)) in term \($0.term.numberInEra)\"" }
-            + (closed != nil ? ["\"node \(self.node) is in full service\""] : [])
+            + (closed != nil ? ["\"node \(self.timing.node) is in full service\""] : [])
         return """
-            {"id":\(id),"kind":"\(self.kind)","cause":"\(self.cause.text)","node":\(self.node),"run":\(self.run),\
-            "planned":\(self.isPlanned),"count":\(self.count),"state":"\(state)",\
+            {"id":\(self.id),"kind":"\(self.kind)","cause":"\(self.cause)","node":\(self.timing.node),"run":\(self.timing.run),\
+            "planned":\(self.isPlanned),"count":\(self.timing.count),"state":"\(self.state)",\
             "occurred":{"after":"\(timestamp(occurredAfter))","before":"\(timestamp(authority.detected))"},\
             "detected":"\(timestamp(authority.detected))","repaired":\(at(repair)),"closed":\(at(closed)),\
             "detection_ms":[0,\(milliseconds(authority.window))],\
             "repair_ms":\(repair.map { milliseconds($0) } ?? "null"),"recovery_ms":\(recovery),\
             "delay_ms":{\(delays.joined(separator: ","))},"recovery_rate":{\(rates.joined(separator: ","))},\
             "groups":[\(groups.joined(separator: ","))],"bytes_repaired":\(authority.bytesRepaired),\
-            "actions":[\(actions.joined(separator: ","))],"observer":\(authority.observer)}
+            "actions":[\(actions.joined(separator: ","))],"observer":\(authority.observer),\
+            "way_back_ms":\(self.wayBack.map(milliseconds) ?? "null"),"nodes":\(list(self.nodes)),\
+            "peer":\(peer.map { "\($0)" } ?? "null"),"links":[\(self.links.map { list($0.ends) }.joined(separator: ","))]}
             """
     }
 }
@@ -60,6 +61,10 @@ extension Incident {
 extension Incident.Cause {
     package var text: String {
         switch self {
+        case .allDown: "all down"
+        case .noAnswer: "no answer"
+        case .slowLink: "slow link"
+        case .chunkPort: "chunk port"
         case .diskLost: "disk lost"
         case .rolledBack: "rolled back"
         case .diskFull: "disk full"

@@ -1,6 +1,7 @@
 package import Replication
 
-/// One fault and its repair, with the account that each observer gave of it.
+/// One record of the ledger: a symptom of one node, with the account that each observer gave of it. `Diagnosis` groups records
+/// into the faults that users see.
 ///
 /// All durations are of one observer's monotonic clock; those of two observers are never mixed in one figure.
 package struct Incident: Sendable, Equatable {
@@ -19,6 +20,12 @@ package struct Incident: Sendable, Equatable {
         case restarted = 3
         /// It said that it stops.
         case stopped = 4
+        /// It died, and no peer recorded that. It reports this itself when it is back.
+        case allDown = 5
+        // Of the observer's link to it, while its heartbeats arrive.
+        case noAnswer = 6
+        case slowLink = 7
+        case chunkPort = 8
         /// Bytes at rest are not what was written.
         case rot = 10
         /// A replica's state was not what the others' was at a checkpoint.
@@ -82,8 +89,14 @@ package struct Incident: Sendable, Equatable {
         package var repair: Nanoseconds?
         /// From the suspicion until all nodes were in full service.
         package var closed: Nanoseconds?
-        /// From the last good sign of life to the observer's own first acknowledged write after the suspicion.
+        /// The longest wait of a request at the observer, in a space that the fault affected.
         package var delay: Nanoseconds?
+        /// From the suspicion until the node or link was in full service.
+        package var back: Nanoseconds?
+        /// For how long a space lacked a majority, copies or disks.
+        package var outage: Nanoseconds?
+        /// All nodes knew protocol version 7, so `back` and `outage` are reported.
+        package var isDetailed = false
         /// At 1, 5 and 30 s and at the close.
         package var samples: [Sample?] = [nil, nil, nil, nil]
         /// Of a fault of data: bytes that were written anew.
@@ -116,6 +129,8 @@ package struct Incident: Sendable, Equatable {
             self.repair = self.repair ?? before.repair
             self.closed = word.closed ?? before.closed
             self.delay = word.delay ?? before.delay
+            self.back = word.back ?? before.back
+            self.outage = word.outage ?? before.outage
             for at in self.samples.indices { self.samples[at] = word.samples[at] ?? before.samples[at] }
             self.bytesRepaired = max(word.bytesRepaired, before.bytesRepaired)
             if word.actions.count < before.actions.count { self.actions = before.actions }
@@ -140,16 +155,6 @@ package struct Incident: Sendable, Equatable {
     /// At least one.
     package private(set) var accounts: [Account]
 
-    /// By the observers' wall clocks, which may differ by a second.
-    func overlaps(_ other: Incident) -> Bool {
-        func span(_ incident: Incident) -> ClosedRange<UInt64> {
-            let (from, second) = (incident.authority.detected.nanoseconds, Nanoseconds.seconds(1))
-            let (end, isPast) = from.addingReportingOverflow((incident.authority.closed ?? .max / 2) &+ second)
-            return from - min(from, second)...(isPast ? .max : max(from, end))
-        }
-        return span(self).overlaps(span(other))
-    }
-
     /// Accounts of one incident; more observers than a cluster may have nodes.
     static let maxAccounts = 64
     /// A fault that comes back sooner than this after its end is the same one once more.
@@ -173,7 +178,8 @@ package struct Incident: Sendable, Equatable {
     private func isAlike(_ report: Incident) -> Bool {
         self.kind == report.kind && self.node == report.node && self.run == report.run
             && (self.cause == .diskLost) == (report.cause == .diskLost)
-            && (self.kind != .data || self.cause == report.cause)
+            && (self.cause == .allDown) == (report.cause == .allDown)
+            && (self.kind == .node || self.cause == report.cause)
     }
 
     /// Whether the report's observer has told of this very fault before.
@@ -193,6 +199,8 @@ package struct Incident: Sendable, Equatable {
         if let at = self.accounts.firstIndex(where: { $0.observer == account.observer && $0.episode == account.episode }
         ) {
             self.accounts[at].take(account)
+        } else if account.isDetailed, self.isDistinct(from: report) {
+            return false
         } else if self.end.map({ account.detected.nanoseconds <= $0 }) ?? true,
             !self.accounts.contains(where: { $0.observer == account.observer }), self.accounts.count < Self.maxAccounts
         {
@@ -216,6 +224,20 @@ package struct Incident: Sendable, Equatable {
             self.cause = .stopped
         }
         return true
+    }
+
+    /// Whether a report that would join this silence, or replace its accounts, is of another fault.
+    private func isDistinct(from report: Incident) -> Bool {
+        guard self.cause == .silent else { return false }
+        let detected = report.accounts[0].detected.nanoseconds
+        // A node behind a broken link can still be killed.
+        guard report.cause == .silent else {
+            return detected > saturating(self.accounts[0].detected.nanoseconds, .seconds(3))
+        }
+        let isRepeat =
+            self.end.map { detected > $0 } ?? false
+            || self.accounts.contains { $0.observer == report.accounts[0].observer }
+        return isRepeat && self.accounts.contains { !$0.affected.isEmpty || $0.closed ?? 0 >= .seconds(1) }
     }
 
     /// When the first of its observers saw all nodes in full service, by wall clocks; nil: none has. Not the last: what is
@@ -279,7 +301,7 @@ package struct Incident: Sendable, Equatable {
 }
 
 /// The sum, or the greatest number there is: what was committed may say anything, and must not trap.
-private func saturating(_ a: UInt64, _ b: UInt64) -> UInt64 {
+func saturating(_ a: UInt64, _ b: UInt64) -> UInt64 {
     let (sum, isTooLarge) = a.addingReportingOverflow(b)
     return isTooLarge ? .max : sum
 }

@@ -19,6 +19,8 @@ final class ChunkPeer: Sendable {
     private let state: NIOLoopBoundBox<State>
     /// Bytes on their way there without an answer.
     private let underWay = Atomic<Int>(0)
+    /// When the first question since the last answer was sent.
+    private let unansweredSince = Mutex<NIODeadline?>(nil)
     /// Beyond it the peer is only waited for where nobody else will do.
     private let maxUnderWay: Int
     private static let pause = TimeAmount.milliseconds(250)
@@ -55,9 +57,32 @@ final class ChunkPeer: Sendable {
         let size = contents?.readableBytes ?? 0
         self.underWay.add(size, ordering: .relaxed)
         defer { self.underWay.subtract(size, ordering: .relaxed) }
-        return try await self.loop.flatSubmit {
+        self.unansweredSince.withLock { $0 = $0 ?? .now() }
+        let answer = try await self.loop.flatSubmit {
             self.link().flatMap { $0.ask(kind, head, contents, patience: patience) }
         }.get()
+        self.unansweredSince.withLock { $0 = nil }
+        return answer
+    }
+
+    var isOverdue: Bool { self.unansweredSince.withLock { $0.map { .now() - $0 > .milliseconds(500) } ?? false } }
+
+    /// Whether its port accepts a new connection. That tells a blocked port from a slow disk, and disturbs no transfer.
+    func probe() async -> Bool {
+        guard let (host, port) = self.address,
+            let channel = try? await ClientBootstrap(group: self.loop).connectTimeout(.seconds(1)).connect(
+                host: host, port: port
+            ).get()
+        else { return false }
+        channel.close(promise: nil)
+        self.unansweredSince.withLock { $0 = nil }
+        return true
+    }
+
+    private var address: (host: String, port: Int)? {
+        let text = self.holder.address
+        guard let colon = text.lastIndex(of: ":"), let port = Int(text[colon...].dropFirst()) else { return nil }
+        return (text[..<colon].filter { $0 != "[" && $0 != "]" }, port)
     }
 
     /// Whether the node has a good copy of each, as far as it knows. Nil if it does not answer or is still scanning its disk.
@@ -81,13 +106,10 @@ final class ChunkPeer: Sendable {
         let (addressee, key, encryption) = (self.addressee, self.key, self.encryption)
         let ready = self.loop.makePromise(of: ChunkAsker.self)
         self.state.value.link = ready.futureResult
-        guard let colon = self.holder.address.lastIndex(of: ":"),
-            let port = Int(self.holder.address[colon...].dropFirst())
-        else {
+        guard let (host, port) = self.address else {
             ready.fail(Unreachable(description: "node \(self.holder.member) has no address"))
             return ready.futureResult
         }
-        let host = self.holder.address[..<colon].filter { $0 != "[" && $0 != "]" }
         ClientBootstrap(group: self.loop)
             .connectTimeout(.seconds(1))
             .channelOption(
@@ -100,7 +122,7 @@ final class ChunkPeer: Sendable {
                         ChunkAsker(channel, addressee, key: key, encryption, ready))
                 }
             }
-            .connect(host: String(host), port: port)
+            .connect(host: host, port: port)
             .whenComplete { outcome in
                 switch outcome {
                 case .success(let channel): channel.closeFuture.whenComplete { _ in self.ended() }

@@ -29,10 +29,15 @@ extension ChunkStore {
     /// Runs one task for each space, until it is cancelled.
     func keepUp() async {
         var tasks: [GroupID: Task<Void, Never>] = [:]
-        defer { for task in tasks.values { task.cancel() } }
+        var watch: Task<Void, Never>?
+        defer {
+            watch?.cancel()
+            for task in tasks.values { task.cancel() }
+        }
         while !Task.isCancelled {
             let hasChanged = self.alarm.take()
             let spaces = (try? await self.client().spaces()) ?? []
+            if watch == nil, !spaces.isEmpty { watch = Task { await self.watchPorts() } }
             for space in spaces {
                 if hasChanged { self.upkeep(of: space.group).alarm.ring() }
                 if tasks[space.group] == nil { tasks[space.group] = Task { await self.keepUp(space) } }
@@ -45,6 +50,17 @@ extension ChunkStore {
                 self.withState { $0.spaces[group] = nil }
             }
             await self.alarm.sleep(for: Self.sweepInterval)
+        }
+    }
+
+    /// Tells the core, for the ledger, whether the peers that owe an answer can be reached.
+    private func watchPorts() async {
+        while (try? await Task.sleep(for: .seconds(1))) != nil {
+            await withDiscardingTaskGroup { probes in
+                for (node, peer) in self.withState({ $0.peers }) where peer.isOverdue {
+                    probes.addTask { try? await self.client().probedChunkPort(of: node, isOpen: peer.probe()) }
+                }
+            }
         }
     }
 

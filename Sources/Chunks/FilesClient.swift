@@ -80,6 +80,10 @@ package struct FilesClient: Sendable {
         }
     }
 
+    func probedChunkPort(of peer: NodeID, isOpen: Bool) async throws {
+        try await self.onCore { node, answer in answer(node.spaces.probedChunkPort(of: peer, isOpen: isOpen)) }
+    }
+
     func isDropped(_ group: GroupID) async throws -> Bool {
         try await self.onCore { node, answer in answer(node.spaces.isDropped(group)) }
     }

@@ -47,7 +47,7 @@ struct IncidentsCommand: ParsableCommand {
         // The node that was asked alone says so: no majority has taken it into the ledger.
         let isToldByOne = incident.id == 0
         return (isToldByOne ? "-" : "\(incident.id)").padded(to: 6) + incident.detected.padded(to: 26)
-            + "\(incident.node)".padded(to: 6)
+            + ((incident.nodes ?? [incident.node]).map(String.init).joined(separator: ",") + " ").padded(to: 6)
             + "\(incident.cause)\(incident.planned ? " (planned)" : "")".padded(to: 17)
             + text(incident.detection_ms.last).leftPadded(to: 8) + text(incident.repair_ms).leftPadded(to: 10)
             + text(incident.recovery_ms?.last).leftPadded(to: 10)

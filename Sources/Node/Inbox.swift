@@ -51,6 +51,11 @@ final class Inbox: Sendable {
         self.loop.execute { runtime.value.openIncidentsWritten(number, error) }
     }
 
+    func checkedDirectory(isFull: Bool) {
+        guard let runtime = self.runtime.withLock({ $0 }) else { return }
+        self.loop.execute { runtime.value.checkedDirectory(isFull: isFull) }
+    }
+
     func snapshot(_ done: SnapshotResult) {
         guard let runtime = self.runtime.withLock({ $0 }) else { return }
         self.loop.execute { runtime.value.snapshotDone(done) }

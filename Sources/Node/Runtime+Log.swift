@@ -12,21 +12,6 @@ extension Runtime {
         details.merging(["space": "\(self.name(of: group))", "group": "\(group)"]) { own, _ in own }
     }
 
-    /// With the figures of `kintsugi incidents`, as this node has them.
-    private func log(_ incident: Incident) {
-        let account = incident.accounts[0]
-        func milliseconds(_ time: Nanoseconds?) -> Logger.MetadataValue {
-            time.map { "\($0 / 1_000_000).\($0 / 100_000 % 10)" } ?? "unknown"
-        }
-        self.logger.notice(
-            account.closed == nil ? "fault repaired" : "incident closed: all nodes are in full service",
-            metadata: [
-                "peer": "\(incident.node)", "cause": "\(incident.cause.text)", "T_r_ms": milliseconds(account.window),
-                "T_c_ms": milliseconds(account.repair), "D_ms": milliseconds(account.delay),
-                "after_ms": milliseconds(account.closed ?? account.repair),
-            ])
-    }
-
     func log(_ event: NodeEvent) {
         switch event {
         case .roleChanged(let group, let role, let term, let leader):
@@ -42,7 +27,6 @@ extension Runtime {
             self.logger.notice("peer suspected", metadata: ["peer": "\(node)", "cause": "\(cause)"])
         case .trusted(let node):
             self.logger.notice("peer is back", metadata: ["peer": "\(node)"])
-        case .incident(let incident): self.log(incident)
         case .checkpointBegun(let group, let index):
             self.logger.debug("checkpoint begun", metadata: self.about(group, ["index": "\(index)"]))
         case .checkpointDone(let group, let index):

@@ -27,7 +27,9 @@ final class Runtime {
     let journal: Journal
     let snapshots: SnapshotStore
     let heartbeats: Heartbeats
-    let logger: Logger
+    var logger: Logger
+    var ledgerLog = LedgerLog()
+    var isCheckingDirectory = false
     let transport: PeerTransport
     let runs: LatestWriter
     let scrubber: Scrubber
@@ -35,7 +37,7 @@ final class Runtime {
     let inbox: Inbox
     let incidents: LatestWriter
     private let isJournalDamaged: Bool
-    private let unreadableTails: [Rot]
+    private let damageAtStart: [Rot]
     /// Redis addresses that the peers told of themselves.
     var redisAddresses: [NodeID: (host: String, port: Int)] = [:]
     /// When each peer's last heartbeat came, of whatever process.
@@ -99,7 +101,7 @@ final class Runtime {
         self.incidents = parts.incidents
         self.contents = parts.contents
         self.isJournalDamaged = parts.isJournalDamaged
-        self.unreadableTails = parts.unreadableTails
+        self.damageAtStart = parts.damageAtStart
         var core = NodeConfiguration(
             cluster: parts.identity.cluster, me: parts.identity.member, history: parts.identity.history,
             founders: parts.nodes.peers.map(\.member), seed: UInt64.random(in: 0...UInt64.max),
@@ -112,6 +114,7 @@ final class Runtime {
         core.restoration = parts.restoration
         core.boot = Clock.boot
         core.wall = Clock.wall
+        core.lastAlive = parts.directory.lastAlive
         core.requestTimeout = .milliseconds(UInt64(parts.configuration.requestTimeoutMilliseconds))
         core.checkpointBytes = parts.configuration.checkpointBytes
         core.maxLogBytes = parts.configuration.maxLogBytes
@@ -150,7 +153,7 @@ final class Runtime {
         self.expectSnapshots()
         // What the start found and could do without is booked, and written elsewhere, by a first pass at once.
         if self.isJournalDamaged { _ = self.scrubber.begin() }
-        for rot in self.unreadableTails { self.core.rotten(rot, window: 0) }
+        for rot in self.damageAtStart { self.core.rotten(rot, window: 0) }
         for (group, mark, number) in self.core.snapshotsToLoad {
             self.snapshots.submit(.load(group, mark, number: number))
         }
@@ -249,8 +252,10 @@ final class Runtime {
         if Clock.now - self.secondBegan >= .seconds(1) {
             self.secondBegan = Clock.now
             self.considerTrimming()
+            self.checkDirectory()
             self.tellServices(.second)
         }
+        self.logIncidents()
         self.considerAddress()
         self.tellServices(.tick)
         self.publishIfDue()

@@ -112,18 +112,23 @@ package final class Server: Sendable {
     private func serveOn(
         loop: any EventLoop, servers: any EventLoop, logger: Logger, ready: @escaping @Sendable (ReadyAddresses) -> Void
     ) async throws {
+        var damage = DataDirectory.damagedFiles(at: self.configuration.directory)
         var directory = try Self.open(self.configuration)
         defer { if !self.configuration.ownsProcess { directory.unlock() } }
         try await self.configuration.onOpen?(logger)
         while true {
+            defer { damage = [] }
             if let aside = directory.setAside {
+                damage = []
                 logger.error(
                     "this disk is treated as lost, and its files were set aside; nothing was deleted",
                     metadata: [
                         "aside": "\(directory.path)/\(aside)", "incarnation": "\(directory.identity.incarnation)",
                     ])
             }
-            switch try await self.serve(directory, loop: loop, servers: servers, logger: logger, ready: ready) {
+            switch try await self.serve(
+                directory, damage: damage, loop: loop, servers: servers, logger: logger, ready: ready)
+            {
             case .stopped: return withExtendedLifetime(directory) {}
             case .failed(let error): throw error
             case .anew(let run): directory = try directory.begunAnew(after: run)
@@ -149,7 +154,7 @@ package final class Server: Sendable {
     }
 
     private func serve(
-        _ directory: DataDirectory, loop: any EventLoop, servers: any EventLoop, logger: Logger,
+        _ directory: DataDirectory, damage: [Rot], loop: any EventLoop, servers: any EventLoop, logger: Logger,
         ready: @escaping @Sendable (ReadyAddresses) -> Void
     ) async throws -> ServerEnd {
         let configuration = self.configuration
@@ -246,9 +251,10 @@ package final class Server: Sendable {
             runs: runs, peerRuns: peerRuns, scrubber: scrubber, directory: directory, inbox: inbox,
             journalBytes: journalBytes, incidents: incidents, openIncidents: openIncidents,
             isJournalDamaged: !recovered.damage.isEmpty, services: services, contents: contents)
+        start.damageAtStart = damage
         for (name, bytes) in snapshots.tails() {
             do { start.keptTails.append(KeptTail(name: name, try Quarantine.decode(bytes))) } catch {
-                start.unreadableTails.append(.tail(name: name, reason: "\(error)"))
+                start.damageAtStart.append(.tail(name: name, reason: "\(error)"))
             }
         }
         do { start.restoration = try directory.restoration() } catch {
@@ -409,6 +415,6 @@ struct StartParts: Sendable {
     var services: [(kind: SpaceKind, service: OpenService)]
     var contents: (any ContentStore)?
     var keptTails: [KeptTail] = []
-    var unreadableTails: [Rot] = []
+    var damageAtStart: [Rot] = []
     var restoration: Restoration?
 }

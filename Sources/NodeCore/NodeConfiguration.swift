@@ -27,6 +27,8 @@ package struct NodeConfiguration: Sendable {
     package var boot: UInt64 = 0
     /// The wall clock at the start.
     package var wall = WallTime(nanoseconds: 0)
+    /// When an earlier run was last known to serve.
+    package var lastAlive: WallTime?
     package var clockRules = ClockRules()
     /// Seeds every random choice of the core (election timeouts).
     package var seed: UInt64

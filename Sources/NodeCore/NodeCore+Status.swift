@@ -169,6 +169,9 @@ extension NodeCore {
     /// an empty one where another node answers them.
     package func machine(of id: GroupID) -> (any StateMachine)? { self.entrance(id)?.machine }
 
+    /// The faults that begin among the ledger's `latest` records.
+    package func faults(latest: Int = .max) -> [DiagnosedFault] { self.catalog.faults(latest: latest) }
+
     /// - Parameter withOwn: also what this node alone knows of, as where no majority takes it into the ledger.
     package func incidentsJSON(withOwn: Bool = false, latest: Int = .max) -> [UInt8] {
         var out: [UInt8] = []

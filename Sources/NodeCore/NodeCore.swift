@@ -75,6 +75,9 @@ package final class NodeCore {
     /// Age of this node's oldest unfinished sync, at the last look.
     var ownSyncAge: Nanoseconds = 0
     package internal(set) var disk = DiskHealth()
+    var lacksFreeSpace = false
+    var hadFreeSpaceAt: Instant
+    var ownReturn = OwnReturn.starting
     var diskAccount: OwnFaultAccount
     var clockAccount: OwnFaultAccount
     var clockCheck = ClockCheck()
@@ -115,6 +118,7 @@ package final class NodeCore {
         self.runMemory = RunMemory(configuration.peerRuns)
         self.tails = TailReports(kept: configuration.keptTails)
         self.startedAt = now
+        self.hadFreeSpaceAt = now
         let isEmpty = recovered.values.allSatisfy {
             $0.hardState == .initial && $0.snapshot == nil && $0.entries.isEmpty && $0.isWhole && !$0.isDropped
         }
@@ -256,6 +260,7 @@ package final class NodeCore {
             group.isDue = group.isDue || self.effects.wantsTurn
             self.effects.wantsTurn = self.effects.wantsTurn || wantsTurn
         }
+        self.noteWaiting(at: group)
         self.followLeadership(of: group)
         self.sendOrQueue(group)
         self.proposeQueued(group)

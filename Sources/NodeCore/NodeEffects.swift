@@ -1,4 +1,3 @@
-package import Catalog
 package import Formats
 package import PageStore
 package import Replication
@@ -94,8 +93,6 @@ package enum NodeEvent: Sendable {
     case roleChanged(GroupID, Role, Term, leader: NodeID?)
     case suspected(NodeID, SuspicionCause)
     case trusted(NodeID)
-    /// A fault that this node saw is repaired, or over: its own account of it.
-    case incident(Incident)
     case checkpointBegun(GroupID, LogIndex)
     case checkpointDone(GroupID, LogIndex)
     case snapshotSent(GroupID, LogIndex, to: NodeID)

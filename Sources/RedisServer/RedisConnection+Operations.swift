@@ -14,9 +14,7 @@ extension RedisConnection {
         #if PLANT_EARLY_REPLY
             if spec.id == .append {
                 // The planted bug: a write is acknowledged before it is replicated.
-                _ = self.scratch.withUnsafeBytes {
-                    self.server.backend?.submit(.write, command: $0, from: 1 << 61, to: self.space)
-                }
+                _ = self.server.backend?.submit(.write, self.scratch, from: 1 << 61, to: self.space, mayWait: false)
                 return self.answer { $0.integer(1) }
             }
         #endif

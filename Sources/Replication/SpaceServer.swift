@@ -43,11 +43,13 @@ package protocol SpaceDirectory: AnyObject {
     /// For the service that keeps contents beside the log.
     var contentsView: ContentsView { get }
     func contentsChanged(_ progress: ContentsProgress, of group: GroupID)
+    func probedChunkPort(of node: NodeID, isOpen: Bool)
 }
 
 extension SpaceDirectory {
     package func mayLoseWrites(_ group: GroupID) -> Bool { false }
     package func contentsChanged(_ progress: ContentsProgress, of group: GroupID) {}
+    package func probedChunkPort(of node: NodeID, isOpen: Bool) {}
 }
 
 /// Why a space is not made or dropped: one sentence, for whoever asked.

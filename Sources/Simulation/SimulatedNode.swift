@@ -65,6 +65,8 @@ final class SimulatedNode {
     // The clocks: what is added to the simulated time.
     var bootOffset: Nanoseconds = 0
     var wallOffset: Nanoseconds = 0
+    /// The wall clock at its last tick.
+    var lastAlive: WallTime?
     /// How much faster its clocks run, in parts of a million.
     var drift: Int64 = 0
 

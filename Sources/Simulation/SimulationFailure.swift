@@ -77,6 +77,8 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case requestsAnswered
     /// The ledger of incidents is the same on all nodes.
     case equalLedgers
+    /// A single detectable fault is recorded once, with its kind and its nodes.
+    case faultsRecorded
     /// Messages between nodes survive their own encoding.
     case wireRoundTrip
     /// The run comes to an end.

@@ -21,7 +21,7 @@ extension World {
         invariant(isFirst || self.options.bug != .breaksInvariant, "planted, at \(self.now) ns")
         // A third of the first nodes have the program of before, until they are started again. It has no primary-backup for databases.
         node.version =
-            isFirst && self.placed == nil && self.founders.contains(node.member)
+            isFirst && self.schedule.model[.audited] == 0 && self.placed == nil && self.founders.contains(node.member)
                 && !(self.database != nil && self.mayLoseTails) && (self.files == nil || self.options.seed % 5 == 0)
                 && (self.options.seed &+ UInt64(node.index)) % 3 == 0
             ? CatalogMachine.firstVersion : WireCodec.highestVersion
@@ -94,6 +94,7 @@ extension World {
         configuration.strategy = self.options.strategy
         if self.mayLoseTails { configuration.maxLag = Self.maxLag }
         configuration.boot = node.bootOffset
+        configuration.lastAlive = node.lastAlive
         configuration.wall = node.wall(at: self.now)
         // A planted bug: with `readHeartbeats` it makes one clock count, at once, and wait for it where it is behind.
         if self.options.bug == .followsOneClock { configuration.clockRules = .followingAtOnce }
@@ -288,6 +289,9 @@ extension World {
             // As if whoever is waited for had only been busy.
             for peer in self.nodes where peer !== node { node.core!.isBusy(peer.member.node, for: .seconds(3600)) }
         }
+        node.lastAlive = node.wall(at: self.now)
+        let isFull = if case .full = node.disk.condition { true } else { false }
+        node.core!.checkedFreeSpace(isExhausted: isFull)
         node.core!.tick()
         self.scheduleTurn(node)
         self.after(Self.tickInterval, .tick(node.index, life: node.life))
@@ -430,7 +434,7 @@ extension World {
             node.isStopping = true
             node.core!.stop()
             self.scheduleTurn(node)
-        case .incident, .memberLeft, .replaced, .retiredPeer, .unproven, .datagramsLost, .stateTooLarge, .stateReplaced,
+        case .memberLeft, .replaced, .retiredPeer, .unproven, .datagramsLost, .stateTooLarge, .stateReplaced,
             .clock:
             break
         case .programTooOld(let version):

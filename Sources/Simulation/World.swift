@@ -81,6 +81,7 @@ package final class World {
     let files: FilesLoad?
     var tails = Tails()
     var ambush: Ambush?
+    var isAuditing = false
     var rollback: PlannedRollback?
     var succession = Succession()
     /// Members that were to lose their vote in a group and are to have it again.

@@ -126,7 +126,9 @@ import Testing
     @Test func oneCutIsOneLine() {
         let catalog = CatalogMachine(hashKey: Self.key)
         func silence(_ observer: UInt32, of node: UInt32, episode: UInt64 = 1, at milliseconds: UInt64) {
-            let account = self.account(observer, episode: episode, at: milliseconds) { $0.closed = .seconds(5) }
+            let account = self.account(observer, episode: 7 << 20 | episode, at: milliseconds) {
+                $0.closed = .seconds(5)
+            }
             self.apply(self.report(account, node: node, cause: .silent), to: catalog)
         }
         silence(3, of: 1, at: 100_000)

@@ -107,7 +107,7 @@ struct ClusterTests {
         #expect(abs((rate["1s"] as? Double ?? 0) - 0.667) < 0.01)
         #expect(rate["close"] as? Double == 1)
         let delay = try #require(incident["delay_ms"] as? [String: Double])
-        #expect(delay["\(survivor)"] != nil)
+        #expect(delay.keys.allSatisfy { $0 == "\(survivor)" }, "no other node had a client")
     }
 
     static func closedIncident(of node: Int, in cluster: TestCluster) throws -> [String: Any] {

@@ -177,7 +177,6 @@ extension NodeCore {
             guard self.apply(command, sequence, of: block, session: at, isOwn: isOwn, to: group) else { return false }
             sequence += 1
         }
-        if isOwn, group.id != .system { self.noteAcknowledgedWrite() }
         return true
     }
 

@@ -11,10 +11,10 @@ package import Replication
 /// 2. B comes to suspect A, the only one to do so, and dies before it has told anyone. With the file its next run tells.
 package struct IncidentTracker {
     private struct Open {
-        let kind: Incident.Kind
+        var kind: Incident.Kind
         let node: NodeID
         let run: Run
-        let cause: Incident.Cause
+        var cause: Incident.Cause
         let isPlanned: Bool
         var account: Incident.Account
         let detectedAt: Instant
@@ -35,8 +35,10 @@ package struct IncidentTracker {
         var told: (at: Instant, after: UInt64)?
         /// So often the ledger took in something of this node's since, and not this.
         var vain = 0
-        /// Its repair was said to the log.
-        var isRepairSaid = false
+        /// A symptom of a link is neither saved nor reported until it has lasted.
+        var isTentative = false
+        /// Nil for a restored one.
+        var impact: Impact?
 
         /// Nothing will be added. A stop is over for the node that stops when it has handed over what it led; how long it
         /// was away, its next run finds out.
@@ -50,6 +52,8 @@ package struct IncidentTracker {
             self.isDirty = true
             self.isUnsaved = true
         }
+
+        mutating func publishImpact() { if self.impact?.publish(to: &self.account) == true { self.changed() } }
 
         var report: Incident {
             Incident(
@@ -66,12 +70,12 @@ package struct IncidentTracker {
     private let me: NodeID
     private var open: [Open] = []
     private var lastEpisode: UInt64
+    /// All nodes know the fields and causes of protocol version 7.
+    var isDetailed = false
     /// One was let go that the file still has.
     private var hasLetGo = false
     /// What the writing under way holds.
     private var beingSaved: Set<UInt64> = []
-    /// What the log was not told yet: faults that are repaired, or over.
-    private var news: [Incident] = []
 
     /// - Parameter file: what an earlier run left.
     package init(
@@ -114,6 +118,15 @@ package struct IncidentTracker {
                     && $0.account.closed == nil
             })
         else { return }
+        if let at = self.open.firstIndex(where: {
+            $0.isTentative && $0.cause == .noAnswer && $0.node == node && $0.run == run
+        }) {
+            // Its answers were missed before its heartbeats.
+            self.open[at].kind = .node
+            self.open[at].cause = cause
+            self.open[at].isTentative = false
+            return
+        }
         let window = lastGood.nanoseconds == 0 ? 0 : now - lastGood
         self.add(node, run: run, cause, isPlanned: false, window: window, led: led, now: now, wall: wall)
     }
@@ -128,6 +141,46 @@ package struct IncidentTracker {
     /// This node is about to stop, and hands over the groups it leads.
     package mutating func plannedStop(run: Run, led: [(group: GroupID, term: Term)], now: Instant, wall: WallTime) {
         self.add(self.me, run: run, .stopped, isPlanned: true, window: 0, led: led, now: now, wall: wall)
+    }
+
+    /// This node was down from `window` before its start, and no peer recorded it. The cluster served again after `repair`.
+    mutating func wasDown(run: Run, window: Nanoseconds, repair: Nanoseconds, start: Instant, wall: WallTime) {
+        self.add(self.me, run: run, .allDown, isPlanned: false, window: window, led: [], now: start, wall: wall)
+        let last = self.open.count - 1
+        self.open[last].account.repair = repair
+        self.open[last].account.back = repair
+    }
+
+    // MARK: Links
+
+    /// Whether a symptom of the link to the node would be news.
+    func mayOpen(_ cause: Incident.Cause, of node: NodeID) -> Bool {
+        self.isDetailed
+            && !self.open.contains {
+                $0.node == node && $0.account.closed == nil && $0.account.back == nil
+                    && ($0.kind == .node || $0.cause == cause || $0.cause == .noAnswer)
+            }
+    }
+
+    mutating func linkFailed(
+        to node: NodeID, run: Run, cause: Incident.Cause, window: Nanoseconds, led: [(group: GroupID, term: Term)],
+        now: Instant, wall: WallTime
+    ) {
+        self.add(
+            node, run: run, cause, kind: .network, isPlanned: false, window: window, led: led, now: now, wall: wall)
+        self.open[self.open.count - 1].isTentative = true
+    }
+
+    /// Confirms the tentative symptoms that have lasted or cost a leader, and forgets those that have passed.
+    mutating func reviewLinks(now: Instant, persists: (NodeID, Incident.Cause) -> Bool) {
+        for at in self.open.indices.reversed() where self.open[at].isTentative {
+            let open = self.open[at]
+            if open.account.changes.isEmpty, !persists(open.node, open.cause) {
+                self.open.remove(at: at)
+            } else if !open.account.changes.isEmpty || open.age(now) >= LinkWatch.confirmation(of: open.cause) {
+                self.open[at].isTentative = false
+            }
+        }
     }
 
     // MARK: Data
@@ -175,11 +228,12 @@ package struct IncidentTracker {
         self.lastEpisode += 1
         var account = Incident.Account(observer: self.me, episode: self.lastEpisode, detected: wall, window: window)
         account.affected = led.map(\.group)
+        account.isDetailed = self.isDetailed
         if self.open.count >= Self.maxOpen { self.open.removeFirst() }
         self.open.append(
             Open(
                 kind: kind, node: node, run: run, cause: cause, isPlanned: isPlanned, account: account, detectedAt: now,
-                leaderless: led))
+                leaderless: led, impact: Impact(now: now)))
     }
 
     /// This node leads the group and has committed in its term.
@@ -218,32 +272,43 @@ package struct IncidentTracker {
             return
         }
         self.open[at].leaderless.remove(at: found)
+        self.open[at].impact?.disturb(now: now)
         self.open[at].account.changes.append(
             Incident.GroupChange(group: group, from: self.open[at].node, to: leader, term: term))
         self.open[at].account.repair = self.open[at].age(now)
         self.open[at].changed()
     }
 
-    package mutating func acknowledgedWrite(now: Instant) {
-        for at in self.open.indices
-        where self.open[at].account.delay == nil && !self.open[at].isPlanned && !self.open[at].isRestored
-            && !self.open[at].isOver
-        {
-            self.open[at].account.delay = now - self.open[at].detectedAt + self.open[at].account.window
-            self.open[at].changed()
+    mutating func note(_ request: Impact.Waiting, now: Instant) {
+        for at in self.open.indices where !self.open[at].isOver && self.open[at].kind != .data {
+            let isSlow = self.open[at].cause == .slowLink
+            if isSlow || !self.open[at].leaderless.isEmpty { self.open[at].impact?.disturb(now: now) }
+            let isAffected = isSlow || self.open[at].account.affected.contains(request.group)
+            self.open[at].impact?.note(request, isAffected: isAffected, now: now)
+        }
+    }
+
+    /// - Parameter spacesOut: the spaces that cannot serve for lack of a node.
+    mutating func measure(now: Instant, spacesOut: (NodeID) -> [GroupID]) {
+        for at in self.open.indices where !self.open[at].isOver {
+            let spaces = self.open[at].account.back == nil ? spacesOut(self.open[at].node) : []
+            self.open[at].impact?.note(spacesOut: spaces, now: now)
         }
     }
 
     /// Called regularly. `serving`: nodes in full service, of `all`. `isLeading`: a node leads a group in this very term.
     /// `leadsSystem`: this node accounts for what took no leadership.
     package mutating func tick(
-        serving: Int, all: Int, isBack: (NodeID) -> Bool,
+        serving: Int, all: Int, isBack: (NodeID, Incident.Cause) -> Bool,
         isLeading: (NodeID, GroupID, Term) -> Bool = { _, _, _ in false },
         leadsSystem: Bool, now: Instant
     ) {
         let sample = Incident.Sample(serving: UInt32(serving), all: UInt32(all))
         for at in self.open.indices
-        where !self.open[at].isOver && (!self.open[at].isPlanned || self.open[at].isRestored) {
+        where !self.open[at].isOver && (!self.open[at].isPlanned || self.open[at].isRestored)
+            && !self.open[at].isTentative
+        {
+            defer { self.open[at].publishImpact() }
             let age = self.open[at].age(now)
             let node = self.open[at].node
             func setSample(_ slot: Int) {
@@ -262,7 +327,11 @@ package struct IncidentTracker {
             if self.open[at].kind == .data, !self.open[at].isRestored {
                 guard self.open[at].account.repair != nil else { continue }
             } else {
-                guard isBack(node) else { continue }
+                guard isBack(node, self.open[at].cause) else { continue }
+            }
+            if self.open[at].account.isDetailed, self.open[at].account.back == nil {
+                self.open[at].account.back = age
+                self.open[at].changed()
             }
             // It leads on, or again, without an election in between.
             self.open[at].leaderless.removeAll { isLeading(node, $0.group, $0.term) }
@@ -272,28 +341,17 @@ package struct IncidentTracker {
                 self.open[at].account.repair = age
                 self.open[at].changed()
             }
-            if self.open[at].leaderless.isEmpty, serving == all {
+            if self.open[at].leaderless.isEmpty, serving == all || self.open[at].kind == .network {
                 self.open[at].account.closed = age
                 // A sample after closing repeats the closing value.
                 for slot in 0..<4 where slot == 3 || Self.ages[slot] > age { setSample(slot) }
                 self.open[at].changed()
             }
-            let isRepaired = self.open[at].account.repair != nil && self.open[at].leaderless.isEmpty
-            if self.open[at].account.closed != nil || (isRepaired && !self.open[at].isRepairSaid) {
-                self.open[at].isRepairSaid = true
-                self.news.append(self.open[at].report)
-            }
         }
     }
 
-    /// Faults that were repaired since the last call, or are over.
-    mutating func takeNews() -> [Incident] {
-        defer { self.news.removeAll() }
-        return self.news
-    }
-
     /// What this node sees that is not over.
-    var unfinished: [Incident] { self.open.filter { $0.account.closed == nil }.map(\.report) }
+    var unfinished: [Incident] { self.open.filter { $0.account.closed == nil && !$0.isTentative }.map(\.report) }
 
     // MARK: The ledger
 
@@ -314,7 +372,7 @@ package struct IncidentTracker {
 
     /// A node that stops tells of it at once: it is gone in a moment.
     private func mayTell(_ open: Open, _ evenIfNotNoted: Bool) -> Bool {
-        open.isDirty && (open.isNoted || open.isPlanned || evenIfNotNoted)
+        open.isDirty && !open.isTentative && (open.isNoted || open.isPlanned || evenIfNotNoted)
     }
 
     package func hasReports(evenIfNotNoted: Bool) -> Bool { self.open.contains { self.mayTell($0, evenIfNotNoted) } }
@@ -356,14 +414,15 @@ package struct IncidentTracker {
     // MARK: The file
 
     /// The file is not as it should be.
-    package var hasUnsaved: Bool { self.hasLetGo || self.open.contains(where: \.isUnsaved) }
+    package var hasUnsaved: Bool { self.hasLetGo || self.open.contains { $0.isUnsaved && !$0.isTentative } }
 
     /// What the file is to hold, from now on taken for handed to it.
     mutating func save() -> [OpenIncidents.Item] {
         self.hasLetGo = false
-        self.beingSaved = Set(self.open.map(\.account.episode))
-        for at in self.open.indices { self.open[at].isUnsaved = false }
-        return self.open.map { open in
+        let saved = self.open.filter { !$0.isTentative }
+        self.beingSaved = Set(saved.map(\.account.episode))
+        for at in self.open.indices where !self.open[at].isTentative { self.open[at].isUnsaved = false }
+        return saved.map { open in
             OpenIncidents.Item(
                 report: open.report, detectedAt: open.detectedAt, ageBefore: open.ageBefore,
                 leaderless: open.leaderless.map { OpenIncidents.Leaderless(group: $0.group, term: $0.term) })

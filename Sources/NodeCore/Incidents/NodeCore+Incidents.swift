@@ -3,10 +3,13 @@ import Formats
 import Replication
 
 extension NodeCore {
-    func noteSuspicion(of node: NodeID, run: Run, _ cause: SuspicionCause) {
-        let led =
-            self.groups.filter { $0.replica.leader?.node == node }.map { ($0.id, $0.replica.term) }
+    func groups(ledBy node: NodeID) -> [(group: GroupID, term: Term)] {
+        self.groups.filter { $0.replica.leader?.node == node }.map { ($0.id, $0.replica.term) }
             + self.guests.filter { $0.lastHost == node && self.groups[$0.id] == nil }.map { ($0.id, $0.term) }
+    }
+
+    func noteSuspicion(of node: NodeID, run: Run, _ cause: SuspicionCause) {
+        let led = self.groups(ledBy: node)
         // A node that was removed ends: that is no fault.
         guard !led.isEmpty || !self.register.isLeaving(node) else { return }
         let lastGood = self.peers.first { $0.member.node == node }?.lastGood ?? self.now
@@ -39,16 +42,49 @@ extension NodeCore {
         self.clockAccount.ledElsewhere(group, by: leader, term: term, now: self.now)
     }
 
-    func noteAcknowledgedWrite() {
-        self.incidents.acknowledgedWrite(now: self.now)
-        self.diskAccount.acknowledgedWrite(now: self.now)
-        self.clockAccount.acknowledgedWrite(now: self.now)
+    private var hasOpenIncidents: Bool {
+        self.incidents.count > 0 || self.diskAccount.isOpen || self.clockAccount.isOpen
+    }
+
+    /// Measures D. Called before requests are answered or given up, so that no request needs a timer of its own.
+    func noteWaiting(at entrance: Entrance) {
+        guard self.hasOpenIncidents, entrance.id != .system else { return }
+        let read = entrance.reads.batches.first { $0.guest == nil }?.created
+        let since = min(entrance.origin.waitingSince ?? self.now, read ?? self.now)
+        guard since < self.now else { return }
+        let isAppointed =
+            entrance.copy?.replica.strategy.isAppointed ?? (self.catalog.records.ofAppointed(entrance.id) != nil)
+        let request = Impact.Waiting(group: entrance.id, since: since, dependsOnAll: isAppointed)
+        self.incidents.note(request, now: self.now)
+        self.diskAccount.note(request, now: self.now)
+        self.clockAccount.note(request, now: self.now)
+    }
+
+    /// The spaces that lack a majority or copies while this member of theirs is unreachable.
+    private func spacesOut(without node: NodeID) -> [GroupID] {
+        guard let at = self.place(ofPeer: node), self.peers[at].isUnreachable else { return [] }
+        return self.groups.filter { group in
+            let voting = group.replica.strategy.isAppointed ? self.system : group
+            // With a majority of all nodes, only a space on some of them can lack its own.
+            let mayLackMajority = self.isolation.since != nil || voting.placement != nil
+            return group.id != .system && (group.shortSince != nil || mayLackMajority && !self.canDecide(voting))
+                && group.placement?.admits(node) ?? true
+        }.map(\.id)
+    }
+
+    private func isBack(_ node: NodeID, from cause: Incident.Cause) -> Bool {
+        if node == self.configuration.me.node {
+            return self.isInPlace(self.configuration.me) && self.groups.allSatisfy { $0.healing == nil }
+        }
+        // One that was removed is missed by nobody.
+        guard self.register[node] != nil else { return true }
+        return self.peers.contains { $0.member.node == node && self.isServing($0) && !$0.shows(cause, now: self.now) }
     }
 
     /// Nodes in full service as far as this one can tell: they answer, and where this one leads, they are at most 1,000
     /// entries behind.
     func isServing(_ peer: Peer) -> Bool {
-        guard peer.isConnected, !peer.isSuspected, !peer.isStale, self.isInPlace(peer.member) else {
+        guard peer.isConnected, !peer.isUnreachable, !peer.isStale, self.isInPlace(peer.member) else {
             return false
         }
         guard self.hasContents(peer.member.node) else { return false }
@@ -61,9 +97,15 @@ extension NodeCore {
 
     /// The account follows the repair and never holds it up: reports go into the system group's stream like any command.
     func tickIncidents() {
+        if self.agreedVersion >= WireCodec.recoveryVersion {
+            (self.incidents.isDetailed, self.diskAccount.isDetailed) = (true, true)
+        }
         self.bookLostDisks()
+        self.watchLinks()
+        self.considerOwnReturn()
+        self.incidents.measure(now: self.now) { self.spacesOut(without: $0) }
         // Who is in full service takes a look at every group, and only an incident asks.
-        let isAsked = self.incidents.count > 0 || self.diskAccount.isOpen || self.clockAccount.isOpen
+        let isAsked = self.hasOpenIncidents
         let peers = isAsked ? self.peers.count(where: self.isServing) : 0
         self.tickDiskAccount(serving: peers + 1)
         self.tickClockAccount(serving: peers + 1)
@@ -73,18 +115,12 @@ extension NodeCore {
         self.incidents.dropped { spaces.hasDropped($0) }
         self.incidents.tick(
             serving: serving, all: self.countedPeers + 1,
-            isBack: { node in
-                node == self.configuration.me.node
-                    ? self.isInPlace(self.configuration.me) && self.groups.allSatisfy { $0.healing == nil }
-                    // One that was removed is missed by nobody.
-                    : self.register[node] == nil || self.peers.contains { $0.member.node == node && self.isServing($0) }
-            },
+            isBack: { self.isBack($0, from: $1) },
             isLeading: { node, id, term in
                 self.groups[id].map { $0.replica.term == term && $0.replica.leader?.node == node }
                     ?? self.guests[id].map { $0.term == term && $0.host == node } ?? false
             },
             leadsSystem: system.isLeader, now: self.now)
-        for incident in self.incidents.takeNews() { self.effects.events.append(.incident(incident)) }
         self.saveIncidents()
         self.confirmIncidents(system)
         let evenIfNotNoted = self.incidentFile.hasFailed || !self.disk.isWell

@@ -10,9 +10,13 @@ package struct OwnFaultAccount: Sendable {
         let detectedAt: Instant
         /// Groups that this node led when the fault came, and that nobody else is known to lead yet.
         var leaderless: [(group: GroupID, term: Term)]
+        var handOverBegan: Instant?
+        var impact: Impact
         var isDirty = true
         /// The file of open incidents does not have it.
         var isUnsaved = true
+
+        mutating func publishImpact() { if self.impact.publish(to: &self.account) { self.isDirty = true } }
     }
 
     private static let ages: [Nanoseconds] = [.seconds(1), .seconds(5), .seconds(30)]
@@ -21,6 +25,8 @@ package struct OwnFaultAccount: Sendable {
     private var open: Open?
     var isOpen: Bool { self.open != nil }
     private var lastEpisode: UInt64
+    /// See `IncidentTracker.isDetailed`.
+    var isDetailed = false
 
     /// - Parameter first: where its numbers begin, beside those of `IncidentTracker`, which begin at the run's first.
     package init(me: NodeID, run: Run, first: UInt64) {
@@ -33,12 +39,20 @@ package struct OwnFaultAccount: Sendable {
     mutating func failed(
         _ cause: Incident.Cause, lastGood: Instant, led: [(group: GroupID, term: Term)], now: Instant, wall: WallTime
     ) {
-        guard self.open == nil else { return }
+        if let open = self.open {
+            // The disk was known to be full before a write failed.
+            guard open.account.affected.isEmpty, open.account.closed == nil, !led.isEmpty else { return }
+            self.open!.account.affected = led.map(\.group)
+            self.open!.leaderless = led
+            self.open!.handOverBegan = now
+            return
+        }
         self.lastEpisode += 1
         var account = Incident.Account(
             observer: self.me, episode: self.lastEpisode, detected: wall, window: now - min(lastGood, now))
         account.affected = led.map(\.group)
-        self.open = Open(cause: cause, account: account, detectedAt: now, leaderless: led)
+        account.isDetailed = self.isDetailed
+        self.open = Open(cause: cause, account: account, detectedAt: now, leaderless: led, impact: Impact(now: now))
     }
 
     /// Another node leads the group in this term.
@@ -47,15 +61,17 @@ package struct OwnFaultAccount: Sendable {
         self.open!.leaderless.remove(at: at)
         self.open!.account.changes.append(
             Incident.GroupChange(group: group, from: self.me, to: leader, term: term))
-        self.open!.account.repair = now - self.open!.detectedAt
+        self.open!.account.repair = now - (self.open!.handOverBegan ?? self.open!.detectedAt)
         self.open!.isDirty = true
     }
 
-    mutating func acknowledgedWrite(now: Instant) {
-        guard let open = self.open, open.account.delay == nil else { return }
-        self.open!.account.delay = now - open.detectedAt + open.account.window
-        self.open!.isDirty = true
+    mutating func note(_ request: Impact.Waiting, now: Instant) {
+        guard let isAffected = self.open?.account.affected.contains(request.group) else { return }
+        if !self.open!.leaderless.isEmpty { self.open!.impact.disturb(now: now) }
+        self.open!.impact.note(request, isAffected: isAffected, now: now)
     }
+
+    mutating func note(spacesOut: [GroupID], now: Instant) { self.open?.impact.note(spacesOut: spacesOut, now: now) }
 
     /// - Parameters:
     ///   - isWell: the fault is over.
@@ -63,6 +79,7 @@ package struct OwnFaultAccount: Sendable {
     ///   - serving: nodes in full service, of `all`.
     mutating func tick(isWell: Bool, isBack: Bool, serving: Int, all: Int, now: Instant) {
         guard let open = self.open, open.account.closed == nil else { return }
+        defer { self.open!.publishImpact() }
         let age = now - open.detectedAt
         let sample = Incident.Sample(serving: UInt32(max(0, serving)), all: UInt32(all))
         func setSample(_ slot: Int) {

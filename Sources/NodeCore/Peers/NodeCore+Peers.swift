@@ -54,6 +54,7 @@ struct Peer {
     var lastDatagram = Instant(nanoseconds: 0)
     var hasLostDatagrams = false
     var clock = PeerClock()
+    var link = LinkWatch()
     /// Its states have reached its `max-memory`.
     var isFull = false
     /// Since when it has been `isUnreachable`, as of the last tick.
@@ -210,6 +211,7 @@ extension NodeCore {
             self.detector.begin(member.node, at: self.now)
             self.peers[at].isSilent = false
             self.peers[at].waitedForUs = 0
+            self.peers[at].link = LinkWatch()
             self.peers[at].rivalSeenAt = nil
         }
         if member != self.peers[at].member {
@@ -294,6 +296,7 @@ extension NodeCore {
         self.peers[at].waitedForUs = min(beat.waited, instant - min(self.startedAt, instant))
         // A core that stands, in a long turn or as its machine is busy, is no core that does not hear us.
         if beat.coreAge > .milliseconds(50) { self.peers[at].awaited.takeOff(beat.coreAge, now: self.now) }
+        if beat.coreAge > .milliseconds(100) { self.peers[at].link.excuse(now: self.now) }
         // Nor is a disk slow whose process stood still with it.
         self.detector.heard(
             node, at: instant, coreAge: beat.coreAge, syncAge: beat.syncAge - min(beat.syncAge, beat.coreAge),

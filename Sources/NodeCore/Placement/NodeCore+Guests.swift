@@ -260,7 +260,6 @@ extension NodeCore {
             self.give(notice.bytes, of: guest.id, for: 0)
         }
         self.deliver(report.stream, through: .max, at: guest)
-        if !report.stream.replies.isEmpty { self.noteAcknowledgedWrite() }
     }
 
     private func deliver(_ stream: Report.Stream, through last: UInt64, at guest: Guest) {

@@ -1,3 +1,4 @@
+import Catalog
 package import Formats
 package import Replication
 
@@ -89,19 +90,31 @@ extension NodeCore {
 
     // MARK: The account
 
+    /// The shell checks once a second. The journal may not notice for long, because its segments are preallocated.
+    package func checkedFreeSpace(isExhausted: Bool) {
+        self.lacksFreeSpace = isExhausted
+        guard isExhausted else { return self.hadFreeSpaceAt = self.now }
+        guard self.isCatalogCurrent else { return }
+        self.diskAccount.failed(.diskFull, lastGood: self.hadFreeSpaceAt, led: [], now: self.now, wall: self.wall)
+    }
+
     private func noteOwnDisk(_ fault: DiskHealth.Fault) {
-        // A stuck disk shows in the heartbeats: the peers see it as silence, and account for it.
-        guard fault != .stuck || self.peers.isEmpty else { return }
+        // Peers record a stuck disk as silence, and older ones would list both.
+        guard fault != .stuck || self.peers.isEmpty || self.diskAccount.isDetailed else { return }
         let led = self.groups.filter(\.isLeader).map { ($0.id, $0.replica.term) }
         self.diskAccount.failed(
-            fault.cause, lastGood: self.journal.completedAt, led: self.peers.isEmpty ? [] : led, now: self.now,
+            fault.cause,
+            lastGood: fault == .stuck ? self.journal.completedAt : max(self.journal.completedAt, self.hadFreeSpaceAt),
+            led: self.peers.isEmpty ? [] : led, now: self.now,
             wall: self.wall)
     }
 
     func tickDiskAccount(serving: Int) {
         guard self.diskAccount.isOpen else { return }
+        let spacesOut = self.groups.filter { $0.id != .system && self.lacksDisks($0) }.map(\.id)
+        self.diskAccount.note(spacesOut: spacesOut, now: self.now)
         let isBack =
-            self.disk.isWell && self.journal.isIdle
+            self.disk.isWell && !self.lacksFreeSpace && spacesOut.isEmpty && self.journal.isIdle
             && self.groups.allSatisfy {
                 $0.servedBy != nil && $0.incoming == nil && $0.isSound && !$0.replica.isDetached
             }

@@ -18,6 +18,7 @@ extension NodeCore {
         self.answersJudgedAt = self.now
         for at in self.peers.indices {
             if late > expected { self.peers[at].awaited.takeOff(late - expected, now: self.now) }
+            if late > .milliseconds(100) { self.peers[at].link.excuse(now: self.now) }
             if self.peers[at].isConnected {
                 let lastSign = max(self.peers[at].lastBeat, self.peers[at].connectedAt)
                 let isSilent = self.now - lastSign >= Self.askWhenSilent
@@ -51,6 +52,7 @@ extension NodeCore {
         guard isMute != self.peers[at].isMute || isDeaf != self.peers[at].isDeaf else { return }
         self.peers[at].isMute = isMute
         self.peers[at].isDeaf = isDeaf
+        self.noteMissingAnswers(of: at)
         let node = self.peers[at].member.node
         for group in self.wakeAll() {
             group.replica.doubt(node, isMute: isMute, isDeaf: isDeaf, now: self.now, into: &group.effects)

@@ -60,7 +60,7 @@ extension NodeCore {
     }
 
     /// Whether a group that votes has its leader or a majority within reach. The others depend on the system group.
-    private func canDecide(_ entrance: Entrance) -> Bool {
+    func canDecide(_ entrance: Entrance) -> Bool {
         guard self.catalog.records.ofAppointed(entrance.id) == nil else { return false }
         return self.peers.contains { $0.member.node == entrance.servedBy?.leader && !$0.isUnreachable }
             || Quorum.decides(self.members(of: entrance.id), self.reaches)

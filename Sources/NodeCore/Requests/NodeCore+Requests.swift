@@ -126,6 +126,7 @@ extension NodeCore {
 
     /// Answers what has been held for too long.
     func expireRequests(of group: Entrance) {
+        self.noteWaiting(at: group)
         var given: [(ClientID, Bool, reads: Int)] = []
         // Where no leader was within reach for long, there is nothing to wait for.
         let isLost = group.isOutOfReach || group.unservedSince.map { self.now - $0 >= Self.patienceForLeader } ?? false

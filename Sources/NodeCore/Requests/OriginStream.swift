@@ -70,6 +70,8 @@ struct OriginStream {
     /// Some commands have left this node and have no outcome.
     var hasSent: Bool { self.blocks.contains(where: \.isSent) }
     var isEmpty: Bool { self.waiting.isEmpty }
+    /// When the oldest command arrived whose client has no answer yet.
+    var waitingSince: Instant? { self.blocks.first { !$0.answeredUnknown }?.created }
     var hasAttachedReads: Bool { !self.reads.isEmpty }
     var nextSequence: UInt64 { self.firstUnapplied + UInt64(self.waiting.count) }
 

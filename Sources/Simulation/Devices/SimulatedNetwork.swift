@@ -78,6 +78,8 @@ struct SimulatedNetwork {
     private var base: [Nanoseconds]
     /// Added to every way.
     var latency: Nanoseconds = 0
+    /// Added to the ways from and to one node.
+    var distant: (node: Int, latency: Nanoseconds)?
     /// All that are not closed at both ends.
     var connections: [SimulatedConnection] = []
 
@@ -124,7 +126,7 @@ struct SimulatedNetwork {
     mutating func slow(_ from: Int, _ to: Int, by extra: Nanoseconds) { self.extra[from * self.count + to] = extra }
 
     mutating func healAll() {
-        self.latency = 0
+        (self.latency, self.distant) = (0, nil)
         for at in self.cuts.indices {
             self.cuts[at] = 0
             self.streamCuts[at] = 0
@@ -136,6 +138,7 @@ struct SimulatedNetwork {
     func delay(_ from: Int, _ to: Int, _ random: inout Random) -> Nanoseconds {
         let at = from * self.count + to
         let slow = self.extra[at] > 0 ? random.below(self.extra[at]) : 0
-        return self.base[at] + random.below(self.base[at]) + slow + self.latency
+        let distance = self.distant.map { $0.node == from || $0.node == to ? $0.latency : 0 } ?? 0
+        return distance + self.base[at] + random.below(self.base[at]) + slow + self.latency
     }
 }

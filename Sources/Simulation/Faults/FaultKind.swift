@@ -70,6 +70,8 @@ package enum FaultKind: String, Sendable, CaseIterable {
     /// Within the bounds of `World+DeletedFiles`.
     case deletedSegment = "deleted-segment"
     case quarantineRot = "quarantine-rot"
+    /// See `World+Audit`.
+    case audited
 }
 
 /// How a kind of fault comes into a run.
@@ -242,6 +244,11 @@ extension FaultKind {
             FaultDefinition(
                 weight: 4, explanation: "a file of the quarantine is deleted or corrupted",
                 inject: World.injectQuarantineRot, isOptional: true)
+        case .audited:
+            FaultDefinition(
+                weight: 1,
+                explanation: "one fault at a time, which the ledger must record correctly; needs 1,000 ticks",
+                inject: World.injectAudited, isOptional: true)
         case .deathAtElection:
             .standing(150, "during a candidacy some node is killed and comes back at once")
         case .deathAtStart:

@@ -101,7 +101,7 @@ extension World {
         self.after(length, .mend(from.index, to.index, era: self.era))
     }
 
-    private func cut(
+    func cut(
         _ from: SimulatedNode, _ to: SimulatedNode, _ packets: SimulatedNetwork.Packets, for length: Nanoseconds
     ) {
         self.note(.cut, from, UInt64(to.number), length)

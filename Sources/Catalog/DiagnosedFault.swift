@@ -1,0 +1,129 @@
+package import Replication
+
+/// One line of `kintsugi incidents`: a fault, as `Diagnosis` finds it in the ledger's records.
+package struct DiagnosedFault: Sendable {
+    struct Link: Hashable {
+        /// The lower number first.
+        let ends: [NodeID]
+
+        init(_ a: NodeID, _ b: NodeID) { self.ends = [min(a, b), max(a, b)] }
+    }
+
+    package enum State: Sendable {
+        case open, repaired, closed
+    }
+
+    /// The number of its first record, or 0 if only this node knows of it.
+    package let id: UInt64
+    package private(set) var kind: Incident.Kind
+    package private(set) var cause: String
+    /// The node at fault; or the ends of a link, one side of a partition, or all nodes that were down.
+    package private(set) var nodes: [NodeID]
+    private(set) var links: [Link] = []
+    /// The accounts that time it.
+    package private(set) var timing: Incident
+    private(set) var isPlanned = false
+    /// Something has still to be restored, whatever `timing` says.
+    private var isUnfinished = false
+    private var isTotal = false
+    private var isDiskLost = false
+    private let accounts: [Incident.Account]
+
+    // MARK: What it was
+
+    init(_ records: [LedgerRecord]) {
+        let first = records.min { $0.span.start < $1.span.start }!
+        self.id = records[0].number
+        self.accounts = records.flatMap(\.incident.accounts)
+        (self.kind, self.cause, self.nodes, self.timing) = (
+            first.incident.kind, first.cause.text, [first.node], first.incident
+        )
+        let witnessed = records.filter { $0.incident.kind == .node && $0.cause != .allDown && $0.cause != .diskLost }
+        let unwitnessed = records.filter { $0.cause == .allDown && !witnessed.map(\.node).contains($0.node) }
+        if records.contains(where: \.isOfNetwork) {
+            self.locate(records.filter(\.isOfNetwork))
+        } else if let disk = records.last(where: { $0.cause == .diskLost || $0.cause == .diskStuck }) {
+            (self.kind, self.cause, self.nodes) = (.data, disk.cause.text, [disk.node])
+            self.isDiskLost = disk.cause == .diskLost
+            self.timing =
+                (witnessed.first { self.isDiskLost && $0.node == disk.node && $0.span.hasEnded == disk.span.hasEnded }
+                ?? disk).incident
+            self.isUnfinished = disk.incident.closed == nil
+        } else if let shortest = unwitnessed.min(by: { $0.span.length < $1.span.length }) {
+            (self.cause, self.timing, self.isTotal) = (shortest.cause.text, shortest.incident, true)
+            self.nodes = Set(records.map(\.node)).sorted()
+        } else {
+            self.timing = (witnessed.first(where: \.incident.isPlanned) ?? witnessed.first ?? first).incident
+            (self.cause, self.isPlanned) = (self.timing.cause.text, self.timing.isPlanned)
+        }
+    }
+
+    /// Blames the nodes that have the most broken links.
+    private mutating func locate(_ records: [LedgerRecord]) {
+        self.kind = .network
+        self.links = Set(records.flatMap(\.links)).sorted { $0.ends.lexicographicallyPrecedes($1.ends) }
+        let counts = Dictionary(self.links.flatMap(\.ends).map { ($0, 1) }, uniquingKeysWith: +)
+        if let most = counts.values.max() { self.nodes = counts.filter { $0.value == most }.keys.sorted() }
+
+        let longest = records.max { $0.span.length < $1.span.length }!
+        let isCut = records.contains { $0.incident.kind == .node && $0.span.length >= longest.span.length / 2 }
+        self.cause =
+            !isCut
+            ? longest.cause.text
+            : self.links.count == 1 ? "link down" : self.nodes.count == 1 ? "isolated" : "partition"
+
+        // What the isolated node saw says nothing about the service of the others.
+        let accusing = records.filter { self.nodes.contains($0.node) }
+        let timed = accusing.isEmpty ? records : accusing
+        let node = accusing.first?.node ?? self.nodes[0]
+        let run = accusing.first?.incident.run ?? (self.accounts.first { $0.observer == node }?.episode ?? 0) >> 20
+        self.timing = Incident(
+            kind: .network, cause: longest.cause, node: node, run: run, isPlanned: false, count: longest.incident.count,
+            accounts: timed.flatMap(\.incident.accounts))
+        self.isUnfinished = timed.contains { !$0.span.hasEnded }
+    }
+
+    // MARK: Its figures
+
+    /// A lost disk stays open until its contents are back, although another node took over long before.
+    package var state: State {
+        self.closed != nil ? .closed : self.repair != nil && !self.isDiskLost ? .repaired : .open
+    }
+
+    /// T_c.
+    package var repair: Nanoseconds? { self.outage ?? self.timing.repair }
+
+    /// The lower bound of R: from the detection until all groups served again. Nil if none was out, or one still is.
+    package var outage: Nanoseconds? {
+        // The least that any observer saw: a space that one of them could serve was not out.
+        let shortage = self.timing.accounts.map { $0.outage ?? 0 }.min()!
+        guard self.isTotal || self.timing.accounts.contains(where: { !$0.affected.isEmpty || !$0.changes.isEmpty })
+        else { return shortage > 0 ? shortage : nil }
+        return self.timing.repair.map { max($0, shortage) }
+    }
+
+    /// From the detection until all nodes were in full service.
+    package var closed: Nanoseconds? {
+        self.isUnfinished ? nil : self.timing.closed.map { max($0, self.lastReturn ?? 0) }
+    }
+
+    /// From the last sign of health until the node or link was in full service.
+    package var wayBack: Nanoseconds? {
+        guard !self.isUnfinished, let back = self.lastReturn ?? self.timing.closed else { return nil }
+        return saturating(back, self.timing.kind == .data ? 0 : self.timing.authority.window)
+    }
+
+    /// The symptom may have come back. Only one observer's accounts count, so that clocks are not mixed.
+    private var lastReturn: Nanoseconds? {
+        let first = self.timing.authority
+        return self.accounts.filter { $0.observer == first.observer }.compactMap { account in
+            account.back.map { excess(saturating(account.detected.nanoseconds, $0), over: first.detected.nanoseconds) }
+        }.max()
+    }
+
+    /// D, by the node at which the request waited.
+    package var delays: [NodeID: Nanoseconds] {
+        Dictionary(
+            self.accounts.compactMap { account in account.delay.map { (account.observer, $0) } }, uniquingKeysWith: max)
+    }
+}

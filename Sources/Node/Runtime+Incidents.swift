@@ -1,0 +1,64 @@
+import Catalog
+import Journal
+import Logging
+import NodeCore
+import Replication
+
+/// What the log has said about the ledger's latest incidents.
+struct LedgerLog {
+    /// Of the system group. Nil before the first look.
+    var appliedIndex: LogIndex?
+    var logged: [UInt64: (state: DiagnosedFault.State, cause: String)] = [:]
+}
+
+extension Runtime {
+    /// Logs each incident when it opens, changes or closes. While any is open, all other lines carry its id too.
+    func logIncidents() {
+        guard self.hasServed, let index = self.core.appliedIndex(of: .system), index != self.ledgerLog.appliedIndex
+        else { return }
+        let (before, faults) = (self.ledgerLog, self.core.faults(latest: 64))
+        self.ledgerLog = LedgerLog(appliedIndex: index)
+        let open = faults.filter { $0.state != .closed }.suffix(8).map { "\($0.id)" }
+        self.logger[metadataKey: "incident"] = nil
+        for fault in faults {
+            let current = (fault.state, fault.cause)
+            self.ledgerLog.logged[fault.id] = current
+            let isNews =
+                before.logged[fault.id].map { $0 != current } ?? (before.appliedIndex != nil || fault.state != .closed)
+            if isNews { self.log(fault) }
+        }
+        if !open.isEmpty { self.logger[metadataKey: "incident"] = "\(open.joined(separator: ","))" }
+    }
+
+    private func log(_ fault: DiagnosedFault) {
+        var metadata: Logger.Metadata = [
+            "incident": "\(fault.id)", "kind": "\(fault.kind)", "cause": "\(fault.cause)",
+            "peer": "\(fault.timing.node)",
+        ]
+        let times = [
+            "T_r_ms": fault.timing.authority.window, "T_c_ms": fault.repair, "D_ms": fault.delays.values.max(),
+            "after_ms": fault.closed ?? fault.repair,
+        ]
+        for case (let name, let time?) in times { metadata[name] = "\(time / 1_000_000).\(time / 100_000 % 10)" }
+        self.logger.notice("incident \(fault.state)", metadata: metadata)
+    }
+
+    /// Once a second: leaves a sign of life for the next run, and checks the free space.
+    func checkDirectory() {
+        guard self.hasServed, !self.isCheckingDirectory else { return }
+        self.isCheckingDirectory = true
+        self.snapshots.perform { [directory, inbox] in
+            directory.markAlive()
+            inbox.checkedDirectory(isFull: directory.isSpaceExhausted)
+        }
+    }
+
+    func checkedDirectory(isFull: Bool) {
+        self.isCheckingDirectory = false
+        self.begin()
+        self.core.checkedFreeSpace(isExhausted: isFull)
+        self.scheduleTurn()
+    }
+
+    func probedChunkPort(of node: NodeID, isOpen: Bool) { self.core.probedChunkPort(of: node, isOpen: isOpen) }
+}

@@ -1,0 +1,90 @@
+import Catalog
+package import Replication
+
+/// Symptoms of the link to a peer that its heartbeats do not show. They are recorded, and decide nothing.
+struct LinkWatch {
+    private var fastest = Nanoseconds.max
+    private(set) var isSlow = false
+    /// When either core last stood still, or the peer was unreachable. Both would explain a symptom better than the link does.
+    private var excusedAt = Instant(nanoseconds: 0)
+    private var chunkPortFailedAt: Instant?
+
+    /// Longer than the time between two probes.
+    private static let probeValidity = Nanoseconds.seconds(3)
+
+    /// How long a symptom must last to be recorded: for a round trip or a chunk port, more than one probe.
+    static func confirmation(of cause: Incident.Cause) -> Nanoseconds {
+        cause == .noAnswer ? .milliseconds(300) : cause == .slowLink ? .milliseconds(1200) : .milliseconds(2500)
+    }
+
+    mutating func excuse(now: Instant) { self.excusedAt = now }
+
+    /// A link is slow from 50 ms above twice its best round trip, and until it is within 20 ms of that.
+    mutating func measure(roundTrip: Nanoseconds, now: Instant) {
+        guard roundTrip > 0 else { return }
+        self.fastest = min(self.fastest, roundTrip)
+        self.isSlow =
+            roundTrip > 2 * self.fastest + .milliseconds(self.isSlow ? 20 : 50)
+            && (self.isSlow || now - self.excusedAt > .seconds(1))
+    }
+
+    mutating func probedChunkPort(isOpen: Bool, now: Instant) {
+        let counts = self.chunkPortFailedAt != nil || now - self.excusedAt > .milliseconds(1500)
+        self.chunkPortFailedAt = !isOpen && counts ? now : nil
+    }
+
+    func isChunkPortClosed(now: Instant) -> Bool {
+        self.chunkPortFailedAt.map { now - $0 < Self.probeValidity } ?? false
+    }
+}
+
+extension Peer {
+    func shows(_ cause: Incident.Cause, now: Instant) -> Bool {
+        switch cause {
+        case .noAnswer: self.run != 0 && !self.isSuspected && (self.isMute || self.isDeaf)
+        case .slowLink: !self.isUnreachable && self.link.isSlow
+        case .chunkPort: !self.isUnreachable && self.link.isChunkPortClosed(now: now)
+        default: false
+        }
+    }
+}
+
+extension NodeCore {
+    /// The shell probes a peer's chunk port while transfers to it get no answer.
+    package func probedChunkPort(of node: NodeID, isOpen: Bool) {
+        if let at = self.place(ofPeer: node) { self.peers[at].link.probedChunkPort(isOpen: isOpen, now: self.now) }
+    }
+
+    func watchLinks() {
+        for at in self.peers.indices {
+            let roundTrip = self.peers[at].awaited.roundTrip.estimate
+            if self.peers[at].isRefused || !self.peers[at].isConnected { self.peers[at].link.excuse(now: self.now) }
+            self.peers[at].link.measure(roundTrip: roundTrip, now: self.now)
+            self.noteMissingAnswers(of: at)
+            self.note(.slowLink, of: at, window: 2 * max(roundTrip, AwaitedAnswer.probeInterval))
+            self.note(.chunkPort, of: at, window: .seconds(3))
+        }
+        self.incidents.reviewLinks(now: self.now) { node, cause in
+            self.place(ofPeer: node).map { self.peers[$0].shows(cause, now: self.now) } ?? false
+        }
+    }
+
+    /// Also called before the replicas hear of it, while they still know what the peer led.
+    func noteMissingAnswers(of at: Int) {
+        // Without recent heartbeats it may be dead, which the failure detector finds out.
+        guard self.now - self.peers[at].lastBeat < .milliseconds(200) else { return }
+        self.note(
+            .noAnswer, of: at, window: max(self.peers[at].awaited.waited(now: self.now), self.peers[at].waitedForUs))
+    }
+
+    private func note(_ cause: Incident.Cause, of at: Int, window: Nanoseconds) {
+        let node = self.peers[at].member.node
+        guard self.peers[at].shows(cause, now: self.now), self.incidents.mayOpen(cause, of: node),
+            self.identity.isProven,
+            !self.isStopping, !self.peers[at].isStale, !self.register.isLeaving(node)
+        else { return }
+        self.incidents.linkFailed(
+            to: node, run: self.peers[at].run, cause: cause, window: window,
+            led: cause == .noAnswer ? self.groups(ledBy: node) : [], now: self.now, wall: self.wall)
+    }
+}

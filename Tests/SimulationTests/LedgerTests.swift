@@ -1,0 +1,105 @@
+import Catalog
+import Formats
+import NodeCore
+import Replication
+import Simulation
+import Testing
+
+/// The figures of an incident. Node 1 leads both groups at first.
+@Suite struct LedgerTests {
+    private let cluster = CoreCluster(3)
+
+    init() throws {
+        self.cluster.start(1, 2, 3)
+        self.cluster.run(.seconds(5))
+        for group in [GroupID.system, .default] { _ = self.cluster.cores[1]!.transfer(group, to: NodeID(1)) }
+        self.cluster.run(.seconds(2))
+        try #require(self.cluster.leaders() == [1] && self.cluster.leaders(.system) == [1])
+    }
+
+    private func faults(_ count: Int = 1) throws -> [DiagnosedFault] {
+        self.cluster.run(.seconds(6))
+        let faults = self.cluster.cores[2]!.faults()
+        try #require(faults.count == count, "\(faults.map(\.cause))")
+        return faults
+    }
+
+    private func seconds(_ time: Nanoseconds?) -> UInt64? { time.map { ($0 + .milliseconds(200)) / .seconds(1) } }
+
+    @Test func idleTimeIsNoDelay() throws {
+        self.cluster.stop(1)
+        self.cluster.run(.seconds(3))
+        self.cluster.submit(2, set: "key", "1", client: 1)
+        let fault = try self.faults()[0]
+        #expect(fault.delays.isEmpty && self.seconds(fault.outage) == 0)
+    }
+
+    @Test func theDelayIsWhatARequestWaited() throws {
+        self.cluster.reach = [[2, 3]]
+        self.cluster.submit(2, get: "key", client: 1)
+        let sent = self.cluster.now
+        self.cluster.run(.seconds(5)) { self.cluster.replies[1] != nil }
+        let waited = self.cluster.now - sent
+        #expect(try self.faults()[0].delays == [NodeID(2): waited])
+    }
+
+    @Test func anAbsentFollowerIsNoOutage() throws {
+        self.cluster.stop(3)
+        self.cluster.run(.seconds(40))
+        self.cluster.start(3)
+        let fault = try self.faults()[0]
+        #expect(fault.outage == nil && self.seconds(fault.wayBack) == 40 && fault.state == .closed)
+    }
+
+    @Test func twoAbsentFollowersAre() throws {
+        self.cluster.stop(2, 3)
+        self.cluster.run(.seconds(10))
+        self.cluster.start(2, 3)
+        #expect(try self.faults(2).map { self.seconds($0.outage) } == [10, 10])
+    }
+
+    @Test func theKindIsCorrectedWhenAnIsolatedNodeReturns() throws {
+        self.cluster.reach = [[1, 2]]
+        let during = try self.faults()[0]
+        self.cluster.reach = [[1, 2, 3]]
+        let after = try self.faults()[0]
+        #expect(during.kind == .node && after.kind == .network && after.id == during.id)
+        #expect(after.cause == "isolated" && after.nodes == [NodeID(3)] && after.outage == nil)
+    }
+
+    @Test func aFaultSoonAfterAnotherIsListedSeparately() throws {
+        for _ in 0..<2 {
+            self.cluster.reach = [[1, 2]]
+            self.cluster.run(.seconds(2))
+            self.cluster.reach = [[1, 2, 3]]
+            self.cluster.run(.seconds(1))
+        }
+        #expect(try self.faults(2).map(\.cause) == ["isolated", "isolated"])
+    }
+
+    @Test func fullDisksHaveTheirRealOutage() throws {
+        for core in self.cluster.cores.values { core.checkedFreeSpace(isExhausted: true) }
+        for node: UInt32 in 1...2 { self.cluster.cores[node]!.journalFailed(.full, canPromise: true) }
+        self.cluster.run(.seconds(10))
+        for core in self.cluster.cores.values {
+            core.checkedFreeSpace(isExhausted: false)
+            core.journalRecovered()
+        }
+        for fault in try self.faults(3) {
+            #expect(fault.cause == "disk full" && (9...11).contains(self.seconds(fault.outage) ?? 0))
+        }
+    }
+}
+
+@Suite struct LedgerCampaignTests {
+    @Test(arguments: [Strategy.consensus, .inSync, .primaryBackup]) func eachFaultIsRecordedOnce(strategy: Strategy)
+        throws
+    {
+        for seed in UInt64(0)..<12 {
+            var options = try SimulationOptions(
+                token: "\(seed + 100 * UInt64(strategy.rawValue))+faults=audited+ticks=1700")
+            (options.strategy, options.nodes, options.connectionsPerNode) = (strategy, seed % 4 == 0 ? 5 : 3, 1)
+            #expect(try World.run(options).incidents >= 2)
+        }
+    }
+}
