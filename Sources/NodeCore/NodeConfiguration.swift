@@ -79,6 +79,12 @@ package struct NodeConfiguration: Sendable {
     /// Timeouts follow measured round trips up to this.
     package var maxRoundTrip: Nanoseconds = .seconds(2)
 
+    /// After a start, elections need all voters for so long (`Replica.awaitAllVoters`).
+    package var startGrace: Nanoseconds = .seconds(1)
+
+    /// The system group's leader replaces a primary that it alone has not reached for so long, plus some round trips.
+    package var primaryTimeout: Nanoseconds = .milliseconds(1500)
+
     /// After so long a spare takes a lost node's place; nil: nobody does.
     package var replaceAfter: Nanoseconds?
 

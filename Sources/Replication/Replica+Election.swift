@@ -47,6 +47,14 @@ extension Replica {
     /// The disk may be an old copy: no vote, no term adopted, no candidacy, nothing acknowledged, nobody followed.
     public mutating func abstain(_ isAbstaining: Bool) { self.isAbstaining = isAbstaining }
 
+    /// Makes nodes that start together elect the most advanced log of all, not that of the quickest majority.
+    ///
+    /// 1. The disks of A, B and C are copied in turn while the nodes run, and later restored. No node can tell that from a power cut.
+    /// 2. A and B would elect B, and discard the committed entries that only C's copy has.
+    package mutating func awaitAllVoters(until end: Instant) {
+        if self.term > 0, self.leader == nil { self.needsAllUntil = end }
+    }
+
     var isVoter: Bool {
         self.membership.voters.contains(self.configuration.me)
             || self.membership.outgoing.contains(self.configuration.me)
@@ -91,6 +99,7 @@ extension Replica {
         if term > self.term { self.write(hardState: HardState(term: term, votedFor: nil), into: &effects) }
         self.role = self.restingRole
         self.leader = leader
+        if leader != nil || wasLeader { self.needsAllUntil = now }
         if leader != nil { self.hasHeldBack = false }
         self.granted.removeAll(keepingCapacity: true)
         self.isTransferCandidate = false
@@ -150,6 +159,7 @@ extension Replica {
     private mutating func considerPreElected(now: Instant, into effects: inout Effects) {
         let granted = self.granted
         guard self.role == .preCandidate, Quorum.decides(self.membership, { granted.contains($0) }) else { return }
+        guard now >= self.needsAllUntil || self.membership.voters.allSatisfy(granted.contains) else { return }
         self.stand(now: now, into: &effects)
     }
 

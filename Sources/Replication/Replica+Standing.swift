@@ -101,7 +101,7 @@ extension Replica {
 
     /// The catalog has given out a term without a leader, and this replica is in it.
     var isVacant: Bool {
-        // Under in-sync only a restoration takes a primary away without naming the next one.
+        // Under in-sync only a restoration or a common restart takes a primary away without naming the next one.
         guard let appointment,
             self.strategy.fateOfTail == .quarantined || self.strategy.isAppointed && self.lastIndex > 0
         else { return false }

@@ -133,6 +133,8 @@ public struct Replica: ~Copyable {
     /// A leader that gave up, as nobody answered it, lets others stand first until then; how often it did so since it last
     /// committed anything.
     var standsNotBefore = Instant(nanoseconds: 0)
+    /// Until then, or until a leader is known, a candidacy needs every voter (`awaitAllVoters`).
+    var needsAllUntil = Instant(nanoseconds: 0)
     var timesGivenUp = 0
     /// Whom this replica stood back for last, and in which term.
     var stoodBackFor: (member: MemberID, term: Term)?
@@ -364,7 +366,9 @@ public struct Replica: ~Copyable {
         self.settleMembership(now: now, into: &effects)
         if case .some = self.appointment {
             self.heedAppointment(now: now, into: &effects)
-            if self.strategy.fateOfTail == .quarantined { self.considerStanding(now: now, into: &effects) }
+            if self.strategy.fateOfTail == .quarantined || self.isVacant {
+                self.considerStanding(now: now, into: &effects)
+            }
         }
         if self.role == .leader { self.flushLeader(now: now, into: &effects) }
         self.tellReadiness(into: &effects)

@@ -99,6 +99,11 @@ extension World {
         // A planted bug: with `readHeartbeats` it makes one clock count, at once, and wait for it where it is behind.
         if self.options.bug == .followsOneClock { configuration.clockRules = .followingAtOnce }
         if self.options.bug == .fixesTimeouts { configuration.maxRoundTrip = 0 }
+        if [.keepsMutePrimaries, .missesNoStranger].contains(self.options.bug) {
+            configuration.primaryTimeout = .seconds(3600)
+        }
+        // Runs are short. In most of them no time goes into waiting, so that bare majorities hold many elections.
+        if self.options.seed % 4 != 3 { configuration.startGrace = 0 }
         configuration.requestTimeout = self.requestTimeout
         configuration.checkpointBytes = self.checkpointBytes
         // In half of the runs so little that a sick disk is soon given up.

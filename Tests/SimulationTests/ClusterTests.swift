@@ -124,8 +124,7 @@ import Testing
     // MARK: The checks find what they are there for
 
     /// Each bug is planted in the shell around correct cores. The one that ends the process is a process test's.
-    /// `misses-no-stranger` does no harm by itself: the system group's leader also replaces a primary that it alone cannot reach.
-    @Test(arguments: PlantedBug.allCases.filter { $0 != .breaksInvariant && $0 != .missesNoStranger })
+    @Test(arguments: PlantedBug.allCases.filter { $0 != .breaksInvariant })
     func aPlantedBugIsFound(
         bug: PlantedBug
     ) throws {
@@ -207,7 +206,8 @@ import Testing
         case .retiresByInference: [.liveness, .requestsAnswered, .runsGrow]
         // Also after the healing: it goes on carrying nothing.
         case .keepsDeadConnections: [.majorityServes, .liveness, .requestsAnswered]
-        case .hearsNoDoubt, .missesNoStranger, .fixesTimeouts: [.majorityServes]
+        case .hearsNoDoubt, .missesNoStranger, .fixesTimeouts, .keepsMutePrimaries: [.majorityServes]
+        case .showsRetriedWrites: [.lostWritesListed]
         case .keepsClients: [.cutOffNodesRefuse]
         case .missesNoSegment, .restoresAnyLog:
             [.durableStateSurvives, .leaderCompleteness, .committedEntriesStay, .noAcknowledgedWriteLost]

@@ -294,4 +294,15 @@ import Testing
             for node in nodes { #expect(cluster.value(node, key) != "$-1\r\n", "seed \(seed): \(key) at node \(node)") }
         }
     }
+
+    @Test func aRemovalWaitsForAMajorityOfTheOtherVoters() {
+        let cluster = self.started(3)
+        cluster.stop(3)
+        self.write(1, "before", 1, in: cluster)
+        #expect(cluster.change(.remove(NodeID(2)), by: 1) == nil)
+        cluster.run(.seconds(3))
+        self.write(1, "meanwhile", 2, in: cluster)
+        cluster.start(3)
+        #expect(cluster.run(.seconds(20)) { self.vote([1, 3], in: cluster) })
+    }
 }

@@ -53,6 +53,7 @@ extension NodeCore {
             return self.effects.events.append(.runBehind(self.runMemory.runs.latestRun(of: me.node)))
         }
         self.peers[at].hasNoted = runs[me]?.marks == [self.configuration.history.last]
+        self.peers[at].isIntroduced = true
         self.peers[at].remembersAll = runs.isComplete
         self.peers[at].heardVersion = self.runMemory.version
     }
@@ -178,7 +179,10 @@ extension NodeCore {
             guard Quorum.decides(voters, { $0.node == me || full.contains($0.node) }) else { return }
         }
         self.identity.prove()
-        for group in self.wakeAll() { group.replica.abstain(false) }
+        for group in self.wakeAll() {
+            group.replica.abstain(false)
+            group.replica.awaitAllVoters(until: self.now + self.configuration.startGrace)
+        }
         self.effects.wantsTurn = true
     }
 

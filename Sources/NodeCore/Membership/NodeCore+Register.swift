@@ -86,10 +86,13 @@ extension NodeCore {
         let membership = group.replica.membership
         let roster = self.roster(of: group)
         if let member = membership.voters.first(where: { self.isToFollow($0, in: membership, by: roster) }) {
-            guard membership.voters.count > 1, !group.machine.needs(member) else { return }
+            // A change that the remaining voters cannot commit would stop the group, and could not be undone.
+            let remaining = membership.voters.filter { $0 != member }
+            let present = remaining.count { $0 == self.configuration.me || !self.isGone($0) }
+            guard 2 * present > remaining.count, !group.machine.needs(member) else { return }
             guard member != self.configuration.me else { return self.standDown(in: group) }
             self.change(
-                group, voters: membership.voters.filter { $0 != member }, learners: membership.learners + [member],
+                group, voters: remaining, learners: membership.learners + [member],
                 .votingChanged(group.id, member, votes: false))
         } else if let member = membership.learners.first(where: {
             roster.isLeaving($0.node) && (group.placement != nil || self.mayBeLetGo($0))

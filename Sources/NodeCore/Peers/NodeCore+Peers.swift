@@ -17,6 +17,8 @@ struct Peer {
     var isStale = false
     /// It has told us that it has noted this run of ours,
     var hasNoted = false
+    /// Its run has sent what it remembers of others, which follows its report of a restoration, if it has one.
+    var isIntroduced = false
     /// that it remembers all that it ever noted,
     var remembersAll = false
     /// and what, which counts when our file has it.
@@ -247,6 +249,7 @@ extension NodeCore {
         }
         self.peers[at].holdsForLost.removeAll()
         self.tellSuspicions(to: member.node)
+        if !isSame || self.peers[at].logReport?.restoration != nil { self.peers[at].isIntroduced = false }
         self.peers[at].logReport = nil
         if self.restoration != nil { self.sendLogReport(to: at) }
         self.controller.requestReview()

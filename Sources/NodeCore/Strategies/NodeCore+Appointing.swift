@@ -93,7 +93,24 @@ extension NodeCore {
             return record.primary == nil ? self.succession(by: record, of: id) : .vacate
         }
         guard let next = self.successor(by: record, of: id) else { return nil }
+        if self.comparesLogs(by: record) {
+            guard record.primary == nil else { return .vacate }
+            if case .succeed(let best, _, let lost, _) = self.succession(by: record, of: id) {
+                return .appoint(best, lost: lost)
+            }
+            guard self.standings(of: id, in: record.term).waited >= self.patienceForStanding else { return nil }
+        }
         return .appoint(next, lost: record.counting.filter(self.isLost))
+    }
+
+    /// Any in-sync replica has all acknowledged writes, unless its disk is a restored copy (`Replica.awaitAllVoters`). That may be
+    /// so if the primary and this node have both just restarted, and then the most advanced log leads.
+    private func comparesLogs(by record: GroupRecord) -> Bool {
+        guard self.now - self.startedAt < 30 * self.configuration.startGrace, self.configuration.run > 1,
+            self.agreedVersion >= WireCodec.recoveryVersion
+        else { return false }
+        guard let primary = record.primary else { return record.former != nil }
+        return self.presentRun(of: primary.member).map { $0 != primary.run } ?? false
     }
 
     private func isGone(_ primary: GroupRecord.Primary) -> Bool {
@@ -106,7 +123,7 @@ extension NodeCore {
     }
 
     /// How long a primary may be out of this leader's reach alone.
-    private var patienceForPrimary: Nanoseconds { .milliseconds(1500) + 8 * self.roundTrip }
+    private var patienceForPrimary: Nanoseconds { self.configuration.primaryTimeout + 8 * self.roundTrip }
 
     /// The primary may be alive, but it cannot serve, and another copy could.
     private func isCutOff(_ primary: GroupRecord.Primary, of record: GroupRecord, _ id: GroupID) -> Bool {
@@ -131,7 +148,9 @@ extension NodeCore {
         {
             return self.present
         }
-        let peer = self.peers.first { record.counting.contains($0.member) && self.mayLead($0) }
+        // 1. B's disk went back with a majority. B restarts to continue from the most advanced logs, and connects.
+        // 2. Until its report arrives it looks like an in-sync replica, although it lacks committed entries.
+        let peer = self.peers.first { record.counting.contains($0.member) && self.mayLead($0) && $0.isIntroduced }
         return peer.map { GroupRecord.Primary(member: $0.member, run: $0.run) }
     }
 

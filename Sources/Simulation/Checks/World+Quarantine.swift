@@ -49,7 +49,10 @@ extension World {
         for item in node.core!.listedTails where item.group == .default {
             let files = item.files.compactMap { node.disk.file("quarantine/" + $0.name) }
             let entries = files.flatMap { (try? Quarantine.decode($0.bytes))?.entries ?? [] }
-            for (_, command) in node.core!.lostWrites(of: item, in: entries) {
+            let listed =
+                self.options.bug == .showsRetriedWrites
+                ? CommandList.commands(of: entries) : node.core!.lostWrites(of: item, in: entries)
+            for (_, command) in listed {
                 var writes = LostWrites()
                 Self.note(command.bytes, &writes)
                 for at in writes.operations where self.clients.operations[at].kind == .append { shown[at] = command }

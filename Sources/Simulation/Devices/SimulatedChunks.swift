@@ -53,6 +53,8 @@ final class SimulatedChunks: ChunkInventory {
 
     func holds(_ chunk: Chunk) -> Bool { self.copies[chunk.name].map { $0 == (chunk, .good) } ?? false }
 
+    var held: [Chunk] { self.copies.values.filter { $0.condition == .good }.map(\.chunk) }
+
     var isDamaged: Bool { self.copies.values.contains { $0.condition != .good } }
 
     /// Deletes all chunks, or about half of them.

@@ -131,6 +131,11 @@ extension World {
         if case .stateDigest(let said) = message {
             return self.takingTheLeadersWord(said, from: member, at: node).map { .stateDigest($0) }
         }
+        if self.options.bug == .keepsMutePrimaries, case .suspicion(let lost, _, true) = message,
+            self.nodes[Int(lost.rawValue) - 1].isRunning
+        {
+            return nil
+        }
         if self.options.bug == .missesNoStranger, case .suspicion(_, .max, _) = message { return nil }
         if let overstated = self.overstated(message, at: node) { return overstated }
         if self.options.bug == .keepsTails, case .replica(var said) = message, said.group == .default,

@@ -33,7 +33,9 @@ extension World {
         }
         // The reserves are small here, as segments are: after some elections nothing more can be written at all.
         let spent = self.nodes.count { $0.journal.map { $0.isFailing && !$0.isIdle } ?? true }
-        if isServed || spent * 2 >= self.nodes.count || self.nodes.contains(where: \.isPaused) {
+        // An appointed primary's term begins only when every in-sync replica has its first entry.
+        let tolerated = self.options.strategy == .consensus ? (self.nodes.count - 1) / 2 : 0
+        if isServed || spent > tolerated || self.nodes.contains(where: \.isPaused) {
             self.readableAt = self.now
         }
         guard self.now - self.readableAt > Self.maxSilence else { return }

@@ -30,7 +30,7 @@ extension World {
                 self.rollback!.images.append((node, self.image(of: node)))
                 self.after(draw.below(.milliseconds(20)), .start(node.index, life: node.life))
                 pause = draw.below(.milliseconds(300))
-            } else if self.holdsEverything(others) {
+            } else if self.holdsEverything(others), self.holdAllChunks(others) {
                 self.rollback = nil
                 guard images.allSatisfy({ $0.image.member == $0.node.member }) else { return }
                 for (node, image) in images {
@@ -66,6 +66,16 @@ extension World {
                     guard let last = core.inspect(group)?.last else { return false }
                     return last >= commit && core.entryTerm(group, at: last) == term
                 }
+        }
+    }
+
+    /// Chunks go to a majority of the disks, which may be just those that are about to go back. Those of a single disk are not
+    /// acknowledged.
+    private func holdAllChunks(_ keepers: [SimulatedNode]) -> Bool {
+        guard self.files != nil else { return true }
+        let (all, kept) = (self.present.map(self.chunks), keepers.map(self.chunks))
+        return all.flatMap(\.held).allSatisfy { chunk in
+            kept.contains { $0.holds(chunk) } || all.count { $0.holds(chunk) } == 1
         }
     }
 

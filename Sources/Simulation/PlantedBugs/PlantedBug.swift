@@ -58,6 +58,8 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case trustsDeletedChunks = "trusts-deleted-chunks"
     case namesOneCopy = "names-one-copy"
     case retriesWithoutSession = "retries-without-session"
+    case keepsMutePrimaries = "keeps-mute-primaries"
+    case showsRetriedWrites = "shows-retried-writes"
     case keepsClients = "keeps-clients"
     case missesNoSegment = "misses-no-segment"
     case restoresAnyLog = "restores-any-log"
@@ -127,6 +129,8 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .trustsDeletedChunks: "A node does not check that its files of chunks still exist."
         case .namesOneCopy: "An entry names chunks as soon as one disk has them."
         case .retriesWithoutSession: "A mount retries a change at another node without a number."
+        case .keepsMutePrimaries: "A primary whose heartbeats arrive is not replaced, although its streams fail."
+        case .showsRetriedWrites: "The quarantine offers all truncated commands, including those that were resent."
         case .keepsClients: "A node that is cut off does not turn its clients away."
         case .missesNoSegment: "A journal without its newest file is taken for a whole, shorter one."
         case .restoresAnyLog: "After a majority's disks went back, they vote by their own, older logs."
@@ -140,8 +144,8 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     /// Of the space that clients use.
     package var strategy: Strategy {
         switch self {
-        case .shrinksInSilence, .forgetsAdmissions, .missesNoStranger: .inSync
-        case .fixesTimeouts: .primaryBackup
+        case .shrinksInSilence, .forgetsAdmissions, .missesNoStranger, .keepsMutePrimaries: .inSync
+        case .fixesTimeouts, .showsRetriedWrites: .primaryBackup
         case .keepsTails, .keepsStreams, .losesTails, .agreesTooSoon: .primaryBackup
         case .appointsByLength, .decidesLate, .confirmsByApplied: .primaryBackup
         default: .consensus
@@ -197,7 +201,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .deniesHoles: .anyFile
         case .keepsAllOfTheLog: .fullLogs
         case .keepsDeadConnections, .deliversGivenUp: .networks
-        case .hearsNoDoubt, .keepsClients: .streamCuts
+        case .hearsNoDoubt, .keepsClients, .keepsMutePrimaries: .streamCuts
         case .fixesTimeouts: .links
         case .missesNoSegment: .deletions
         case .restoresAnyLog: .rollbacks
@@ -206,7 +210,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .appointsByLength, .decidesLate, .confirmsByApplied, .ignoresSeals: .ambushes
         case .followsOneClock: .clocks
         case .newcomerOverstates, .countsByBirth, .promotesHoles: .nodes
-        case .keepsTails, .keepsStreams, .losesTails, .agreesTooSoon: .tails
+        case .keepsTails, .keepsStreams, .losesTails, .agreesTooSoon, .showsRetriedWrites: .tails
         default: self.workload == .applications ? .withoutRot : FaultModel()
         }
     }
