@@ -168,7 +168,7 @@ extension Functions {
             .text(ArrayText.encode(try search.places(of: arguments[1]).map { "\($0 + 1)" }))
         }
         try connection.define("trim_array", atLeast: 2) { arguments in
-            guard arguments[0] != .null else { return .null }
+            guard !arguments.contains(.null) else { return .null }
             let items = try Self.items(arguments[0])
             let count = Self.integer(arguments[1])
             guard (0...items.count).contains(count) else {

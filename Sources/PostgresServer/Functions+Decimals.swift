@@ -10,10 +10,14 @@ extension Functions {
         /// NaN, or infinite.
         case special(Double)
 
+        /// For calculations with NaN and infinities. A finite number stays finite, and only zero becomes zero.
         var double: Double {
             switch self {
-            case .finite(let value): Double(value.text) ?? 0
-            case .special(let value): value
+            case .finite(let value):
+                guard !value.isZero else { return 0 }
+                let size = min(max(abs(Double(value.text) ?? 0), .leastNormalMagnitude), .greatestFiniteMagnitude)
+                return value.isNegative ? -size : size
+            case .special(let value): return value
             }
         }
     }
@@ -189,7 +193,6 @@ extension Functions {
     private static func compute(_ operation: String, _ left: Number, _ right: Number) throws -> Number {
         let isDivision = !["+", "-", "*", "^", "log"].contains(operation)
         guard case .finite(let one) = left, case .finite(let other) = right else {
-            // A finite number may be too large for a double.
             if isDivision, case .finite = left, right.double.isInfinite {
                 return operation == "%" ? left : .finite(.zero)
             }
@@ -264,7 +267,7 @@ extension Functions {
         case "-": return .finite(-value)
         case "sign": return .finite(value.isZero ? .zero : value.isNegative ? -.one : .one)
         case "round", "trunc":
-            let places = max(-2000, min(2000, argument))
+            let places = max(-131_072, min(16_383, argument))
             return .finite(value.rounded(to: places, truncates: name == "trunc"))
         case "digits": return .finite(value.rounded(toDigits: max(1, argument)))
         case "ceil", "floor": return .finite(value.whole(isAbove: name == "ceil"))

@@ -76,3 +76,17 @@ fetch undone;
 --> error 34000
 fetch kept;
 --> 2
+select power('NaN'::numeric, -1e-400), power('infinity'::numeric, -1e-400), div('infinity'::numeric, 1e400);
+--> NaN,0,Infinity
+select trunc(1e3000, -3001), length(round(1.5, 3000)::text);
+--> 0,3002
+select overlay('abcde', 'X', 2, -3), trim_array(array[1, 2], null::int) is null;
+--> aXabcde,t
+select count(*) from generate_series(2, 2, null::int);
+--> 0
+select count(*) from generate_series(2, 2, length(''));
+--> error 22023
+select i from generate_subscripts(array[7, 8], 1, false) i;
+--> 1; 2
+select count(*) from generate_series(2.5, 2.5, null::numeric);
+--> 0

@@ -319,10 +319,21 @@ extension Translator {
         return Expression("(\(alias).key + \(isVector && name == "generate_subscripts" ? 0 : 1))", .int4)
     }
 
+    private func checkSubscripts(_ name: String, _ nodes: [Node]) throws {
+        guard name == "generate_subscripts" else { return }
+        let options = try zip(nodes.dropFirst(), [PostgresType.int4, .bool]).map {
+            try self.expression($0, expecting: $1).sql
+        }
+        guard options == ["1"] || options == ["1", "0"] else {
+            throw LanguageError.unsupported("generate_subscripts in reverse, or of a dimension other than 1")
+        }
+    }
+
     /// Aggregates that gather values, and functions that give many.
     private func collection(_ name: String, _ nodes: [Node], _ call: PgQuery__FuncCall) throws -> Expression? {
         switch name {
         case "unnest" where nodes.count == 1, "generate_subscripts" where nodes.count == 2:
+            try self.checkSubscripts(name, nodes)
             return try self.unnest(name, nodes[0])
         case "_pg_expandarray" where nodes.count == 1:
             let (value, place) = try (self.unnest("unnest", nodes[0]), self.unnest("places", nodes[0]))
@@ -390,6 +401,7 @@ extension Translator {
         switch name {
         case "unnest", "generate_subscripts":
             _ = try Self.argument(nodes, 0, of: name)
+            try self.checkSubscripts(name, nodes)
             let count = name == "unnest" ? nodes.count : 1
             let arrays = try nodes.prefix(count).map { try self.expression($0) }
             let types = arrays.map { Self.element(of: $0.type) }
@@ -459,7 +471,8 @@ extension Translator {
             return Expression(
                 """
                 (WITH RECURSIVE g(v) AS (SELECT \(arguments[0].sql) WHERE CASE WHEN \(step) > 0 THEN \(arguments[0].sql) \
-                <= \(arguments[1].sql) ELSE \(arguments[0].sql) >= \(arguments[1].sql) END UNION ALL SELECT v + \(step) \
+                <= \(arguments[1].sql) WHEN \(step) < 0 THEN \(arguments[0].sql) >= \(arguments[1].sql) \
+                WHEN \(step) = 0 THEN pg_refuse('22023', 'step size cannot equal zero') END UNION ALL SELECT v + \(step) \
                 FROM g WHERE CASE WHEN \(step) > 0 THEN v + \(step) <= \(arguments[1].sql) ELSE v + \(step) >= \
                 \(arguments[1].sql) END) SELECT v AS generate_series FROM g)
                 """, arguments.contains { $0.type?.kind == .int8 } ? .int8 : arguments[0].type ?? .int4)

@@ -161,7 +161,7 @@ extension Translator {
     func decimalSeries(_ arguments: [Expression]) -> Expression {
         let values = arguments.map(Self.exact) + (arguments.count < 3 ? ["'1'"] : [])
         let isWithin =
-            "CASE WHEN sign > 0 THEN v COLLATE \(DecimalOrder.name) <= last ELSE v COLLATE \(DecimalOrder.name) >= last END"
+            "CASE WHEN sign > 0 THEN v COLLATE \(DecimalOrder.name) <= last WHEN sign < 0 THEN v COLLATE \(DecimalOrder.name) >= last END"
         return Expression(
             """
             (WITH RECURSIVE s(last, step, sign) AS (SELECT \(values[1]), \(values[2]), pg_step_sign(\(values[2]))), g(v) AS \

@@ -236,8 +236,8 @@ extension Translator {
         return Expression(
             """
             (WITH RECURSIVE s(last, step, sign) AS (SELECT \(last), \(arguments[2].sql), pg_step(\(arguments[2].sql))), g(v) AS \
-            (SELECT \(first) FROM s WHERE CASE WHEN sign > 0 THEN \(first) <= last ELSE \(first) >= last END UNION ALL \
-            SELECT \(next) FROM g, s WHERE CASE WHEN sign > 0 THEN \(next) <= last ELSE \(next) >= last END) \
+            (SELECT \(first) FROM s WHERE CASE WHEN sign > 0 THEN \(first) <= last WHEN sign < 0 THEN \(first) >= last END UNION ALL \
+            SELECT \(next) FROM g, s WHERE CASE WHEN sign > 0 THEN \(next) <= last WHEN sign < 0 THEN \(next) >= last END) \
             SELECT v AS generate_series FROM g)
             """, type)
     }
