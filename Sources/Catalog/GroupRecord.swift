@@ -132,6 +132,7 @@ package struct GroupRecord: Sendable, Hashable {
             guard self.counting.contains(primary.member) else { return false }
             self.term += 1
             self.primary = primary
+            self.former = nil
             self.remove(lost.filter { $0 != primary.member })
         case .succeed(let primary, let end, let lost, let isBlind):
             guard self.counting.contains(primary.member) else { return false }

@@ -133,7 +133,10 @@ extension GroupRecords {
                 out.put(record.counting)
                 out.put(record.copies)
                 out.put(UInt8(record.minCopies))
-                guard record.strategy.fateOfTail == .quarantined || !record.history.beginnings.isEmpty else { return }
+                guard
+                    record.strategy.fateOfTail == .quarantined || !record.history.beginnings.isEmpty
+                        || record.former != nil
+                else { return }
                 out.put(UInt8(record.history.beginnings.count))
                 for beginning in record.history.beginnings {
                     out.put(beginning.term)
