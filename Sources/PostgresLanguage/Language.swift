@@ -129,6 +129,7 @@ extension Translator {
         // Afterwards, as the translator has better words for what it refuses itself.
         try FieldCheck.check(root, in: self.schema)
         if self.namesHidden { throw LanguageError.unsupported("a table that a temporary one hides") }
+        if let conflict = self.nameConflict { throw LanguageError.unsupported(conflict) }
         statement.parameters = self.parameters
         statement.parameterCount = max(self.parameterCount, self.parameters.keys.max() ?? 0)
         statement.isImpatient = self.isImpatient

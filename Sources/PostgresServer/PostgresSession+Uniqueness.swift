@@ -41,8 +41,8 @@ extension PostgresSession {
             }
             let isSame = zip(keys("a."), keys("b.")).map { "\($0) = \($1)" }.joined(separator: " AND ")
             let query = """
-                SELECT 1 FROM json_each(?1) r JOIN \(table) a ON a.rowid = r.value \
-                WHERE EXISTS (SELECT 1 FROM \(table) b WHERE \(isSame) AND b.rowid <> a.rowid) LIMIT 1
+                SELECT 1 FROM json_each(?1) r JOIN \(table) a ON a._rowid_ = r.value \
+                WHERE EXISTS (SELECT 1 FROM \(table) b WHERE \(isSame) AND b._rowid_ <> a._rowid_) LIMIT 1
                 """
             guard let statement = try self.sql.statement(query) else { continue }
             defer { statement.reset() }

@@ -56,7 +56,7 @@ import Testing
         ),
         (
             "delete from account using account b where account.id = b.id",
-            "DELETE FROM \"account\" WHERE \"account\".rowid IN (SELECT \"account\".rowid FROM \"account\", \"account\" AS \"b\" WHERE (\"account\".\"id\" = \"b\".\"id\"))"
+            "DELETE FROM \"account\" WHERE \"account\"._rowid_ IN (SELECT \"account\"._rowid_ FROM \"account\", \"account\" AS \"b\" WHERE (\"account\".\"id\" = \"b\".\"id\"))"
         ),
         (
             "create table t(id bigserial primary key, v varchar(5) not null default 'a')",
@@ -85,6 +85,15 @@ import Testing
         #expect(statement.parameters.mapValues(\.kind) == [1: .timestamptz, 2: .int8, 3: .text])
     }
 
+    @Test(arguments: [#"drop table if exists "app.t""#, #"select * from "Items""#])
+    func namesThatSQLiteWouldConfuse(_ text: String) {
+        var schema = Self.schema
+        for name in ["app.", "app.t", "Items", "items"] { schema.tables[name] = schema.tables["account"] }
+        schema.temporary["items"] = .keep
+        schema.complete()
+        #expect { try PostgresLanguage.translate(text, schema) } throws: { ($0 as? LanguageError)?.code == "0A000" }
+    }
+
     @Test(arguments: [
         ("select 'abc'::int", "22P02"),
         ("select '3000000000'::int4", "22003"), ("select '2023-02-29'::date", "22008"),
@@ -95,7 +104,9 @@ import Testing
     }
 
     @Test(arguments: [
-        "create table t(a int, unique nulls not distinct (a))",
+        "create table t(a int, unique nulls not distinct (a))", "create table t(_rowid_ int)",
+        "select * from (select name, upper(name) \"Name\" from account) x",
+        "select generate_subscripts(array[1], 2)", "select * from generate_subscripts(array[1], 1, true)",
         "create unique index on account (name) nulls not distinct",
         "create table t(a int, b int, foreign key (a, b) references t (a, b) match full, unique (a, b))",
         "create table t(a int references account on delete set null (a))", "create table t(a text collate \"de_DE\")",

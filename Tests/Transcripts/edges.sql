@@ -90,3 +90,21 @@ select i from generate_subscripts(array[7, 8], 1, false) i;
 --> 1; 2
 select count(*) from generate_series(2.5, 2.5, null::numeric);
 --> 0
+create table own_row(id int primary key, "RowId" int, "true" int, b bool);
+-->
+insert into own_row values (1, 1, 0, true), (2, 1, 0, true), (3, 1, 0, true);
+-->
+delete from own_row using (select 2 z) q where id = z;
+-->
+merge into own_row using (select 3 z) s on id = z when matched then delete;
+-->
+select id, b is true from own_row;
+--> 1,t
+create table own_case("ID" int);
+-->
+insert into own_case values (1), (2);
+-->
+delete from own_case where exists (select 1 from own_row where id = "ID");
+-->
+select * from own_case;
+--> 2

@@ -86,6 +86,10 @@ struct FieldCheck {
                     KnownFields.spellings[field.name] ?? "this clause (\(plan.name).\(field.name))")
             case (.name, _):
                 let name = text(base.load(fromByteOffset: field.offset, as: UnsafeMutablePointer<CChar>?.self))
+                // The translation finds rows by this name.
+                if field.name != "sval", name.isSameToSQLite(as: "_rowid_") {
+                    throw LanguageError.unsupported("the name _rowid_")
+                }
                 if name.utf8.contains(where: { $0 >= 128 }) { self.names.append(name) }
             case (.message, nil): try self.visit(base.load(fromByteOffset: field.offset, as: Message.self))
             case (.message, let countOffset?):

@@ -279,7 +279,7 @@ extension Translator {
         defer { self.scopes[self.scopes.count - 1].removeLast() }
         self.noteWrite(to: name, "UPDATE")
         sql += " DO UPDATE SET " + (try self.assignments(list(clause.target_list, clause.n_target_list), table))
-        var conditions = isChangedOnce ? ["pg_unchanged(\(target).rowid)"] : []
+        var conditions = isChangedOnce ? ["pg_unchanged(\(target)._rowid_)"] : []
         if let condition = clause.where_clause {
             conditions.append(try self.expression(condition, expecting: .bool).sql)
         }
@@ -404,7 +404,7 @@ extension Translator {
                     of: self.schema.tables[table]?.definition.uppercased() ?? "", contains: "WITHOUT ROWID")
             guard using.isEmpty, !readsItself else {
                 return """
-                    DELETE FROM \(target) WHERE \(name).rowid IN (SELECT \(name).rowid FROM \
+                    DELETE FROM \(target) WHERE \(name)._rowid_ IN (SELECT \(name)._rowid_ FROM \
                     \(([target] + using).joined(separator: ", "))\(condition.map { " WHERE " + $0 } ?? ""))
                     """
             }

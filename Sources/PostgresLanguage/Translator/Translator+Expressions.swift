@@ -75,12 +75,15 @@ extension Translator {
             return Expression("(\(try self.expression(test.arg).sql) \(word))", .bool)
         case PG_QUERY__NODE__NODE_BOOLEAN_TEST:
             let test = value.boolean_test.pointee
+            // To SQLite, TRUE and FALSE are names of columns if there are any such.
+            let isShadowed = ["true", "false"].contains { self.hasColumn(like: $0, in: self.scopes) }
+            let (yes, no) = isShadowed ? ("1", "0") : ("TRUE", "FALSE")
             let words =
                 switch test.booltesttype {
-                case PG_QUERY__BOOL_TEST_TYPE__IS_TRUE: "IS TRUE"
-                case PG_QUERY__BOOL_TEST_TYPE__IS_NOT_TRUE: "IS NOT TRUE"
-                case PG_QUERY__BOOL_TEST_TYPE__IS_FALSE: "IS FALSE"
-                case PG_QUERY__BOOL_TEST_TYPE__IS_NOT_FALSE: "IS NOT FALSE"
+                case PG_QUERY__BOOL_TEST_TYPE__IS_TRUE: "IS \(yes)"
+                case PG_QUERY__BOOL_TEST_TYPE__IS_NOT_TRUE: "IS NOT \(yes)"
+                case PG_QUERY__BOOL_TEST_TYPE__IS_FALSE: "IS \(no)"
+                case PG_QUERY__BOOL_TEST_TYPE__IS_NOT_FALSE: "IS NOT \(no)"
                 case PG_QUERY__BOOL_TEST_TYPE__IS_UNKNOWN: "ISNULL"
                 default: "NOTNULL"
                 }
@@ -299,7 +302,9 @@ extension Translator {
                     self.grouping.columns.append((relation, name))
                 }
                 if table == nil, let shared = relation.shared[name] { return shared }
-                let isCalled = table != nil || !relation.expressions.isEmpty || self.selecting.contains(depth)
+                let isCalled =
+                    table != nil || !relation.expressions.isEmpty || self.selecting.contains(depth)
+                    || self.hasColumn(like: name, in: self.scopes[(depth + 1)...])
                 return Expression(isCalled && !relation.name.isEmpty ? relation.sql(of: place) : quoted(name), type)
             }
         }

@@ -203,7 +203,7 @@ extension Translator {
         columns += (left + right).filter { !names.contains($0.column.name) }
         self.joins.removeAll { relations.contains($0.relations.lowerBound) }
         self.joins.append((relations, columns))
-        return conditions.isEmpty ? "true" : conditions.joined(separator: " AND ")
+        return conditions.isEmpty ? "1" : conditions.joined(separator: " AND ")
     }
 
     /// What `*` shows of some relations of the innermost scope; nil where it is not known.
@@ -235,6 +235,7 @@ extension Translator {
             try self.spend(bytes: self.commonBytes[name] ?? 0)
             self.copiedBytes += self.commonBytes[name] ?? 0
             relation.columns = common
+            self.checkSpellings(of: common ?? [])
             sql = quoted(name)
         } else {
             let full = self.name(table)
@@ -285,12 +286,14 @@ extension Translator {
         let called = alias.map { text($0.aliasname) } ?? name
         let names = alias.map { strings($0.colnames, $0.n_colnames) } ?? []
         guard !names.isEmpty else {
+            self.checkSpellings(of: columns ?? [])
             self.scopes[self.scopes.count - 1].append(Relation(name: called, columns: columns))
             return "\(sql) AS \(quoted(called))"
         }
         let all = (columns ?? names.map { OutputColumn(name: $0) }).enumerated().map { index, column in
             OutputColumn(name: index < names.count ? names[index] : column.name, type: column.type)
         }
+        self.checkSpellings(of: all)
         self.scopes[self.scopes.count - 1].append(Relation(name: called, columns: all))
         let list = all.map { quoted($0.name) }.joined(separator: ", ")
         return "(WITH q(\(list)) AS (SELECT * FROM \(sql)) SELECT * FROM q) AS \(quoted(called))"

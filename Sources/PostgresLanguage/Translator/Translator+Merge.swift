@@ -27,7 +27,7 @@ extension Translator {
             throw LanguageError.unsupported("MERGE into a table that its WITH changes")
         }
         let target = try self.table(statement.relation.pointee, isTarget: true)
-        let row = "\(quoted(self.scopes.last!.last!.name)).rowid"
+        let row = "\(quoted(self.scopes.last!.last!.name))._rowid_"
         let join = try self.expression(statement.join_condition, expecting: .bool).sql
         var columns = ["\(row) AS r"]
         var clauses: [Clause] = []
@@ -123,9 +123,9 @@ extension Translator {
         case PG_QUERY__CMD_TYPE__CMD_UPDATE:
             let changes = clause.values.map { "\(quoted($0.column)) = m.\($0.name)" }.joined(separator: ", ")
             return
-                "UPDATE \(quoted(table)) SET \(changes) FROM \(Self.plan) m WHERE m.\(condition) AND m.r = \(quoted(table)).rowid"
+                "UPDATE \(quoted(table)) SET \(changes) FROM \(Self.plan) m WHERE m.\(condition) AND m.r = \(quoted(table))._rowid_"
         case PG_QUERY__CMD_TYPE__CMD_DELETE:
-            return "DELETE FROM \(quoted(table)) WHERE rowid IN (SELECT r FROM \(Self.plan) WHERE \(condition))"
+            return "DELETE FROM \(quoted(table)) WHERE _rowid_ IN (SELECT r FROM \(Self.plan) WHERE \(condition))"
         case PG_QUERY__CMD_TYPE__CMD_INSERT:
             guard !clause.values.isEmpty else { return "INSERT INTO \(quoted(table)) DEFAULT VALUES" }
             let values = clause.values.map(\.name).joined(separator: ", ")

@@ -68,10 +68,14 @@ package enum QualifiedName {
 extension Translator {
     /// A relation as it is called in SQLite. Those of `pg_catalog` are told by their names.
     func name(_ relation: PgQuery__RangeVar) -> String {
-        self.name(text(relation.schemaname), text(relation.relname))
+        self.name([text(relation.schemaname), text(relation.relname)])
     }
 
-    func name(_ path: [String]) -> String { self.name(path.dropLast().last ?? "", path.last ?? "") }
+    func name(_ path: [String]) -> String {
+        let (schema, name) = (path.dropLast().last ?? "", path.last ?? "")
+        self.checkSpelling(schema, name)
+        return self.name(schema, name)
+    }
 
     func name(_ schema: String, _ name: String) -> String {
         let schema = schema.isEmpty ? self.home(of: name) : schema
@@ -109,6 +113,7 @@ extension Translator {
 
     /// What a relation is called that is to be made: in the first schema that is there.
     func newName(_ relation: PgQuery__RangeVar) throws -> String {
+        self.checkSpelling(text(relation.schemaname), text(relation.relname))
         guard text(relation.relpersistence) != "t" else { return text(relation.relname) }
         return try self.newName(text(relation.schemaname), text(relation.relname))
     }

@@ -50,6 +50,7 @@ extension Translator {
                 isSymmetric
                 ? ("min(\(ends[0]), \(ends[1]))", "max(\(ends[0]), \(ends[1]))") : (ends[0], ends[1])
             return Expression("(\(values[0]) \(isPlain ? "" : "NOT ")BETWEEN \(low) AND \(high))", .bool)
+        case PG_QUERY__A__EXPR__KIND__AEXPR_SIMILAR: throw LanguageError.unsupported("SIMILAR TO")
         default: throw LanguageError.unsupported("operator \(name)")
         }
     }

@@ -180,6 +180,8 @@ final class Translator {
     /// A relation of "public" was asked for by name, and SQLite would take the temporary one.
     var namesHidden = false
     var namesTemporary = false
+    /// Why SQLite would take one of the statement's names for another.
+    var nameConflict: String?
     /// What the innermost query has outside its aggregates.
     var grouping = Grouping()
     /// Within one of GROUPING SETS: SQL of the keys that are in others alone, which are NULL.
