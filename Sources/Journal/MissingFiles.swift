@@ -11,6 +11,14 @@ struct MissingFiles {
     /// For each path, the number of looks in a row that did not find it.
     private var misses: [String: Int] = [:]
 
+    private var seen: Set<String> = []
+
+    /// For files that a node writes only some time after its first start, and never removes.
+    mutating func hasExisted(_ path: String) -> Bool {
+        if !self.seen.contains(path), access(path, F_OK) == 0 { self.seen.insert(path) }
+        return self.seen.contains(path)
+    }
+
     func isDue(now: UInt64) -> Bool { now - self.lookedAt >= Self.interval }
 
     /// - Parameter expected: each path, with what to report if it is missing.

@@ -324,7 +324,9 @@ package final class Scrubber: Sendable {
         }
         guard interval > 0, missing.isDue(now: now) else { return }
         let reason = "it is missing"
-        var expected = NodeFile.allCases.filter { !$0.comesLater }.map { (self.path($0), Rot.file($0, reason: reason)) }
+        var expected = NodeFile.allCases.filter { !$0.comesLater || missing.hasExisted(self.path($0)) }.map {
+            (self.path($0), Rot.file($0, reason: reason))
+        }
         expected += named.map {
             (self.path($0.group, $0.mark.index), .snapshot($0.group, index: $0.mark.index, reason: reason))
         }

@@ -51,7 +51,18 @@ enum KeptSettings {
         return found
     }
 
-    static func write(_ settings: Settings, to directory: String) {
+    /// Writes them now, and again whenever a copy is found missing, until the process ends.
+    static func keep(_ settings: Settings, in directory: String) {
+        Self.write(settings, to: directory)
+        Task.detached {
+            while (try? await Task.sleep(for: .seconds(2))) != nil {
+                guard Self.paths(in: directory).contains(where: { access($0, F_OK) != 0 }) else { continue }
+                Self.write(settings, to: directory)
+            }
+        }
+    }
+
+    private static func write(_ settings: Settings, to directory: String) {
         let kept = LocalNode.settingsPath(in: directory)
         var values: [Setting: String] = [:]
         for setting in Setting.allCases {

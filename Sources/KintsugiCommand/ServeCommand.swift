@@ -53,7 +53,7 @@ struct ServeCommand: AsyncParsableCommand {
         defer { for source in sources { source.cancel() } }
         do {
             try await server.run { [settings] ready in
-                if let directory = settings.text(.dir) { KeptSettings.write(settings, to: directory) }
+                if let directory = settings.text(.dir) { KeptSettings.keep(settings, in: directory) }
                 print(Self.readyLine(ready))
                 fflush(nil)
             }

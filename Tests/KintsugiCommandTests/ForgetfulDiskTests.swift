@@ -107,15 +107,19 @@ struct ForgetfulDiskTests {
         #expect(try Program.kintsugi("journal", "verify", "\(cluster.path)/2").code == 0)
     }
 
-    @Test("folders that are deleted under a running node are made again")
+    @Test("folders and small files that are deleted under a running node are made again")
     func foldersAreDeleted() throws {
         let cluster = try TestCluster(environment: ["KINTSUGI_CHECKPOINT_SECONDS": "1"])
         #expect(try Program.redisCLI(cluster.port(2), "set", "k", "precious") == "OK")
-        _ = try self.shell("mkdir gone; mv 2/journal 2/snapshots gone; rm -r gone", in: cluster)
+        // The node expects `peer.runs` once a check, every 2 s, has seen it. This one's repair shows that one has run.
+        _ = try self.shell("rm 2/cluster.seed.b", in: cluster)
+        try until("a check") { access(cluster.path + "/2/cluster.seed.b", F_OK) == 0 }
+        _ = try self.shell(
+            "mkdir gone; mv 2/journal 2/snapshots 2/serve.settings* 2/peer.runs.* gone; rm -r gone", in: cluster)
         try until("new files") {
             _ = try Program.redisCLI(cluster.port(1), "incr", "n")
-            let names = try self.shell("ls 2/journal 2/snapshots || true", in: cluster)
-            return names.contains(".segment\n") && names.contains(".snapshot\n")
+            let names = try self.shell("ls 2 2/journal 2/snapshots || true", in: cluster)
+            return [".segment", ".snapshot", "serve.settings", "peer.runs.a"].allSatisfy { names.contains($0 + "\n") }
         }
         try cluster.kill(1)
         try until("service") { try Program.redisCLI(cluster.port(2), "set", "after", "1") == "OK" }
