@@ -25,10 +25,10 @@ def make_writers(cluster: Cluster, strategy: str) -> list[Writer]:
     # A space of files cannot have primary-backup.
     strategies = (strategy, strategy, "in-sync" if strategy == "primary-backup" else strategy)
     outputs = [
-        cluster.insist("space", "create", kind, "--kind", kind, "--strategy", name)
+        cluster.ask("space", "create", kind, "--kind", kind, "--strategy", name)
         for kind, name in zip(SPACES, strategies, strict=True)
     ]
-    database = int(outputs[0].split("SELECT ")[1].split(",")[0])
+    database = outputs[0]["spaces"][0]["number"]
     environment = cluster.ask("files", "env")
     keys = environment["access_key"], environment["secret_key"]
     writers: list[Writer] = []
