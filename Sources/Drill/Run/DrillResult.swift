@@ -57,7 +57,9 @@ package struct DrillResult: Encodable {
         }
 
         var failure: String? {
-            guard let incident else { return "The ledger has no \(self.fault.kind) incident for: \(self.description)." }
+            guard let incident else {
+                return "No \(self.fault.kind) incident blames the right nodes for: \(self.description)."
+            }
             return incident.isClosed ? nil : "Incident \(incident.id) is still open after: \(self.description)."
         }
 
