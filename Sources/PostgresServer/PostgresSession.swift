@@ -376,11 +376,11 @@ final class PostgresSession {
         }
         if let password = self.server.options.password { try self.authenticate(password) }
         self.stream.allowance = nil
-        // Before the database is looked up, as in PostgreSQL: HAProxy's check names none, and reads only this message.
-        self.out.message("R") { $0.int32(0) }
         let name = parameters["database"] ?? user
         let found: Database?
         do { found = try self.server.databases.database(named: name) } catch { throw PostgresError(error) }
+        // libpq tries its next host only for a 57P03 before this message. HAProxy's check names no database, and reads only this.
+        self.out.message("R") { $0.int32(0) }
         guard let database = found else {
             throw PostgresError(
                 "3D000", "database \"\(name)\" does not exist",
