@@ -8,7 +8,8 @@ import Terminal
 
 /// The cluster that a command is about.
 struct Target: ParsableArguments {
-    @Option(help: ArgumentHelp("Directory of a local cluster.", valueName: "dir")) var dir: String?
+    @Option(help: ArgumentHelp("A node's data directory, or that of a local cluster.", valueName: "dir")) var dir:
+        String?
     @Option(help: ArgumentHelp("Redis address of any node.", valueName: "host:port")) var connect: String?
     @Option(help: ArgumentHelp("A file that holds the clients' password.", valueName: "file")) var passwordFile: String?
     @OptionGroup var trust: TrustOptions
@@ -69,7 +70,7 @@ extension ClusterView {
             throw CommandFailure(
                 code: 69,
                 message:
-                    "The node of \(directory) has not served at a fixed address, or its settings cannot be read: use --connect HOST:PORT."
+                    "The node of \(directory) has saved no address, which it does when it first serves: use --connect HOST:PORT."
             )
         }
         address.host = ["0.0.0.0": "127.0.0.1", "::": "::1"][address.host] ?? address.host
@@ -124,7 +125,10 @@ extension ClusterView {
 }
 
 let nobodyAnswers = CommandFailure(
-    code: 69, message: "No node answers. Check the address, or start the cluster: kintsugi cluster start --dir DIR")
+    code: 69,
+    message:
+        "No node answers. Check the address, or ask another node with --connect HOST:PORT. A local cluster starts with: kintsugi cluster start --dir DIR"
+)
 
 func decoded<Value: Decodable>(_ type: Value.Type, _ text: String) throws -> Value {
     guard let value = AdminJSON.decode(type, from: text) else {
