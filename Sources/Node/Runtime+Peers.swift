@@ -114,7 +114,10 @@ extension Runtime: PeerTransportDelegate {
         self.transport.supervise { node in self.heardAt[node].map { now - $0 < PeerDialling.silence } ?? false }
         self.core.judgeSilence()
         let sync = self.journal.oldestUnfinishedSync.load(ordering: .relaxed)
-        self.core.judgeOwnDisk(syncAge: sync > 0 ? Clock.now - Instant(nanoseconds: sync) : 0)
+        // The process may have been frozen since this turn began. The core has to see that pause, or it blames the disk.
+        let judgedAt = Clock.now
+        self.core.begin(now: judgedAt, wall: Clock.wall)
+        self.core.judgeOwnDisk(syncAge: sync > 0 ? judgedAt - Instant(nanoseconds: sync) : 0)
     }
 
     /// Others refuse a process that says that it is this node. Said once a minute.
