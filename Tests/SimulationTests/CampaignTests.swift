@@ -13,7 +13,7 @@ struct CampaignTests {
                 seen.insert("\(kind) \(options.strategy) \(fault)")
             }
         }
-        let left: Set<FaultKind> = [.tornSector, .deletedChunks, .disksInTurn, .drain]
+        let left: Set<FaultKind> = [.tornSector, .deletedChunks, .disksInTurn, .drain, .audited]
         #expect(seen.count == 3 * Strategy.allCases.count * (FaultKind.allCases.count - left.count))
     }
 
