@@ -229,9 +229,11 @@ extension World {
             }
             let cutOff = self.cutOff(group).flatMap { CommandList.commands(of: $0.payload, $0.kind) }
             let kept = Set(cutOff.flatMap { PlacedLoad.numbers(in: $0.bytes.suffix(4)) })
-            // What a primary alone had may have gone with its disk, or its node.
+            // What a primary alone had may have gone with its disk, its node, or the restoration of an older copy.
             let isExcused =
-                self.mayLoseTails && self.counts.disksLost + self.counts.holesFound + self.counts.nodeChanges > 0
+                self.mayLoseTails
+                && self.counts.disksLost + self.counts.holesFound + self.counts.nodeChanges + self.counts.disksRestored
+                    > 0
             for (number, length) in space.acknowledged.sorted(by: <) where ends[number] != length {
                 guard ends[number] == nil, kept.contains(number) || isExcused else {
                     throw Violation(
