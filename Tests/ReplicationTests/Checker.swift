@@ -210,6 +210,8 @@ struct Checker {
     mutating func sent(_ message: Message, by member: TestMember) {
         switch message.body {
         case .voteReply(granted: true):
+            // Under an appointed primary it is no vote, but the receipt for a report of where a log ends.
+            guard member.replica.strategy == .consensus else { break }
             self.votes(message.from, for: message.to, in: message.term, disk: member.disk)
         case .appendReply(let reply):
             guard case .matched(let index) = reply.outcome else { break }
