@@ -130,6 +130,7 @@ extension Replica {
         guard !self.isDetached, self.persistedHardStateVersion == self.hardStateVersion, self.isWhole,
             self.durableIndex == self.lastIndex
         else { return }
+        guard !self.partsFromDroppedTerm(into: &effects) else { return }
         let last = self.lastIndex
         let log = Message.Candidacy(lastIndex: last, lastTerm: self.log.term(at: last) ?? 0, transfer: false)
         self.toldStanding = (self.term, now)
@@ -153,6 +154,23 @@ extension Replica {
         else { return }
         let end = appointment.history.end(of: self.log, agreed: self.agreed)
         if end < self.lastIndex { self.beginParting(after: end, into: &effects) }
+    }
+
+    /// A replica does not stand with entries of a term that the history has dropped. None of them was acknowledged.
+    ///
+    /// 1. A leads term 3 and dies. B, which has nothing of term 3, is appointed for term 5 and dies too.
+    /// 2. A would lead term 7 and commit its entries of term 3.
+    /// 3. The history would call them lost, and a replay of the quarantine would apply them a second time.
+    private mutating func partsFromDroppedTerm(into effects: inout Effects) -> Bool {
+        let term = self.log.lastTerm
+        guard self.strategy.fateOfTail == .quarantined, self.lastIndex > self.agreed,
+            self.appointment?.history.hasDropped(term) == true
+        else { return false }
+        if !self.isParting {
+            let before = self.log.lastIndex(atOrBelow: self.lastIndex, withTermAtMost: term - 1)
+            self.beginParting(after: max(before, self.agreed), into: &effects)
+        }
+        return true
     }
 
     /// Whether nothing is to be put aside before a snapshot may take the log's place.

@@ -58,6 +58,9 @@ public struct TermHistory: Hashable, Sendable {
         self.beginnings.first { $0.term > term && $0.after < index }
     }
 
+    /// Whether a later leader began without any entry of this term, so that its beginning is forgotten.
+    func hasDropped(_ term: Term) -> Bool { term < self.beginnings.last?.term ?? 0 && !self.has(0, of: term) }
+
     /// Whether an entry is in the log.
     public func has(_ index: LogIndex, of term: Term) -> Bool {
         guard let at = self.beginnings.lastIndex(where: { $0.term <= term }) else { return true }

@@ -168,6 +168,25 @@ extension AppointedCluster {
         #expect(group.last(2) == last + 1)
     }
 
+    @Test func nobodyStandsWithATermThatTheHistoryDropped() {
+        let group = self.started()
+        let end = GroupRecord.LogEnd(index: group.last(2), term: group.record.term)
+        group.cluster.cuts = [(1, 2), (1, 3), (2, 3)]
+        #expect(group.succeed(askedBy: 1) == member(1))
+        group.writeAlone(1, 3)
+        group.change(.vacate)
+        group.change(.succeed(group.primary(2), end, lost: [], isBlind: true))
+        group.change(.vacate)
+        group.tell(1)
+        group.cluster.run(.milliseconds(300))
+        let before = group.cluster[1].replica.standings(in: group.record.term)
+        #expect(before.isEmpty)
+        #expect(group.cluster.input(1) { $0.part(after: end.index, now: $1, into: &$2) })
+        group.cluster.run(.milliseconds(300))
+        let after = group.cluster[1].replica.standings(in: group.record.term)
+        #expect(after.map(\.log.lastIndex) == [end.index])
+    }
+
     /// 1 has more entries of an earlier term than 2 has of a later one.
     @Test func theGreaterTermWinsWhateverTheLength() {
         let group = self.started()
