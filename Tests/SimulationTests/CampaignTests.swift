@@ -46,6 +46,8 @@ struct CampaignTests {
     @Test(arguments: [
         "418609481461+strategy=in-sync+ticks=1500+faults=networks",
         "505021650359+strategy=primary-backup+workload=database+faults=full-logs",
+        "990000566+nodes=5+strategy=primary-backup+workload=pipelined",
+        "990000474+nodes=4+ticks=200+workload=placed+faults=rollbacks",
     ]) func runsThatOnceFailed(token: String) throws {
         _ = try World.run(SimulationOptions(token: token))
     }

@@ -41,7 +41,45 @@ extension NodeCore {
             end: GroupRecord.LogEnd(index: best.end.index, term: best.end.term), lost: [])
     }
 
+    /// A placed group that votes elects nobody if its most advanced log is at a replica that may not stand, such as a learner.
+    /// That replica begins a new era, as `space recover` would.
+    private func takeOverUnelectableGroups(after restoration: Restoration) {
+        let me = self.configuration.me
+        for log in restoration.logs where log.holder == me {
+            let record = self.catalog.records[log.group] ?? .ofVotingGroup
+            guard self.system.origin.isEmpty, !record.strategy.isAppointed, record.term.era <= log.era,
+                let group = self.groups[log.group], group.isSound, group.replica.leader == nil,
+                group.durableEnd == log.position, self.isUnelectable(group, after: restoration)
+            else { continue }
+            let end = GroupRecord.LogEnd(index: log.position.index, term: log.position.term)
+            let recovery = Recovery(group: group.id, madeOf: record.version, primary: self.present, end: end, lost: [])
+            CatalogCommand.recover(recovery).encoded().withUnsafeBytes {
+                self.wake(.system)!.origin.append($0, for: 0, now: self.now)
+            }
+            self.effects.wantsTurn = true
+        }
+    }
+
+    /// Every majority includes a restored node, and every voter's log ends below what such a node demands.
+    private func isUnelectable(_ group: Group, after restoration: Restoration) -> Bool {
+        guard let placement = group.placement else { return false }
+        let floor = max(group.durableEnd, placement.floor)
+        return [placement.members, group.replica.membership].allSatisfy { members in
+            !Quorum.decides(members) { !restoration.restored.contains($0) }
+                && (members.voters + members.outgoing).allSatisfy { voter in
+                    if voter == self.configuration.me { return group.durableEnd < floor }
+                    let report = self.peers.first { $0.member == voter && $0.isConnected }?.logReport
+                    return report?.logs.contains { $0.group == group.id && $0.position >= floor } == false
+                }
+        }
+    }
+
     func superviseRestoration() {
+        if let known = self.restoration ?? self.peers.lazy.compactMap({ $0.logReport?.restoration }).first,
+            self.identity.isProven, self.isCatalogCurrent
+        {
+            self.takeOverUnelectableGroups(after: known)
+        }
         guard let restoration = self.restoration, self.identity.isProven, self.isCatalogCurrent,
             self.agreedVersion >= WireCodec.recoveryVersion
         else { return }
