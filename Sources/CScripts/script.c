@@ -14,6 +14,8 @@ enum {
     HOOK_STEPS = 1000,
     STEP_WORK = 8,
     ALLOCATION_WORK = 200,
+    /// Compiled in about 0.1 ms.
+    SHORT_TEXT_BYTES = 4 << 10,
 };
 
 _Thread_local kintsugi_script *running;
@@ -204,8 +206,16 @@ static void run_inside(void) {
     kintsugi_script *script = running;
     int status = 0;
     if (!script->is_compiled) {
-        int64_t before = script->work;
+        int64_t before = script->work, limit = script->turn_limit;
+        // Compiling a short text is not charged to the turn. Otherwise what this process has compiled before would decide where
+        // turns end, and a simulator's seed would not replay.
+        bool is_short = script->text_size <= SHORT_TEXT_BYTES;
+        if (is_short) script->turn_limit = INT64_MAX;
         status = lua_cpcall(state, compile, NULL);
+        if (is_short) {
+            script->turn_began = script->work;
+            script->turn_limit = limit;
+        }
         // Between the two calls nothing in the arena points to this stack.
         if (script->is_compiled) keep_compiled(script, script->work - before);
     }

@@ -22,6 +22,17 @@ extension CacheMachine {
 
 /// Every replica comes to the same bits, on any processor.
 @Suite struct PortableResultTests {
+    @Test func aScriptCostsItsTurnTheSameWhetherOrNotThisProcessHasCompiledIt() {
+        let left = (0..<2).map { _ in
+            var call = Call(index: 1, time: WallTime(nanoseconds: 1))
+            call.budget = 1 << 30
+            let command = CommandCoding.encode(.eval, ["return 'no other test has this text'", "0"].map(bytes))
+            _ = command.withUnsafeBytes { CacheMachine.small().apply($0, &call) }
+            return call.budget
+        }
+        #expect(left[0] == left[1] && left[0] < 1 << 30)
+    }
+
     /// The correctly rounded results, by 60-digit arithmetic. glibc on x86-64 is one bit off for each of the first ones.
     @Test(
         arguments: [
