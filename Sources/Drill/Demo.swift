@@ -59,7 +59,7 @@ package final class Demo {
     private func breakLeader(_ signal: Int32) throws {
         let leader = try self.cluster.awaitLeader()
         self.workload.setDown(leader, true)
-        let fault = (wall: timeNow(), monotonic: monotonicNow())
+        let fault = (ledger: self.cluster.incidents(), monotonic: monotonicNow())
         self.workload.beginMeasuring()
         try self.cluster.send(signal, to: leader)
         self.progress("node \(leader) led: \(signal == SIGKILL ? "killed" : "paused")")
@@ -73,19 +73,19 @@ package final class Demo {
         }
         try self.conclude(
             "\(signal == SIGKILL ? "SIGKILL" : "SIGSTOP") node \(leader) (leader)", node: leader,
-            since: fault.wall, gap: gap,
+            since: fault.ledger, gap: gap,
             counts: signal == SIGKILL)
     }
 
     private func restart(_ node: LocalNode) throws {
         let isLeader = try self.cluster.awaitLeader() == node.id
         self.workload.setDown(node.id, true)
-        let fault = timeNow()
+        let earlier = self.cluster.incidents()
         self.workload.beginMeasuring()
         self.progress("node \(node.id) is restarted")
         try self.cluster.restart(node.id)
         try self.conclude(
-            "SIGTERM node \(node.id)\(isLeader ? " (leader)" : "")", node: node.id, since: fault,
+            "SIGTERM node \(node.id)\(isLeader ? " (leader)" : "")", node: node.id, since: earlier,
             gap: self.workload.longestGap(now: monotonicNow()), counts: false)
     }
 
@@ -117,7 +117,7 @@ package final class Demo {
 
     /// Kills a node, does something to its files, starts it again, and waits until it is well and the incident closed.
     private func ruin(_ node: LocalNode, _ what: String, causes: [String], _ body: () throws -> Bool) throws {
-        let fault = timeNow()
+        let earlier = self.cluster.incidents()
         self.workload.setDown(node.id, true)
         self.workload.beginMeasuring()
         try self.cluster.end(node.id)
@@ -125,7 +125,7 @@ package final class Demo {
         let isDone = try body()
         let start = monotonicNow()
         try self.cluster.restart(node.id)
-        let incidents = try self.cluster.awaitClosed(node.id, since: fault) {
+        let incidents = try self.cluster.awaitClosed(node.id, since: earlier) {
             !isDone || $0.contains { causes.contains($0.cause) }
         }
         let found = incidents.last { causes.contains($0.cause) }
@@ -139,7 +139,7 @@ package final class Demo {
     }
 
     /// Waits until the incident is closed, and prints its row.
-    private func conclude(_ what: String, node: Int, since: String, gap: UInt64, counts: Bool) throws {
+    private func conclude(_ what: String, node: Int, since: [IncidentInfo], gap: UInt64, counts: Bool) throws {
         let incident = try self.cluster.awaitClosed(node, since: since).last!
         self.workload.setDown(node, false)
         func text(_ value: Double?, _ digits: Int = 1) -> String { value.map { fixed($0, digits) } ?? "-" }

@@ -57,12 +57,17 @@ extension LocalCluster {
         return AdminJSON.decode(IncidentList.self, from: text)?.incidents ?? []
     }
 
-    /// The node's incidents since `instant`, once all are closed and `suffice`.
-    func awaitClosed(_ node: Int, since instant: String, until suffice: ([IncidentInfo]) -> Bool = { !$0.isEmpty })
+    /// The node's incidents that are new or have recurred since the ledger was `earlier`, once all are closed and `suffice`.
+    /// Their times cannot tell: a node dates an event by the start of its turn, which may precede the fault.
+    func awaitClosed(
+        _ node: Int, since earlier: [IncidentInfo], until suffice: ([IncidentInfo]) -> Bool = { !$0.isEmpty }
+    )
         throws -> [IncidentInfo]
     {
         try waitFor("the incidents of node \(node) to close") {
-            let found = self.incidents().filter { $0.node == node && $0.detected >= instant }
+            let found = self.incidents().filter { incident in
+                incident.node == node && !earlier.contains { $0.id == incident.id && $0.count == incident.count }
+            }
             return suffice(found) && found.allSatisfy { $0.state == "closed" } ? found : nil
         }
     }

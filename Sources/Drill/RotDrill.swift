@@ -100,7 +100,7 @@ package final class RotDrill {
         let others = self.cluster.nodes.map(\.id).filter { $0 != leader }
         let node = number % 3 == 0 ? leader : others[number % others.count]
         let known = Set(self.incidents(of: node).map(\.id))
-        let began = timeNow()
+        let earlier = self.cluster.incidents()
         self.workload.setDown(node, true)
         try self.cluster.end(node, with: self.rotting.below(2) == 0 ? SIGKILL : SIGTERM)
         let path = self.cluster.node(node).dir
@@ -116,7 +116,7 @@ package final class RotDrill {
         do {
             try self.cluster.restart(node)
             _ = try self.cluster.awaitLeader()
-            _ = try self.cluster.awaitClosed(node, since: began) { _ in true }
+            _ = try self.cluster.awaitClosed(node, since: earlier) { _ in true }
             round.heal_ms = Double(monotonicNow() - start) / 1e6
             // The scrubber finds what the start did not have to read.
             try self.cluster.scrub(node)

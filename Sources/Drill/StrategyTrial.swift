@@ -74,10 +74,10 @@ final class StrategyTrial {
         defer { workload.stop() }
         usleep(300_000)
         workload.setDown(node, true)
-        let since = timeNow()
+        let earlier = self.cluster.incidents()
         workload.beginMeasuring()
         guard try self.inflict(fault, node) else { return nil }
-        let incidents = try self.cluster.awaitClosed(node, since: since) { !$0.isEmpty || fault == .slowDisk }
+        let incidents = try self.cluster.awaitClosed(node, since: earlier) { !$0.isEmpty || fault == .slowDisk }
         _ = try self.leader()
         let main = incidents.first { $0.recovery_ms != nil }
         return Comparison.Fault(
