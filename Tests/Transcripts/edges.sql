@@ -88,6 +88,10 @@ select count(*) from generate_series(2, 2, length(''));
 --> error 22023
 select i from generate_subscripts(array[7, 8], 1, false) i;
 --> 1; 2
+select i from generate_subscripts(array[7, 8], length('a')) i;
+--> 1; 2
+select generate_subscripts(array[7, 8], length('a'));
+--> 1; 2
 select count(*) from generate_series(2.5, 2.5, null::numeric);
 --> 0
 create table own_row(id int primary key, "RowId" int, "true" int, b bool);

@@ -319,13 +319,19 @@ extension Translator {
         return Expression("(\(alias).key + \(isVector && name == "generate_subscripts" ? 0 : 1))", .int4)
     }
 
-    private func checkSubscripts(_ name: String, _ nodes: [Node]) throws {
-        guard name == "generate_subscripts" else { return }
+    /// - Returns: what wraps an expression in the part of the check that needs the values.
+    private func checkSubscripts(_ name: String, _ nodes: [Node]) throws -> (String) -> String {
+        guard name == "generate_subscripts" else { return { $0 } }
         let options = try zip(nodes.dropFirst(), [PostgresType.int4, .bool]).map {
             try self.expression($0, expecting: $1).sql
         }
-        guard options == ["1"] || options == ["1", "0"] else {
-            throw LanguageError.unsupported("generate_subscripts in reverse, or of a dimension other than 1")
+        let what = "generate_subscripts in reverse, or of a dimension other than 1"
+        let open = zip(options, ["1", "0"]).filter { $0 != $1 }
+        guard !options.isEmpty, open.allSatisfy({ Int($0.0) == nil }) else { throw LanguageError.unsupported(what) }
+        guard !open.isEmpty else { return { $0 } }
+        let condition = open.map { "(\($0)) = \($1)" }.joined(separator: " AND ")
+        return {
+            "CASE WHEN \(condition) THEN \($0) ELSE pg_refuse('0A000', \(literal(what + ", is not supported"))) END"
         }
     }
 
@@ -333,8 +339,10 @@ extension Translator {
     private func collection(_ name: String, _ nodes: [Node], _ call: PgQuery__FuncCall) throws -> Expression? {
         switch name {
         case "unnest" where nodes.count == 1, "generate_subscripts" where nodes.count == 2:
-            try self.checkSubscripts(name, nodes)
-            return try self.unnest(name, nodes[0])
+            let checked = try self.checkSubscripts(name, nodes)
+            var element = try self.unnest(name, nodes[0])
+            element.sql = checked(element.sql)
+            return element
         case "_pg_expandarray" where nodes.count == 1:
             let (value, place) = try (self.unnest("unnest", nodes[0]), self.unnest("places", nodes[0]))
             return Expression("json_object('x', \(value.sql), 'n', \(place.sql))", PostgresType(.record))
@@ -401,11 +409,11 @@ extension Translator {
         switch name {
         case "unnest", "generate_subscripts":
             _ = try Self.argument(nodes, 0, of: name)
-            try self.checkSubscripts(name, nodes)
+            let checked = try self.checkSubscripts(name, nodes)
             let count = name == "unnest" ? nodes.count : 1
             let arrays = try nodes.prefix(count).map { try self.expression($0) }
             let types = arrays.map { Self.element(of: $0.type) }
-            let list = zip(arrays, types).map { "\($0.sql), '\($1.kind.rawValue)'" }.joined(separator: ", ")
+            let list = zip(arrays, types).map { "\(checked($0.sql)), '\($1.kind.rawValue)'" }.joined(separator: ", ")
             guard count > 1 else {
                 return Elements(source: "json_each(pg_elements(\(list)))") { alias in
                     name == "unnest"
