@@ -29,12 +29,28 @@ __attribute__((target("sse4.2"))) static uint32_t sse42(uint32_t crc, const unsi
   while (n--) crc = _mm_crc32_u8(crc, *p++);
   return crc;
 }
+#elif defined(__aarch64__)
+#include <arm_acle.h>
+#include <sys/auxv.h>
+__attribute__((target("+crc"))) static uint32_t armv8(uint32_t crc, const unsigned char *p, size_t n) {
+  while (n >= 8) {
+    uint64_t word;
+    memcpy(&word, p, 8);
+    crc = __crc32cd(crc, word);
+    p += 8;
+    n -= 8;
+  }
+  while (n--) crc = __crc32cb(crc, *p++);
+  return crc;
+}
 #endif
 
 uint32_t kintsugi_crc32c(uint32_t crc, const void *bytes, size_t count) {
   crc = ~crc;
 #if defined(__x86_64__)
   if (__builtin_cpu_supports("sse4.2")) return ~sse42(crc, bytes, count);
+#elif defined(__aarch64__)
+  if (getauxval(AT_HWCAP) & HWCAP_CRC32) return ~armv8(crc, bytes, count);
 #endif
   return ~portable(crc, bytes, count);
 }
