@@ -44,6 +44,8 @@ package struct NodeReport: Codable, Equatable, Sendable {
     package var spaces: [SpaceInfo]
     package var scrub: ScrubStatus
     package var has_majority = false
+    /// Nodes whose new disks do not count yet.
+    package var new_disks: [Int] = []
     /// Why the node would not serve a client; nil if it would.
     package var not_ready: String?
     /// For each peer that has been heard, the time since its last heartbeat.

@@ -59,14 +59,20 @@ package struct DiagnosedFault: Sendable {
     }
 
     /// Blames the nodes that have the most broken links.
-    private mutating func locate(_ records: [LedgerRecord]) {
+    private mutating func locate(_ symptoms: [LedgerRecord]) {
         self.kind = .network
+        // Nodes that catch up after a cut are slow to answer, which says nothing about where the cut was.
+        let slowest = symptoms.filter { $0.cause == .slowLink }.map(\.span.length).max() ?? 0
+        let breaks = symptoms.filter { $0.cause != .slowLink }
+        let records = breaks.contains { $0.span.length >= slowest } ? breaks : symptoms
         self.links = Set(records.flatMap(\.links)).sorted { $0.ends.lexicographicallyPrecedes($1.ends) }
         let counts = Dictionary(self.links.flatMap(\.ends).map { ($0, 1) }, uniquingKeysWith: +)
         if let most = counts.values.max() { self.nodes = counts.filter { $0.value == most }.keys.sorted() }
 
         let longest = records.max { $0.span.length < $1.span.length }!
-        let isCut = records.contains { $0.incident.kind == .node && $0.span.length >= longest.span.length / 2 }
+        let isCut =
+            longest.cause != .slowLink
+            && records.contains { $0.incident.kind == .node && $0.span.length >= longest.span.length / 2 }
         self.cause =
             !isCut
             ? longest.cause.text
@@ -95,8 +101,10 @@ package struct DiagnosedFault: Sendable {
 
     /// The lower bound of R: from the detection until all groups served again. Nil if none was out, or one still is.
     package var outage: Nanoseconds? {
-        // The least that any observer saw: a space that one of them could serve was not out.
-        let shortage = self.timing.accounts.map { $0.outage ?? 0 }.min()!
+        // In a network fault, a space that one observer could serve was not out. Otherwise an observer that saw no outage
+        // was down itself.
+        let seen = self.timing.accounts.map { $0.outage ?? 0 }
+        let shortage = self.kind == .network ? seen.min()! : seen.max()!
         guard self.isTotal || self.timing.accounts.contains(where: { !$0.affected.isEmpty || !$0.changes.isEmpty })
         else { return shortage > 0 ? shortage : nil }
         return self.timing.repair.map { max($0, shortage) }

@@ -92,6 +92,9 @@ package final class ChunkDisk: Sendable {
     private let segmentBytes: Int
     private let spared: Int
     private let oldestSync: @Sendable () -> UInt64
+    private let list: SegmentList?
+    /// Segments that were deleted while the node was stopped.
+    package let missingAtStart: Int
     let state = Mutex(State())
     private let signal = Signal()
     private let thread = JoinableThread()
@@ -109,7 +112,7 @@ package final class ChunkDisk: Sendable {
     ///     would find the disk full of chunks, and no entry could remove one.
     ///   - oldestSync: when the oldest write of the journal began that is not durable; 0 where there is none.
     package init(
-        directory: String, key: HashKey, segmentBytes: Int = 128 << 20, spared: Int = 0,
+        directory: String, key: HashKey, segmentBytes: Int = 128 << 20, spared: Int = 0, list: SegmentList? = nil,
         oldestSync: @escaping @Sendable () -> UInt64
     ) throws {
         self.directory = directory
@@ -117,6 +120,8 @@ package final class ChunkDisk: Sendable {
         self.segmentBytes = segmentBytes
         self.spared = spared
         self.oldestSync = oldestSync
+        self.list = list
+        self.missingAtStart = (list?.read() ?? []).count { access(directory + "/" + Self.name(of: $0), F_OK) != 0 }
         try Files.makeDirectory(directory)
         self.thread.start(name: "chunks") { [self] in self.run() }
         self.signal.raise()
@@ -366,6 +371,7 @@ package final class ChunkDisk: Sendable {
             throw FileError(call: "fallocate", path: path, code: code)
         }
         try Files.syncDirectory(self.directory)
+        self.writeList(open: last)
         // Where the file system has no such writes they go through the page cache, and the sync waits for them.
         _ = kintsugi_write_direct(fd)
         return Segment(number: last, fd: fd, bytes: size)
@@ -395,7 +401,15 @@ package final class ChunkDisk: Sendable {
             state.segments[segment.number] = nil
             return true
         }
-        if isEmpty { unlink(self.path(of: segment.number)) }
+        guard isEmpty else { return }
+        self.writeList(open: nil)
+        unlink(self.path(of: segment.number))
+    }
+
+    private func writeList(open: UInt32?) {
+        var segments = self.state.withLock { Set($0.segments.keys) }
+        if let open { segments.insert(open) }
+        self.list?.write(Array(segments))
     }
 
     private func write(
@@ -438,8 +452,9 @@ package final class ChunkDisk: Sendable {
                 return state.segments[place.segment]!.live
             }
             if left <= 0, place.segment != open {
-                unlink(path)
                 self.state.withLock { $0.segments[place.segment] = nil }
+                self.writeList(open: open)
+                unlink(path)
             } else if let fd = try? Files.open(path, O_RDWR) {
                 _ = kintsugi_punch_hole(fd, off_t(place.offset), off_t(place.recordBytes))
                 Glibc.close(fd)
@@ -456,6 +471,7 @@ package final class ChunkDisk: Sendable {
             name.hasSuffix(Self.suffix) ? UInt32(name.dropLast(Self.suffix.count)) : nil
         }.sorted()
         for number in numbers { self.scan(number, isLast: number == numbers.last) }
+        if !numbers.isEmpty || self.missingAtStart > 0 { self.writeList(open: nil) }
         self.state.withLock { state in
             state.isScanned = true
             state.changes += 1
@@ -509,6 +525,7 @@ package final class ChunkDisk: Sendable {
             live: found.reduce(0) { $0 + $1.place.recordBytes }, chunks: found.map { ($0.header.group, $0.header.name) }
         )
         guard !found.isEmpty else {
+            self.writeList(open: nil)
             unlink(path)
             return
         }

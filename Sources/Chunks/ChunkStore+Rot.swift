@@ -21,6 +21,8 @@ struct DamagedCopy: Hashable, Sendable {
 /// A damaged copy is as good as none: the next comparison misses it, and fetches another (`ChunkStore+Upkeep`). All that is done
 /// here is to look for damage where nobody reads, and to keep account.
 extension ChunkStore: ScrubbedFiles {
+    package var filesMissingAtStart: Int { self.disk.missingAtStart }
+
     package var atRest: [(file: UInt32, bytes: Int)] { self.disk.atRest }
 
     package func check(_ file: UInt32, pace: @escaping (Int) throws -> Void) throws {

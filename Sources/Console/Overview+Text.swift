@@ -68,7 +68,9 @@ extension Overview {
             let recovery = entry.recovery_ms?.last.map(duration)
             let delay = entry.delay_ms.values.max().map(duration)
             rows.append([
-                "\(entry.id)", entry.detected, "\(entry.node)", entry.kind, entry.cause, recovery, delay, entry.state,
+                entry.id == 0 ? nil : "\(entry.id)", entry.detected,
+                entry.blamed.map(\.description).joined(separator: ","), entry.kind, entry.cause, recovery, delay,
+                entry.state,
             ])
         }
         return rows.count > 1 ? Self.table(rows) : []

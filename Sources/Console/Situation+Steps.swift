@@ -38,6 +38,14 @@ extension Situation {
                 title: "Start node \(node.id)", detail: "If it is running, check the network to \(node.address).\(risk)"
             )
         }
+        if steps.isEmpty, running.isEmpty, !self.lostDisks.isEmpty {
+            return [
+                Answer(
+                    title: "Restore the data of \(named(self.lostDisks))",
+                    detail: "If it is permanently lost, continue with what remains. This can lose acknowledged writes.",
+                    command: "kintsugi recover --help")
+            ]
+        }
         if !steps.isEmpty, !self.unserved.isEmpty {
             steps += [
                 Answer(

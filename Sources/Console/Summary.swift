@@ -40,6 +40,10 @@ struct Situation {
     var open: [LedgerEntry] { self.incidents.filter { !$0.isClosed } }
     /// Other nodes have the majority that this one lacks.
     var isPartitioned: Bool { !self.own.has_majority && !self.servingPeers.isEmpty }
+    /// Nodes with empty disks, which nothing refills while there is no majority.
+    var lostDisks: [Int] {
+        self.reports.contains(where: \.has_majority) ? [] : Set(self.reports.flatMap(\.new_disks)).sorted()
+    }
     var lostChunks: Int { self.reports.compactMap { $0.status.chunks?.lost }.max() ?? 0 }
 
     func nodes(in states: String...) -> [Overview.Node] { self.nodes.filter { states.contains($0.state) } }
@@ -49,7 +53,8 @@ struct Situation {
         let (level, headline) = self.headline(needsAction: !steps.isEmpty)
         return Summary(
             level: level, headline: headline, clients: self.clients, lost: self.lost, repair: self.repair,
-            action: steps.first ?? Answer(title: "Nothing to do", detail: self.tolerance), steps: steps)
+            action: steps.first ?? Answer(title: "Nothing to do", detail: self.tolerance + self.blindSpots),
+            steps: steps)
     }
 
     private func headline(needsAction: Bool) -> (Summary.Level, String) {
@@ -74,6 +79,12 @@ struct Situation {
             return (.degraded, "Serving, with an open \(incident.kind) incident on \(named(incident.blamed)).")
         }
         return needsAction ? (.degraded, "Serving, but the cluster needs attention.") : (.healthy, "All is well.")
+    }
+
+    private var blindSpots: String {
+        let silent = self.nodes(in: "up").filter { $0.resources == nil }.map(\.id)
+        return silent.isEmpty
+            ? "" : " Disk and memory of \(named(silent)) are unknown: no report came from the Redis port."
     }
 
     var tolerance: String {
@@ -102,6 +113,10 @@ struct Situation {
     private var lost: Answer {
         if self.lostChunks > 0 {
             return Answer(title: "\(counted(self.lostChunks, "chunk")) of files", detail: "No node has a valid copy.")
+        }
+        if !self.lostDisks.isEmpty {
+            return Answer(
+                title: "Unknown", detail: "The lost data of \(named(self.lostDisks)) may have held the newest writes.")
         }
         let known = self.incidents.reduce(0) { $0 + $1.writesLost }
         let possible = self.incidents.flatMap(\.groups).filter { $0.writes_lost == nil }.reduce(0) {
@@ -139,6 +154,9 @@ struct Situation {
                     ?? "In progress",
                 detail: "Node \(node.id) has \(amount).",
                 progress: Double(progress.done) / Double(max(1, progress.total)))
+        }
+        if !self.lostDisks.isEmpty, self.nodes(in: "down").isEmpty {
+            return Answer(title: "Not automatic", detail: "Too few nodes have their disks.")
         }
         let awaited = self.nodes(in: "down", "cut-off", "sick").map(\.id).filter {
             self.own.has_majority || ($0 == self.own.status.id) == self.isPartitioned

@@ -207,7 +207,7 @@ package final class DataDirectory: Sendable {
 
     /// Of the machine, not of the disk's content: a new file system has `lost+found`, and the node's settings stay.
     static func isBystander(_ name: String) -> Bool {
-        ["lost+found", "LOCK", SpareRoom.name].contains(name) || name.hasPrefix("serve.settings")
+        ["lost+found", "LOCK", "chunks.list", SpareRoom.name].contains(name) || name.hasPrefix("serve.settings")
             || Self.nodeFiles.contains { name.hasPrefix($0) }
     }
 
@@ -330,5 +330,6 @@ package final class DataDirectory: Sendable {
 
     package var journalPath: String { self.path + "/journal" }
     package var snapshotsPath: String { self.path + "/snapshots" }
+    package var chunkListPath: String { self.path + "/chunks.list" }
     package var chunksPath: String { self.path + "/chunks" }
 }

@@ -52,12 +52,16 @@ enum KeptSettings {
     }
 
     /// Writes them now, and again whenever a copy is found missing, until the process ends.
-    static func keep(_ settings: Settings, in directory: String) {
+    static func keep(_ settings: Settings, in directory: String, onRepair: @escaping @Sendable (String) -> Void) {
+        let wasCorrupt = Self.paths(in: directory).contains { (try? Self.parse($0)) == nil }
         Self.write(settings, to: directory)
+        if wasCorrupt { onRepair("serve.settings") }
+        @Sendable func isWhole() -> Bool { Self.paths(in: directory).allSatisfy { access($0, F_OK) == 0 } }
         Task.detached {
             while (try? await Task.sleep(for: .seconds(2))) != nil {
-                guard Self.paths(in: directory).contains(where: { access($0, F_OK) != 0 }) else { continue }
+                guard !isWhole() else { continue }
                 Self.write(settings, to: directory)
+                if isWhole() { onRepair("serve.settings") }
             }
         }
     }

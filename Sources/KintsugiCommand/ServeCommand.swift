@@ -53,7 +53,9 @@ struct ServeCommand: AsyncParsableCommand {
         defer { for source in sources { source.cancel() } }
         do {
             try await server.run { [settings] ready in
-                if let directory = settings.text(.dir) { KeptSettings.keep(settings, in: directory) }
+                if let directory = settings.text(.dir) {
+                    KeptSettings.keep(settings, in: directory, onRepair: ready.noteRewritten)
+                }
                 print(Self.readyLine(ready))
                 fflush(nil)
             }

@@ -46,6 +46,11 @@ final class Inbox: Sendable {
         self.loop.execute { runtime.value.rewritten(file, bytes: bytes) }
     }
 
+    func rewritten(named name: String) {
+        guard let runtime = self.runtime.withLock({ $0 }) else { return }
+        self.loop.execute { runtime.value.rewritten(named: name) }
+    }
+
     func openIncidents(_ number: UInt64, _ error: FileError?) {
         guard let runtime = self.runtime.withLock({ $0 }) else { return }
         self.loop.execute { runtime.value.openIncidentsWritten(number, error) }

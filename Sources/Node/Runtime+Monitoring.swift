@@ -87,6 +87,7 @@ extension Runtime {
             cluster: "\(self.identity.cluster)", status: admin.status(), nodes: admin.nodeList().nodes,
             spaces: admin.knownSpaces, scrub: admin.scrub(now: false))
         report.has_majority = self.core.reachesMajority && !self.core.outage.isCutOff
+        report.new_disks = self.core.nodes.map(\.node).filter { self.core.isRefilling($0) }.map(\.number)
         report.not_ready = self.whyNotReady(hasMajority: report.has_majority)
         for (node, time) in self.heardAt { report.silence_ms[node.number] = Int((now - min(now, time)) / 1_000_000) }
         report.resources.memory_bytes = self.core.usedMemory(with: .system)
@@ -95,6 +96,7 @@ extension Runtime {
         report.resources.disk_size_bytes = disk?.total
         report.resources.sync_p99_ms = self.monitoring.syncs.milliseconds(atQuantile: 0.99)
         report.progress = self.withEstimate(self.progress(report.status), now: now)
+        if !report.has_majority { report.progress?.seconds_left = nil }
         report.console = monitor.console
         report.load = self.monitoring.load.latest
         report.last_hour = self.monitoring.load.minutes

@@ -45,6 +45,12 @@ extension Runtime {
         self.scheduleTurn()
     }
 
+    func rewritten(named name: String) {
+        self.begin()
+        self.core.fileRewritten(named: name)
+        self.scheduleTurn()
+    }
+
     /// For INFO. -1: not known, as there was no whole pass in this run.
     var scrubLines: [String] {
         let progress = self.scrubber.progress

@@ -154,6 +154,7 @@ final class Runtime {
         // What the start found and could do without is booked, and written elsewhere, by a first pass at once.
         if self.isJournalDamaged { _ = self.scrubber.begin() }
         for rot in self.damageAtStart { self.core.rotten(rot, window: 0) }
+        self.core.contentsMissingAtStart(files: self.contents?.filesMissingAtStart ?? 0)
         for (group, mark, number) in self.core.snapshotsToLoad {
             self.snapshots.submit(.load(group, mark, number: number))
         }
@@ -173,7 +174,7 @@ final class Runtime {
     var addresses: ReadyAddresses {
         ReadyAddresses(
             node: self.configuration.node, peerHost: self.configuration.peerHost, peerPort: self.peerPort,
-            ports: self.ports)
+            ports: self.ports, noteRewritten: { [inbox] in inbox.rewritten(named: $0) })
     }
 
     // MARK: Turns

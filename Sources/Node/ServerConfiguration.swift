@@ -114,4 +114,6 @@ package struct ReadyAddresses: Sendable {
     package var peerHost: String
     package var peerPort: Int
     package var ports: [ServicePort]
+    /// Records an incident for a file that the caller keeps in the data directory, and had to write again.
+    package var noteRewritten: @Sendable (String) -> Void
 }

@@ -152,6 +152,8 @@ package struct QuarantinedWrites: Sendable {
 
 /// Keeps the contents of spaces beside the log.
 package protocol ContentStore: ScrubbedFiles {
+    /// How many of its files were deleted while the node was stopped.
+    var filesMissingAtStart: Int { get }
     /// The core wants the store to compare what it holds with what the spaces name.
     func spacesChanged()
     /// Counts the pieces that no reachable node has, or answers nil if that is unknown. Answers on any thread.

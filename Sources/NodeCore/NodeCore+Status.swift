@@ -149,6 +149,12 @@ extension NodeCore {
         }
     }
 
+    /// Whether the node runs with a new disk that has not yet taken its old one's place.
+    package func isRefilling(_ node: NodeID, among members: Membership? = nil) -> Bool {
+        let voters = (members ?? self.system.replica.membership).voters
+        return self.isUp(node) && voters.contains { $0.node == node && self.isAway($0) }
+    }
+
     package func status(of space: Space) -> SpaceStatus {
         let id = space.group.id
         let guest = self.guests[id]

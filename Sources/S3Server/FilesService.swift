@@ -46,7 +46,9 @@ package struct FilesService: Service {
         let (configuration, identity) = (context.configuration, context.directory.identity)
         let disk = try ChunkDisk(
             directory: context.directory.chunksPath, key: HashKey(identity.cluster),
-            spared: 4 * configuration.segmentBytes + configuration.maxMemory, oldestSync: context.oldestSync)
+            spared: 4 * configuration.segmentBytes + configuration.maxMemory,
+            list: SegmentList(path: context.directory.chunkListPath, of: identity.member),
+            oldestSync: context.oldestSync)
         var options = ChunkStoreOptions(
             cluster: identity.cluster, member: identity.member, run: identity.run, key: context.directory.seed.key,
             host: context.advertisedHost,

@@ -94,7 +94,7 @@ extension World {
         configuration.strategy = self.options.strategy
         if self.mayLoseTails { configuration.maxLag = Self.maxLag }
         configuration.boot = node.bootOffset
-        configuration.lastAlive = node.lastAlive
+        configuration.lastAlive = self.options.bug == .missesOwnAbsence ? nil : node.lastAlive
         configuration.wall = node.wall(at: self.now)
         // A planted bug: with `readHeartbeats` it makes one clock count, at once, and wait for it where it is behind.
         if self.options.bug == .followsOneClock { configuration.clockRules = .followingAtOnce }

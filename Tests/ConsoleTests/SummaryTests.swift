@@ -54,6 +54,18 @@ func failover(writesLost: String) -> [LedgerEntry] {
         }
     }
 
+    @Test func aMajorityOfEmptyDisksNeedsTheOperator() {
+        var own = report()
+        (own.has_majority, own.not_ready, own.new_disks) = (false, "no majority", [2, 3])
+        let summary = self.summary(own)
+        #expect(summary.action.command == "kintsugi recover --help")
+        #expect(summary.lost.title == "Unknown" && summary.repair.title == "Not automatic")
+    }
+
+    @Test func aPeerWithoutAReportIsNamed() {
+        #expect(self.summary(report(), peers: [report(of: 2)]).action.detail.contains("of node 3 are unknown"))
+    }
+
     @Test func aRepairShowsItsProgress() {
         var peer = report(of: 2)
         peer.status.state = "recovering"

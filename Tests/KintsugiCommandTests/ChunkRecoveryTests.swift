@@ -64,6 +64,19 @@ struct ChunkRecoveryTests {
         #expect(try photos.isReadable("film", at: 1))
     }
 
+    @Test("chunks deleted from a stopped node, and settings deleted under a running one, each make an incident")
+    func deletedFilesAreRecorded() throws {
+        let photos = try Photos(TestCluster())
+        try photos.put("film", at: 3)
+        try eventually { try photos.hasAllCopies() }
+        try photos.cluster.kill(3)
+        try FileManager.default.removeItem(atPath: "\(photos.cluster.path)/3/chunks")
+        try photos.cluster.restart(3)
+        try eventually { try photos.incidents("rot") == ["closed"] && photos.hasAllCopies() }
+        try FileManager.default.removeItem(atPath: "\(photos.cluster.path)/2/serve.settings")
+        try eventually { try photos.incidents("rot") == ["closed", "closed"] }
+    }
+
     @Test("a drained node serves large objects, and keeps chunks again after the drain is undone")
     func drain() throws {
         let photos = try Photos(TestCluster())

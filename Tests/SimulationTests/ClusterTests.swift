@@ -208,6 +208,7 @@ import Testing
         case .keepsDeadConnections: [.majorityServes, .liveness, .requestsAnswered]
         case .hearsNoDoubt, .missesNoStranger, .fixesTimeouts, .keepsMutePrimaries: [.majorityServes]
         case .showsRetriedWrites: [.lostWritesListed]
+        case .missesOwnAbsence: [.faultsRecorded]
         case .keepsClients: [.cutOffNodesRefuse]
         case .missesNoSegment, .restoresAnyLog:
             [.durableStateSurvives, .leaderCompleteness, .committedEntriesStay, .noAcknowledgedWriteLost]

@@ -58,6 +58,17 @@ import Testing
         #expect(try self.faults(2).map { self.seconds($0.outage) } == [10, 10])
     }
 
+    @Test func anObserverThatDiedDoesNotHideTheOutage() throws {
+        self.cluster.stop(3)
+        self.cluster.run(.seconds(2))
+        self.cluster.stop(2)
+        self.cluster.run(.seconds(10))
+        self.cluster.start(2)
+        self.cluster.run(.seconds(2))
+        self.cluster.start(3)
+        #expect(try self.faults(2).map { self.seconds($0.outage) } == [10, 10])
+    }
+
     @Test func theKindIsCorrectedWhenAnIsolatedNodeReturns() throws {
         self.cluster.reach = [[1, 2]]
         let during = try self.faults()[0]

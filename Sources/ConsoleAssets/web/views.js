@@ -194,7 +194,7 @@ function lastHour({ time, load, last_hour: minutes, incidents }) {
   };
   return html`<section class="card"><h2>The last hour</h2><dl class="courses">
     ${chart("Requests", "requests_per_second", "per second")}${chart("Errors", "errors_per_second", "per second")}
-    ${chart("Latency, p99", "p99_ms", "ms")}</dl></section>`;
+    ${chart("Latency, p99", "p99_ms", "ms")}</dl>${marks.length ? html`<p>Vertical marks are incidents.</p>` : ""}</section>`;
 }
 
 function nowPage(overview) {

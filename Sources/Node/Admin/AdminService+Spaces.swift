@@ -55,13 +55,14 @@ extension AdminService {
         let record = self.core.copies(of: space.group.id)
         let copies = space.placement?.wanted.count ?? record?.wanted ?? nodes.count
         let needed = record?.needed ?? space.needed(of: copies)
+        func isPresent(_ node: NodeID) -> Bool { self.core.isUp(node) && !self.core.isRefilling(node) }
         // A copy that is still being made does not count.
         let missing = nodes.count { node in
-            !self.core.isUp(node)
+            !isPresent(node) || self.core.isRefilling(node, among: status.members)
                 || space.placement?.members.voters.contains { $0.node == node && !self.core.isAway($0) } == false
         }
         // A primary is confirmed by a majority of the cluster.
-        let ofCluster = self.core.nodes.count { self.core.isUp($0.node) } - self.core.nodes.count / 2 - 1
+        let ofCluster = self.core.nodes.count { isPresent($0.node) } - self.core.nodes.count / 2 - 1
         let survives = min(copies - needed - missing, status.strategy.isAppointed ? ofCluster : .max)
         let unsettled = space.placement?.unsettled ?? []
         let awaited = unsettled.contains(where: self.core.isUp) ? [] : unsettled

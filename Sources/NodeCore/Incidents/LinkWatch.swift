@@ -8,6 +8,12 @@ struct LinkWatch {
     /// When either core last stood still, or the peer was unreachable. Both would explain a symptom better than the link does.
     private var excusedAt = Instant(nanoseconds: 0)
     private var chunkPortFailedAt: Instant?
+    /// The longest recent delay of either core. A round trip includes several such delays on a busy machine.
+    private var stall: (time: Nanoseconds, at: Instant) = (Self.punctual, Instant(nanoseconds: 0))
+
+    /// An idle core turns every 40 ms.
+    private static let punctual = Nanoseconds.milliseconds(45)
+    private static let stallMemory = Nanoseconds.seconds(3)
 
     /// Longer than the time between two probes.
     private static let probeValidity = Nanoseconds.seconds(3)
@@ -19,12 +25,22 @@ struct LinkWatch {
 
     mutating func excuse(now: Instant) { self.excusedAt = now }
 
-    /// A link is slow from 50 ms above twice its best round trip, and until it is within 20 ms of that.
+    /// One of the two cores has not turned for so long.
+    mutating func note(coreAge: Nanoseconds, now: Instant) {
+        guard coreAge > Self.punctual else { return }
+        if coreAge > .milliseconds(100) { self.excuse(now: now) }
+        if coreAge >= self.stall.time || now - self.stall.at > Self.stallMemory / 2 { self.stall = (coreAge, now) }
+    }
+
+    /// A link is slow from 50 ms above twice its best round trip, and until it is within 35 ms of that. Late cores add up to
+    /// 480 ms to both.
     mutating func measure(roundTrip: Nanoseconds, now: Instant) {
         guard roundTrip > 0 else { return }
         self.fastest = min(self.fastest, roundTrip)
+        let busy =
+            now - self.stall.at < Self.stallMemory ? 8 * min(self.stall.time - Self.punctual, .milliseconds(60)) : 0
         self.isSlow =
-            roundTrip > 2 * self.fastest + .milliseconds(self.isSlow ? 20 : 50)
+            roundTrip > 2 * self.fastest + busy + .milliseconds(self.isSlow ? 35 : 50)
             && (self.isSlow || now - self.excusedAt > .seconds(1))
     }
 

@@ -50,7 +50,10 @@ extension NodeCore {
     func noteWaiting(at entrance: Entrance) {
         guard self.hasOpenIncidents, entrance.id != .system else { return }
         let read = entrance.reads.batches.first { $0.guest == nil }?.created
-        let since = min(entrance.origin.waitingSince ?? self.now, read ?? self.now)
+        let queued = self.admission.first(in: AdmissionQueue.Lane(group: entrance.id, kind: .write)).map {
+            Instant(nanoseconds: $0.deadline.nanoseconds - self.configuration.requestTimeout)
+        }
+        let since = min(entrance.origin.waitingSince ?? self.now, read ?? self.now, queued ?? self.now)
         guard since < self.now else { return }
         let isAppointed =
             entrance.copy?.replica.strategy.isAppointed ?? (self.catalog.records.ofAppointed(entrance.id) != nil)

@@ -299,7 +299,7 @@ extension NodeCore {
         self.peers[at].waitedForUs = min(beat.waited, instant - min(self.startedAt, instant))
         // A core that stands, in a long turn or as its machine is busy, is no core that does not hear us.
         if beat.coreAge > .milliseconds(50) { self.peers[at].awaited.takeOff(beat.coreAge, now: self.now) }
-        if beat.coreAge > .milliseconds(100) { self.peers[at].link.excuse(now: self.now) }
+        self.peers[at].link.note(coreAge: beat.coreAge, now: self.now)
         // Nor is a disk slow whose process stood still with it.
         self.detector.heard(
             node, at: instant, coreAge: beat.coreAge, syncAge: beat.syncAge - min(beat.syncAge, beat.coreAge),

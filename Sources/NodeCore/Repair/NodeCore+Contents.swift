@@ -32,6 +32,8 @@ struct ContentsRecovery {
     var owed: [GroupID: UInt64] = [:]
     var progress: [GroupID: ContentsProgress] = [:]
     var isDiskFull = false
+    /// Files of chunks that the start missed, until their chunks are back.
+    var missingFiles = 0
     /// At most one of each peer.
     var questions: [Question] = []
     var inquiries: [NodeID: Inquiry] = [:]
@@ -74,6 +76,11 @@ extension NodeCore {
         if let owed = self.contents.owed[id], progress.round >= owed {
             self.contents.owed[id] = progress.round < self.contents.round ? progress.round + 1 : nil
         }
+    }
+
+    package func contentsMissingAtStart(files: Int) {
+        self.contents.missingFiles = files
+        if files > 0 { self.contentsRotten() }
     }
 
     /// The sums over all spaces; `round` is not set.
@@ -131,6 +138,10 @@ extension NodeCore {
         }
         self.answerContentsQuestions()
         self.noteRoomForContents()
+        if self.contents.missingFiles > 0, self.contents.returnRound != nil, !self.lacksContents {
+            self.repairedRot(bytes: 0, "deleted files of chunks replaced: \(self.contents.missingFiles)")
+            self.contents.missingFiles = 0
+        }
         guard !self.contents.groups.isEmpty else { return }
         self.inquireAboutContents()
         let current = (

@@ -122,6 +122,12 @@ extension NodeCore {
         self.repairedRot(bytes: bytes, "\(file.rawValue) written anew")
     }
 
+    /// The shell has found one of its own files missing or corrupt, and has already written it again.
+    package func fileRewritten(named name: String) {
+        self.noteRot(0)
+        self.repairedRot(bytes: 0, "\(name) written anew")
+    }
+
     private func settlePeerRuns() {
         guard let version = self.rot.peerRunsVersion, self.runMemory.durableVersion >= version else { return }
         self.rot.peerRunsVersion = nil

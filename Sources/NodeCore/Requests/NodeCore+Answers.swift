@@ -18,7 +18,7 @@ extension NodeCore {
         self.answersJudgedAt = self.now
         for at in self.peers.indices {
             if late > expected { self.peers[at].awaited.takeOff(late - expected, now: self.now) }
-            if late > .milliseconds(100) { self.peers[at].link.excuse(now: self.now) }
+            self.peers[at].link.note(coreAge: late, now: self.now)
             if self.peers[at].isConnected {
                 let lastSign = max(self.peers[at].lastBeat, self.peers[at].connectedAt)
                 let isSilent = self.now - lastSign >= Self.askWhenSilent

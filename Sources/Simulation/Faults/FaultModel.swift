@@ -190,6 +190,12 @@ package struct FaultModel: Sendable, Equatable {
         return model
     }
 
+    static var audited: FaultModel {
+        var model = FaultModel.none
+        model[.audited] = FaultKind.audited.definition.weight
+        return model
+    }
+
     /// Nothing but what `networks` has of streams, one after the other: a majority has the time to find a way around it.
     static var streamCuts: FaultModel {
         var model = FaultModel.none

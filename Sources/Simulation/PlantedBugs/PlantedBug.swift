@@ -60,6 +60,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case retriesWithoutSession = "retries-without-session"
     case keepsMutePrimaries = "keeps-mute-primaries"
     case showsRetriedWrites = "shows-retried-writes"
+    case missesOwnAbsence = "misses-own-absence"
     case keepsClients = "keeps-clients"
     case missesNoSegment = "misses-no-segment"
     case restoresAnyLog = "restores-any-log"
@@ -131,6 +132,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .retriesWithoutSession: "A mount retries a change at another node without a number."
         case .keepsMutePrimaries: "A primary whose heartbeats arrive is not replaced, although its streams fail."
         case .showsRetriedWrites: "The quarantine offers all truncated commands, including those that were resent."
+        case .missesOwnAbsence: "Nodes that died together do not record it when they return."
         case .keepsClients: "A node that is cut off does not turn its clients away."
         case .missesNoSegment: "A journal without its newest file is taken for a whole, shorter one."
         case .restoresAnyLog: "After a majority's disks went back, they vote by their own, older logs."
@@ -181,7 +183,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     var ticks: UInt64 {
         switch self.faults {
         // What has to be long against every patience needs time.
-        case .networks, .links: 1000
+        case .networks, .links, .audited: 1000
         case .clocks: 600
         case .streamCuts, .outages: 500
         case .nodes: 400
@@ -203,6 +205,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .keepsDeadConnections, .deliversGivenUp: .networks
         case .hearsNoDoubt, .keepsClients, .keepsMutePrimaries: .streamCuts
         case .fixesTimeouts: .links
+        case .missesOwnAbsence: .audited
         case .missesNoSegment: .deletions
         case .restoresAnyLog: .rollbacks
         case .missesNoStranger: .outages
