@@ -24,6 +24,7 @@ extension CacheMachine: StateMachine, DigestedState {
     }
 
     package func read(_ query: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {
+        if self.isAnnounced { self.announcer.step(self) }
         var reply = ReplyBuffer()
         swap(&reply.bytes, &call.reply)
         defer { swap(&reply.bytes, &call.reply) }
@@ -59,6 +60,8 @@ extension CacheMachine: StateMachine, DigestedState {
         self.isAnnounced = true
         self.announcer.begin(commands, self)
     }
+
+    package var wantsReadsAnnounced: Bool { true }
 
     package func announcedEnd() {
         guard self.isAnnounced else { return }

@@ -7,7 +7,6 @@ import Replication
 /// What each request does. Texts as in Redis 7.0.15.
 extension RedisConnection {
     func run(_ arguments: RedisArguments) {
-        self.lastCommandAt = .now()
         guard let spec = CommandTable.spec(named: arguments[0]) else { return self.unknown(arguments) }
         var fullName = spec.name
         var isAccepted = spec.accepts(argumentCount: arguments.count - 1)

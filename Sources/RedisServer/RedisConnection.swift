@@ -336,10 +336,12 @@ final class RedisConnection: ChannelInboundHandler {
         var input = ByteBuffer()
         swap(&input, &self.input)
         var consumed = 0
+        var isTimed = false
         input.withUnsafeReadableBytes { bytes in
             while !self.isClosing, !self.shouldPause {
                 switch self.parse(bytes, from: consumed) {
                 case .command(let end):
+                    if !isTimed { (self.lastCommandAt, isTimed) = (.now(), true) }
                     consumed = end
                     self.command(bytes)
                     if self.output.readableBytes > Self.flushBytes { self.flush() }

@@ -121,6 +121,8 @@ extension RedisFrontEnd: SpaceServer {
 
 extension RedisFrontEnd: CoreLoopClients {
     func deliver(_ replies: ArraySlice<Reply>, in bytes: UnsafeRawBufferPointer) {
+        self.server.repliesAt = .now()
+        defer { self.server.repliesAt = nil }
         for reply in replies {
             self.deliver(UnsafeRawBufferPointer(rebasing: bytes[reply.offset..<reply.offset + reply.count]), reply)
         }

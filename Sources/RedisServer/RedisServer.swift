@@ -59,7 +59,8 @@ package final class RedisServer {
     let loop: any EventLoop
     let options: RedisServerOptions
     let logger: Logger
-    weak var backend: (any RedisBackend)?
+    /// Until `stop`.
+    var backend: (any RedisBackend)?
     private var listener: (any Channel)?
     private(set) var connections: [ConnectionID: RedisConnection] = [:]
     private var dirty: [RedisConnection] = []
@@ -93,6 +94,8 @@ package final class RedisServer {
     let waits = CommandStatistics()
     /// Requests that the node's monitor has yet to be told of.
     var answered: [GroupID: RequestCounts] = [:]
+    /// Set while a turn's replies are delivered, so that they share one reading of the clock.
+    var repliesAt: NIODeadline?
     var slowLog = SlowLog()
     /// Clients of MONITOR.
     var monitors: Set<ConnectionID> = []
@@ -166,6 +169,7 @@ package final class RedisServer {
     package func stop() {
         self.listener?.close(promise: nil)
         for connection in self.connections.values { connection.close() }
+        self.backend = nil
     }
 
     /// An operation's reply. Bytes are copied.

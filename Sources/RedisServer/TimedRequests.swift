@@ -92,7 +92,8 @@ extension RedisConnection {
     /// - Returns: the nanoseconds that the client waited, unless waiting is the command's purpose.
     private func count(_ request: TimedRequests.Request, hasFailed: Bool) -> UInt64? {
         guard let id = request.id else { return nil }
-        let waited = id.blocks ? nil : UInt64(clamping: (NIODeadline.now() - request.arrival).nanoseconds)
+        let waited =
+            id.blocks ? nil : UInt64(clamping: ((self.server.repliesAt ?? .now()) - request.arrival).nanoseconds)
         self.server.answered[request.space, default: RequestCounts()].record(nanoseconds: waited, hasFailed: hasFailed)
         return waited
     }

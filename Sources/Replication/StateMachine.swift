@@ -27,6 +27,8 @@ public protocol StateMachine: AnyObject {
     /// bytes are valid until `announcedEnd`, which comes also where a command pauses.
     func announce(_ commands: UnsafeRawBufferPointer, count: Int)
     func announcedEnd()
+    /// Whether queries are announced too, before they are read.
+    var wantsReadsAnnounced: Bool { get }
     /// When time alone changes the state (expiry): the leader then commits an entry without a command.
     var nextChange: WallTime? { get }
     /// At the end of each entry, also of one without commands: what is over by its time goes.
@@ -56,6 +58,7 @@ extension StateMachine {
     public func expectedReplyBytes(_ command: UnsafeRawBufferPointer) -> Int { 0 }
     public func announce(_ commands: UnsafeRawBufferPointer, count: Int) {}
     public func announcedEnd() {}
+    public var wantsReadsAnnounced: Bool { false }
     public var nextChange: WallTime? { nil }
     public func advance(_ call: inout Call) {}
     public func began(_ run: Run, of node: NodeID, after endedRun: Run, _ call: inout Call) {}

@@ -29,7 +29,9 @@ extension NodeCore {
             // Taken out so that delivering a reply, which may let held requests in, finds the queue unlocked.
             var batch = ReadQueue.Batch()
             swap(&batch, &group.reads.batches[0])
-            let isDone = self.serve(&batch, in: group)
+            let queries = batch.bytes
+            let isDone = queries.withUnsafeBytes { self.serve(&batch, $0, in: group) }
+            _ = consume queries
             swap(&batch, &group.reads.batches[0])
             guard isDone else { return }
             group.reads.removeFirst()
@@ -37,7 +39,14 @@ extension NodeCore {
     }
 
     /// False where the item at `batch.next` needs a later time than the state's, or the next turn.
-    private func serve(_ batch: inout ReadQueue.Batch, in group: Group) -> Bool {
+    private func serve(_ batch: inout ReadQueue.Batch, _ queries: UnsafeRawBufferPointer, in group: Group) -> Bool {
+        let machine = group.machine
+        let isAnnounced = batch.next < batch.items.count && machine.wantsReadsAnnounced
+        if isAnnounced {
+            let rest = queries[(batch.items[batch.next].offset - ReadQueue.Batch.lengthBytes)...]
+            machine.announce(UnsafeRawBufferPointer(rebasing: rest), count: batch.items.count - batch.next)
+        }
+        defer { if isAnnounced { machine.announcedEnd() } }
         while batch.next < batch.items.count {
             if batch.guest?.visitor.isDismissed ?? false, !group.isReadPaused {
                 group.reads.answered(batch.items.count - batch.next)
@@ -60,10 +69,8 @@ extension NodeCore {
             self.call.time = group.appliedTime
             self.call.clock = clock
             self.call.random = self.random.next()
-            let completion = batch.bytes.withUnsafeBytes { bytes in
-                group.machine.read(
-                    UnsafeRawBufferPointer(rebasing: bytes[item.offset..<item.offset + item.count]), &self.call)
-            }
+            let completion = machine.read(
+                UnsafeRawBufferPointer(rebasing: queries[item.offset..<item.offset + item.count]), &self.call)
             group.isReadPaused = false
             switch completion {
             case .done:

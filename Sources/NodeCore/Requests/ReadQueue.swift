@@ -1,4 +1,5 @@
 import DequeModule
+import Formats
 import Replication
 
 /// Reads on their way: gathered for a turn, waiting for an index under one ticket, then for the state to reach it.
@@ -15,6 +16,7 @@ struct ReadQueue {
         var ticket: UInt64 = 0
         var index: LogIndex?
         var created = Instant(nanoseconds: 0)
+        /// Each query behind its length, as `StateMachine.announce` takes them.
         var bytes: [UInt8] = []
         var items: [Item] = []
         /// First item not yet answered.
@@ -27,6 +29,21 @@ struct ReadQueue {
 
         var unanswered: [[UInt8]] {
             self.items[self.next...].map { Array(self.bytes[$0.offset..<$0.offset + $0.count]) }
+        }
+
+        static var lengthBytes: Int { 4 }
+
+        fileprivate mutating func add(_ command: UnsafeRawBufferPointer, for client: ClientID) {
+            self.bytes.append(littleEndian: UInt32(command.count))
+            self.items.append(Item(client: client, offset: self.bytes.count, count: command.count))
+            self.bytes.append(contentsOf: command)
+        }
+
+        /// One mutating call, because reading a field through the queue would copy the batch.
+        fileprivate mutating func addIfGathering(_ command: UnsafeRawBufferPointer, for client: ClientID) -> Bool {
+            guard self.ticket == 0, self.index == nil, self.guest == nil else { return false }
+            self.add(command, for: client)
+            return true
         }
 
         mutating func removeAll() {
@@ -48,10 +65,12 @@ struct ReadQueue {
     private(set) var byteCount = 0
 
     mutating func append(_ command: UnsafeRawBufferPointer, for client: ClientID, now: Instant) {
-        if self.batches.last.map({ $0.ticket != 0 || $0.index != nil || $0.guest != nil }) ?? true {
+        guard !self.batches.isEmpty, self.batches[self.batches.count - 1].addIfGathering(command, for: client) else {
             self.beginBatch(now: now)
+            return self.add(command, for: client)
         }
-        self.add(command, for: client)
+        self.count += 1
+        self.byteCount += command.count
     }
 
     /// A guest's, in a batch of their own.
@@ -88,10 +107,7 @@ struct ReadQueue {
     }
 
     private mutating func add(_ command: UnsafeRawBufferPointer, for client: ClientID) {
-        let last = self.batches.count - 1
-        let offset = self.batches[last].bytes.count
-        self.batches[last].bytes.append(contentsOf: command)
-        self.batches[last].items.append(Item(client: client, offset: offset, count: command.count))
+        self.batches[self.batches.count - 1].add(command, for: client)
         self.count += 1
         self.byteCount += command.count
     }
@@ -125,7 +141,7 @@ struct ReadQueue {
 
     mutating func removeFirst() {
         var batch = self.batches.removeFirst()
-        self.byteCount -= batch.bytes.count
+        self.byteCount -= batch.bytes.count - Batch.lengthBytes * batch.items.count
         if self.spare.count < 4, batch.bytes.capacity <= 1 << 20 {
             batch.removeAll()
             self.spare.append(batch)
