@@ -141,9 +141,9 @@ struct LedgerRecord {
         case .diskStuck: return isSameRun && overlaps && other.cause == .silent
         case .diskFull: return isSameRun && overlaps && other.cause == .diskFull
         case .killed, .restarted, .stopped:
-            // A run ends only once.
+            // A run ends only once. But a new disk counts its runs from the start, so the number alone proves nothing.
             return isSameRun && [.killed, .restarted, .stopped].contains(other.cause)
-                && self.span.starts(with: other.span)
+                && self.span.starts(with: other.span) && self.span.gap(to: other.span) < .milliseconds(100)
         case .silent, .rot, .diverged, .rolledBack, .diskReadOnly, .diskError, .clock, .noAnswer, .slowLink, .chunkPort:
             return false
         }

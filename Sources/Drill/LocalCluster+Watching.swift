@@ -66,7 +66,10 @@ extension LocalCluster {
     {
         try waitFor("the incidents of node \(node) to close") {
             let found = self.incidents().filter { incident in
-                incident.node == node && !earlier.contains { $0.id == incident.id && $0.count == incident.count }
+                incident.node == node
+                    && !earlier.contains {
+                        ($0.id, $0.count, $0.cause) == (incident.id, incident.count, incident.cause)
+                    }
             }
             return suffice(found) && found.allSatisfy { $0.state == "closed" } ? found : nil
         }

@@ -23,6 +23,14 @@ import Testing
         Incident(kind: .node, cause: cause, node: NodeID(node), run: run, isPlanned: isPlanned, accounts: [account])
     }
 
+    @Test func aNewDisksRunIsNotTheOldDisksRunOfThatNumber() {
+        let catalog = CatalogMachine(hashKey: Self.key)
+        let stop = self.account(1) { ($0.repair, $0.closed) = (.milliseconds(800), .milliseconds(800)) }
+        self.apply(self.report(stop, run: 1, cause: .stopped, isPlanned: true), to: catalog)
+        self.apply(self.report(self.account(1, episode: 2, at: 3600), run: 1), to: catalog)
+        #expect(catalog.faults().map(\.cause) == ["stopped", "killed"])
+    }
+
     /// Nodes with the program of before read a snapshot as long as one of them may be there.
     @Test func theVersionOfEntriesGoesUpAlone() throws {
         let catalog = CatalogMachine(hashKey: Self.key)
