@@ -2,17 +2,15 @@
 """Compares the CPU time per request of all server processes, in alternating turns of one second."""
 
 import argparse
+import importlib
 import statistics
 from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
-
-import arrangements
 
 # Untyped, like all of the older scripts.
-harness: Any = arrangements
+harness = importlib.import_module("arrangements")
 KEYS = 100_000
 # Operation, connections, pipeline.
 Load = tuple[str, int, int]

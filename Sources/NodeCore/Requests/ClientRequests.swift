@@ -3,45 +3,38 @@ import Replication
 
 /// Keeps the requests of each client in order: which are in flight, and which wait for those.
 struct ClientRequests {
-    /// The node numbers its clients itself, so they need no keyed hash, which would cost more than the lookup.
-    private struct Key: Hashable {
-        let id: ClientID
-
-        func _rawHashValue(seed: Int) -> Int { Int(truncatingIfNeeded: (self.id &* 0x9e37_79b9_7f4a_7c15) >> 32) }
-    }
-
-    private var clients: [Key: Client] = [:]
+    private var clients: [ClientID: Client] = [:]
     /// The total of requests that wait for earlier ones of the same client.
     private(set) var held = (count: 0, bytes: 0)
 
-    subscript(client: ClientID) -> Client? { self.clients[Key(id: client)] }
+    subscript(client: ClientID) -> Client? { self.clients[client] }
 
     /// Mutating, so that the client is inspected in place and not copied.
     mutating func mayStart(_ kind: RequestKind, from client: ClientID, in group: GroupID) -> Bool {
         func isFree(_ slot: inout Client) -> Bool { slot.held.isEmpty && slot.admits(kind, in: group) }
-        return isFree(&self.clients[Key(id: client), default: Client()])
+        return isFree(&self.clients[client, default: Client()])
     }
 
     mutating func start(_ kind: RequestKind, from client: ClientID, in group: GroupID) {
-        self.clients[Key(id: client), default: Client()].start(kind, in: group)
+        self.clients[client, default: Client()].start(kind, in: group)
     }
 
     /// - Returns: whether the client has held requests, or nil if it is gone.
     mutating func finish(_ kind: RequestKind?, of client: ClientID, index: LogIndex) -> Bool? {
-        guard let at = self.clients.index(forKey: Key(id: client)) else { return nil }
+        guard let at = self.clients.index(forKey: client) else { return nil }
         return self.clients.values[at].finish(kind, index: index)
     }
 
     mutating func hold(
         _ kind: RequestKind, _ command: UnsafeRawBufferPointer, from client: ClientID, for group: GroupID
     ) {
-        self.clients[Key(id: client), default: Client()].held.append(kind, command, for: group)
+        self.clients[client, default: Client()].held.append(kind, command, for: group)
         self.held.count += 1
         self.held.bytes += command.count
     }
 
     func firstHeld(of client: ClientID) -> (kind: RequestKind, group: GroupID, bytes: Int, mayStart: Bool)? {
-        guard let slot = self.clients[Key(id: client)], let first = slot.held.first, let bytes = slot.held.firstBytes
+        guard let slot = self.clients[client], let first = slot.held.first, let bytes = slot.held.firstBytes
         else {
             return nil
         }
@@ -49,14 +42,14 @@ struct ClientRequests {
     }
 
     mutating func removeFirstHeld(of client: ClientID) -> (kind: RequestKind, command: [UInt8]) {
-        let request = self.clients[Key(id: client)]!.held.removeFirst()!
+        let request = self.clients[client]!.held.removeFirst()!
         self.held.count -= 1
         self.held.bytes -= request.command.count
         return request
     }
 
     mutating func remove(_ client: ClientID) -> Client? {
-        guard let slot = self.clients.removeValue(forKey: Key(id: client)) else { return nil }
+        guard let slot = self.clients.removeValue(forKey: client) else { return nil }
         self.held.count -= slot.held.count
         self.held.bytes -= slot.held.byteCount
         return slot
