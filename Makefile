@@ -17,6 +17,7 @@ help:
 	@echo "make demo         inject faults into three local nodes under load (STAY=1 leaves them running)"
 	@echo "make build        build the optimized binary, $(BUILD)/kintsugi"
 	@echo "make install      install the binary in PREFIX/bin (/usr/local); it runs without Swift"
+	@echo "make package      write a Debian package and a tarball to dist/"
 	@echo "make apps         run Celery, RQ and others while nodes are killed (SECONDS=600: ten minutes each)"
 	@echo "make test         run all tests"
 	@echo "make simulation   run only the simulator's tests"
@@ -39,11 +40,15 @@ build:
 	@tools/setup.sh build
 	@echo "building (the first time takes some minutes)"
 	@$(SWIFT_BUILD) --product kintsugi
-	@git describe --always --dirty --abbrev=12 > $(BUILD)/kintsugi.commit 2> /dev/null || rm -f $(BUILD)/kintsugi.commit
+	@tools/stamp.sh $(BUILD)/kintsugi
 
 install: build
 	install -D -m 755 $(BUILD)/kintsugi $(DESTDIR)$(PREFIX)/bin/kintsugi
-	! test -f $(BUILD)/kintsugi.commit || install -m 644 $(BUILD)/kintsugi.commit $(DESTDIR)$(PREFIX)/bin/kintsugi.commit
+
+.PHONY: package
+package: build
+	@tools/setup.sh package
+	packaging/build.sh $(BUILD)/kintsugi
 
 setup:
 	@tools/setup.sh
@@ -76,18 +81,18 @@ processes: units $(PYTHON)
 	$(PYTHON) tools/manual/reference.py --kintsugi .build/debug/kintsugi --check
 	$(PYTHON) tools/manual/follow.py --kintsugi .build/debug/kintsugi
 	$(HARNESS) tools/upgrade/stored.py --kintsugi .build/debug/kintsugi
-	swift test --skip-build --filter RedisServerTests
-	swift test --skip-build --no-parallel --filter KintsugiCommandTests
+	tools/swift-test.sh --skip-build --filter RedisServerTests
+	tools/swift-test.sh --skip-build --no-parallel --filter KintsugiCommandTests
 	@$(MAKE) --no-print-directory console
 
 units:
 	swift build --build-tests
-	swift test --skip-build --skip 'KintsugiCommandTests|SimulationTests\.(?!CounterTests)|RedisServerTests'
+	tools/swift-test.sh --skip-build --skip 'KintsugiCommandTests|SimulationTests\.(?!CounterTests)|RedisServerTests'
 
 # Optimised, as these are thousands of runs; invariants, overflows and exclusive access are checked all the same.
 simulation:
 	@tools/setup.sh build
-	$(NICE) swift test --package-path tools/simulator -c release -debug-info-format none $(if $(ONLY),--filter '$(ONLY)')
+	$(NICE) tools/swift-test.sh --package-path tools/simulator -c release -debug-info-format none $(if $(ONLY),--filter '$(ONLY)')
 
 # Some two minutes.
 differential: setup

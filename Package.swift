@@ -152,7 +152,7 @@ let package = Package(
             "KintsugiCommand",
             [
                 "AdminAPI", "Bench", "ByteText", "CKintsugi", "Cache", "Catalog", "Client", "Console", "Database",
-                "Drill",
+                "Digests", "Drill",
                 "Formats", "Journal", "Listening", "LocalCluster", "Mount", "Node", "Platform", "PostgresServer",
                 "RedisServer", "Replication", "S3Server", "Simulation", "Telemetry", "Terminal", "TLS", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),

@@ -1,6 +1,7 @@
 #!/bin/bash
 # Installs, quietly, what is missing of the system: `setup.sh build` what the program is built with, `setup.sh` also what
-# tests and measurements need, `setup.sh python` also what a virtual environment needs.
+# tests and measurements need, `setup.sh python` also what a virtual environment needs, `setup.sh package` also Debian's
+# packaging tools.
 set -euo pipefail
 missing=()
 # Headers and archives that are linked in.
@@ -11,6 +12,9 @@ for pair in openssl/evp.h:libssl-dev lua5.1/lua.h:liblua5.1-0-dev lua5.1/lua-cjs
 done
 if [ "${1:-}" = python ]; then
   python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3 python3-venv)
+elif [ "${1:-}" = package ]; then
+  command -v dpkg-shlibdeps >/dev/null || missing+=(dpkg-dev)
+  command -v python3 >/dev/null || missing+=(python3)
 elif [ "${1:-}" != build ]; then
   for pair in redis-server:redis-server redis-cli:redis-tools stress-ng:stress-ng cc:gcc ip:iproute2 nft:nftables curl:curl \
     psql:postgresql-client sqlite3:sqlite3 fusermount3:fuse3 git:git xz:xz-utils openssl:openssl \

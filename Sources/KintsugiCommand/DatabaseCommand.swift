@@ -35,6 +35,7 @@ struct DatabaseCommand: ParsableCommand {
                 throw CommandFailure(code: 1, message: "\(self.file) already exists.")
             }
             let server = try DatabaseServer(self.target)
+            umask(0o077)
             if self.sql {
                 _ = try server.connect(to: self.name)
                 server.become("pg_dump", ["-O", "-f", self.file, self.name])

@@ -18,7 +18,10 @@ struct InitCommand: ParsableCommand {
               kintsugi serve --dir /var/lib/kintsugi --node 1 --seed cluster.seed
             """)
 
-    @Option(help: ArgumentHelp("The nodes: N=HOST:PORT, separated by commas.", valueName: "list"))
+    @Option(
+        help: ArgumentHelp(
+            "The nodes, separated by commas: N=HOST:PORT each, or HOST[:PORT] to number them from 1, with port 7101 by default.",
+            valueName: "list"))
     var peers: String
     @OptionGroup var strategy: StrategyOption
 
@@ -26,8 +29,17 @@ struct InitCommand: ParsableCommand {
         help: ArgumentHelp("Write to this file, readable only by you, instead of standard output.", valueName: "file"))
     var out: String?
 
+    private static func inFull(_ peer: String, number: Int) -> String {
+        // What is no host name is left as it is, and refused.
+        func isOfAddress(_ byte: UInt8) -> Bool { isalnum(Int32(byte)) != 0 || "-._:[]".utf8.contains(byte) }
+        guard !peer.isEmpty, peer.utf8.allSatisfy(isOfAddress), Int(peer) == nil else { return peer }
+        let colons = peer.utf8.count { $0 == UInt8(ascii: ":") }
+        if colons > 1, peer.utf8.first != UInt8(ascii: "[") { return "\(number)=[\(peer)]:7101" }
+        return colons == 0 || peer.utf8.last == UInt8(ascii: "]") ? "\(number)=\(peer):7101" : "\(number)=\(peer)"
+    }
+
     func run() throws {
-        let peers = self.peers.fields(",").map(\.trimmed)
+        let peers = self.peers.fields(",").map(\.trimmed).enumerated().map { Self.inFull($1, number: $0 + 1) }
         let strategy = try self.strategy.chosen(copies: peers.count)
         let seed = try ClusterSeed.founding(peers: peers, strategy: strategy).text
         guard let out else { return print(seed, terminator: "") }

@@ -19,9 +19,10 @@ public struct KintsugiCommand: ParsableCommand {
             Exit codes: 0 done; 1 failed; 64 usage; 69 no node answers, or a port is taken; 73 data directory refused; \
             75 not ready in time; 78 bad configuration.
             """,
-        version: "0.1.0",
+        version: "0.1.0 (\(BuildIdentity.commit))",
         subcommands: [
-            InitCommand.self, ServeCommand.self, ClusterCommand.self, DemoCommand.self, StatusCommand.self,
+            InitCommand.self, SetupCommand.self, ServeCommand.self, ClusterCommand.self, DemoCommand.self,
+            StatusCommand.self,
             TopCommand.self, IncidentsCommand.self, SpaceCommand.self, QuarantineCommand.self, NodeCommand.self,
             FilesCommand.self,
             MountCommand.self,

@@ -46,11 +46,15 @@ struct ServeCommand: AsyncParsableCommand {
             let isIgnored = signal(number, SIG_IGN).map { unsafeBitCast($0, to: Int.self) } == 1
             if number == SIGHUP, isIgnored { return nil }
             let source = DispatchSource.makeSignalSource(signal: number, queue: .global())
-            source.setEventHandler { server.stop() }
+            source.setEventHandler {
+                ServiceManager.stopping()
+                server.stop()
+            }
             source.resume()
             return source
         }
         defer { for source in sources { source.cancel() } }
+        ServiceManager.starting()
         do {
             try await server.run { [settings] ready in
                 if let directory = settings.text(.dir) {
@@ -58,6 +62,7 @@ struct ServeCommand: AsyncParsableCommand {
                 }
                 print(Self.readyLine(ready))
                 fflush(nil)
+                ServiceManager.serving()
             }
         } catch let error as ServerError {
             throw CommandFailure(code: error.code, message: error.message)
@@ -169,7 +174,7 @@ struct ServeCommand: AsyncParsableCommand {
             replaceAfterMilliseconds: settings.milliseconds(.replaceAfter),
             scrubIntervalMilliseconds: settings.milliseconds(.scrubInterval), logLevel: settings.text(.logLevel)!,
             logFormat: settings.text(.logFormat)!,
-            version: "\(KintsugiCommand.configuration.version) (\(BuildIdentity.commit))")
+            version: KintsugiCommand.configuration.version)
         configuration.tls = try Self.tls(settings)
         configuration.peerEncryption = PeerEncryption(rawValue: settings.text(.peerEncryption)!)!
         configuration.peerAdvertised = moved

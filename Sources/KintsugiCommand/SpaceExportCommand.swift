@@ -40,6 +40,8 @@ extension SpaceCommand {
         /// From the first node that gives all of it.
         private func copy(_ addresses: CacheAddresses, _ space: SpaceInfo, to part: String) throws {
             var reasons: [String] = []
+            umask(0o077)
+            unlink(part)
             for (node, address) in addresses.all {
                 guard let out = fopen(part, "w") else { throw Self.failure(part) }
                 defer { fclose(out) }

@@ -295,7 +295,9 @@ extension PostgresSession {
         case .fetch(let name, let count, let isMove):
             try self.fetch(name, count, isMove: isMove, formats, describes: describes)
         case .close(let name): try self.close(name)
-        case .nothing: self.complete(statement.tag)
+        case .nothing:
+            if statement.tag == "GRANT" { self.notice("01007", "GRANT has no effect: the password grants everything") }
+            self.complete(statement.tag)
         case .native(let error): throw error
         }
     }

@@ -1,0 +1,4 @@
+#pragma once
+
+/// The commit that `tools/stamp.sh` wrote into this binary, or "unknown".
+const char *kintsugi_commit(void);

@@ -1,0 +1,56 @@
+#!/bin/bash
+# build.sh BINARY: writes a tarball and a Debian package to dist/.
+set -euo pipefail
+binary=$(realpath "$1")
+cd "$(dirname "$0")/.."
+umask 022
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+root=$work/root share=$work/root/usr/share
+export SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
+version="$("$binary" --version | cut -d' ' -f1)+$(date -u -d "@$SOURCE_DATE_EPOCH" +%Y%m%d.%H%M%S)"
+architecture=$(dpkg --print-architecture)
+maintainer=${MAINTAINER:-$(git log -1 --format='%cn <%ce>')}
+
+put() { install -D -m 644 /dev/stdin "$1"; }
+
+# The licenses of everything that is linked in.
+licenses() {
+  for file in .build/checkouts/*/{LICENSE,NOTICE}* /usr/share/doc/{libssl-dev,liblua5.1-0-dev,lua-cjson-dev}/copyright \
+    /usr/share/doc/{libsqlite3-dev,libpcre2-dev,libpg-query-dev,libprotobuf-c-dev,libutf8proc-dev}/copyright; do
+    [ ! -f "$file" ] || { printf '\n==== %s ====\n\n' "$(basename "$(dirname "$file")")"; cat "$file"; }
+  done
+}
+
+install -D -m 755 "$binary" "$root/usr/bin/kintsugi"
+strip --remove-section=.comment "$root/usr/bin/kintsugi"
+put "$root/usr/lib/systemd/system/kintsugi.service" < packaging/kintsugi.service
+"$binary" --generate-completion-script bash | sed '1{/^#!/d}' | put "$share/bash-completion/completions/kintsugi"
+"$binary" --generate-completion-script zsh | put "$share/zsh/vendor-completions/_kintsugi"
+"$binary" --generate-completion-script fish | put "$share/fish/vendor_completions.d/kintsugi.fish"
+python3 -B tools/manual/installed.py --kintsugi "$binary" --share "$share"
+licenses | gzip -9n | put "$share/doc/kintsugi/third-party.gz"
+gzip -9n < CHANGELOG.md | put "$share/doc/kintsugi/NEWS.gz"
+sed 's#see LICENSE#see /usr/share/common-licenses/Apache-2.0#' NOTICE | put "$share/doc/kintsugi/copyright"
+cp -r Examples/monitoring "$share/doc/kintsugi/examples/"
+chmod -R u=rwX,go=rX "$root"
+mkdir -p dist
+tar --create --gzip --owner=0 --group=0 --sort=name --file "dist/kintsugi-$version-linux-$architecture.tar.gz" \
+  --transform 's#^LICENSE#share/doc/kintsugi/LICENSE#' LICENSE --directory "$root/usr" bin lib share
+
+# Debian 12 wants units in /lib.
+mv "$root/usr/lib" "$root/lib"
+put "$share/lintian/overrides/kintsugi" < packaging/debian/lintian-overrides
+printf 'kintsugi (%s) unstable; urgency=medium\n\n  * See NEWS.gz.\n\n -- %s  %s\n' "$version" "$maintainer" \
+  "$(date -R -d "@$SOURCE_DATE_EPOCH")" | gzip -9n | put "$share/doc/kintsugi/changelog.gz"
+install -D -m 755 -t "$root/DEBIAN" packaging/debian/{postinst,prerm,postrm}
+(cd "$root" && find lib usr -type f -exec md5sum {} +) > "$root/DEBIAN/md5sums"
+put "$work/debian/control" < /dev/null
+libraries=$(cd "$work" && dpkg-shlibdeps -O "$root/usr/bin/kintsugi")
+control=$(< packaging/debian/control)
+for field in "VERSION=$version" "ARCHITECTURE=$architecture" "MAINTAINER=$maintainer" "LIBRARIES=${libraries#*=}" \
+  "SIZE=$(du -sk "$root" | cut -f1)"; do
+  control=${control/"@${field%%=*}@"/"${field#*=}"}
+done
+echo "$control" > "$root/DEBIAN/control"
+dpkg-deb --root-owner-group -Zxz -z2 --build "$root" dist
