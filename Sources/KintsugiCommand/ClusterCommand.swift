@@ -38,7 +38,9 @@ struct ClusterCommand: ParsableCommand {
 
         @Option(help: "How many nodes. Default: 3.") var nodes: Int?
         @Option(
-            help: ArgumentHelp("Node N serves Redis on this port + N, its peers on this + 100 + N.", valueName: "port"))
+            help: ArgumentHelp(
+                "Node N serves Redis on this port + N, its peers 100 higher, Sentinel clients 600 and Cluster clients 700 higher.",
+                valueName: "port"))
         var basePort: Int?
         @Flag(help: "Require TLS, with a generated certificate that is valid only for this machine.") var tls =
             false
@@ -68,6 +70,12 @@ struct ClusterCommand: ParsableCommand {
                 note("This cluster was made with \(cluster.nodes.count) nodes; --nodes \(nodes) changes nothing.")
             }
             show(cluster, asJSON: self.directory.json)
+            if !self.directory.json {
+                for (name, port) in [("sentinel", \LocalNode.sentinel), ("cluster", \LocalNode.cluster)] {
+                    let addresses = cluster.nodes.compactMap { $0[keyPath: port] }
+                    if !addresses.isEmpty { print(name, addresses.joined(separator: " ")) }
+                }
+            }
             if !self.directory.json, let console = ClusterView(cluster).reports().compactMap(\.console).first {
                 print("console \(console)")
             }

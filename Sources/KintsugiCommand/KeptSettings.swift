@@ -10,7 +10,7 @@ enum KeptSettings {
     private static let always: [Setting] =
         [
             .node, .redisListen, .redisAdvertise, .peerListen, .postgresListen, .s3Listen, .consoleListen,
-            .passwordFile,
+            .sentinelListen, .clusterListen, .passwordFile,
         ] + Self.ofTLS
     private static let never: [Setting] = [.dir, .seed, .config]
     private static let ofTLS: [Setting] = [.tls, .tlsCertificate, .tlsKey, .tlsClientAuthority]
@@ -71,7 +71,8 @@ enum KeptSettings {
         var values: [Setting: String] = [:]
         for setting in Setting.allCases {
             guard let found = settings[setting] else { continue }
-            if Self.always.contains(setting) || [Settings.flag, kept].contains(found.source) {
+            let isOfSentinel = [.sentinelName, .sentinelMaster].contains(setting) && found.value != setting.fallback
+            if Self.always.contains(setting) || isOfSentinel || [Settings.flag, kept].contains(found.source) {
                 values[setting] = found.value
             }
         }

@@ -145,14 +145,14 @@ struct ServeCommand: AsyncParsableCommand {
             let address = settings.text(setting).flatMap(HostPort.init) ?? HostPort("[\(redis.host)]:\(port)")!
             return (address.host, address.port)
         }
-        // Where it listens on all addresses, the others need one: the seed's host leads here.
-        let isAnywhere = ["0.0.0.0", "::"].contains(redis.host)
-        let advertised =
-            settings.text(.redisAdvertise).flatMap(HostPort.init)
-            ?? HostPort("[\(isAnywhere ? kept?.host ?? redis.host : redis.host)]:\(redis.port)")!
+        let given = settings.text(.redisAdvertise).flatMap(HostPort.init)
+        let hosts = AnnouncedHosts(
+            redisListen: redis.host, advertised: given?.host, peer: moved.flatMap(HostPort.init)?.host ?? kept?.host)
+        let advertised = (host: hosts.host(forListener: redis.host), port: given?.port ?? redis.port)
         let maxMemory = settings.bytes(.maxMemory) ?? Self.halfOfMemory()
         let services: [any Service] = [
-            RedisService(address: (redis.host, redis.port), maxClients: Self.clients(settings.number(.maxClients))),
+            RedisService(address: (redis.host, redis.port), maxClients: Self.clients(settings.number(.maxClients)))
+                .withDiscovery(settings, hosts: hosts),
             PostgresService(address: listener(.postgresListen, 200)),
             FilesService(
                 s3: listener(.s3Listen, 300),
@@ -163,7 +163,7 @@ struct ServeCommand: AsyncParsableCommand {
                 memory: settings.bytes(.filesMemory)),
         ]
         var configuration = ServerConfiguration(
-            node: node, directory: directory, seed: seed, redisAdvertised: (advertised.host, advertised.port),
+            node: node, directory: directory, seed: seed, redisAdvertised: advertised,
             peerHost: peer.host, peerPort: peer.port, services: services, password: password, maxMemory: maxMemory,
             memoryCeiling: Self.memoryCeiling(maxMemory),
             requestTimeoutMilliseconds: settings.milliseconds(.requestTimeout),

@@ -1,6 +1,7 @@
 import ByteText
 import Client
 import Listening
+import RedisServer
 
 /// Every setting of `kintsugi serve`. This table drives the flags, the names in the environment, the keys of the
 /// configuration file and the help.
@@ -16,6 +17,10 @@ enum Setting: String, CaseIterable, Sendable {
     case tlsClientAuthority = "tls-client-ca"
     case redisListen = "redis.listen"
     case redisAdvertise = "redis.advertise"
+    case sentinelListen = "sentinel.listen"
+    case sentinelName = "sentinel.name"
+    case sentinelMaster = "sentinel.master"
+    case clusterListen = "cluster.listen"
     case peerListen = "peer.listen"
     case postgresListen = "postgres.listen"
     case s3Listen = "s3.listen"
@@ -49,6 +54,10 @@ enum Setting: String, CaseIterable, Sendable {
         case duration(ClosedRange<Int>)
         /// `HOST:PORT`.
         case address
+        /// `HOST:PORT` that peers are told, so the port cannot be 0; or `none`.
+        case announcedAddress
+        /// Letters, digits and `.-_`.
+        case name
         /// `N=HOST:PORT`, several with commas between.
         case nodes
         /// A host's name.
@@ -60,6 +69,9 @@ enum Setting: String, CaseIterable, Sendable {
         switch self {
         case .node: .number(1...65535)
         case .peerFind: .nodes
+        case .sentinelListen, .clusterListen: .announcedAddress
+        case .sentinelName: .name
+        case .sentinelMaster: .choice(SentinelMaster.allCases.map(\.rawValue))
         case .s3Domain: .domain
         case .dir, .seed, .config, .passwordFile, .tlsCertificate, .tlsKey, .tlsClientAuthority: .text
         case .peerEncryption: .choice(PeerEncryption.allCases.map(\.rawValue))
@@ -87,9 +99,11 @@ enum Setting: String, CaseIterable, Sendable {
     var fallback: String? {
         switch self {
         case .node, .dir, .seed, .config, .passwordFile, .tls, .tlsCertificate, .tlsKey, .tlsClientAuthority,
-            .redisListen, .redisAdvertise, .peerListen, .peerAdvertise,
+            .redisListen, .redisAdvertise, .peerListen, .peerAdvertise, .sentinelListen, .clusterListen,
             .peerFind, .maxMemory, .filesMemory, .postgresListen, .s3Listen, .s3Domain, .filesListen, .consoleListen:
             nil
+        case .sentinelName: "mymaster"
+        case .sentinelMaster: "sticky"
         case .peerEncryption: "auto"
         case .maxClients: "10000"
         case .requestTimeout: "5s"
@@ -123,7 +137,14 @@ enum Setting: String, CaseIterable, Sendable {
         case .redisListen:
             "The address for Redis clients. Default: the last one used; at first 127.0.0.1, port 7000 + node."
         case .redisAdvertise:
-            "The address that ROLE and INFO advertise. Default: redis.listen, or the seed's host if that is a wildcard."
+            "The address that ROLE, INFO and sentinels advertise. Default: redis.listen, or the seed's host if that is a wildcard."
+        case .sentinelListen:
+            "The address for Redis Sentinel clients. Off by default. Kept for later starts; `none` clears it."
+        case .sentinelName: "The service name that Sentinel clients ask for. Use the same value on all nodes."
+        case .sentinelMaster:
+            "sticky: a sentinel names a node for as long as it serves, and every node reports the role master. leader: both follow the leader. Use the same value on all nodes."
+        case .clusterListen:
+            "The address for Redis Cluster clients. Off by default. Kept for later starts; `none` clears it."
         case .peerListen: "The address for other nodes (TCP and UDP). Default: the seed's address."
         case .postgresListen: "The address for PostgreSQL clients. Default: redis.listen, port + 200."
         case .s3Listen: "The address for S3 clients. Default: redis.listen, port + 300."
@@ -172,7 +193,7 @@ enum Setting: String, CaseIterable, Sendable {
         switch self.form {
         // A file of environment variables may have Windows line ends.
         case .text: return value.removing(suffix: "\r") ?? value
-        case .number, .bytes, .duration, .address, .nodes: return value.trimmed
+        case .number, .bytes, .duration, .address, .announcedAddress, .name, .nodes: return value.trimmed
         case .domain: return value.trimmed.lowercased().fields(".").joined(separator: ".")
         case .choice(let choices):
             let word = value.trimmed.lowercased()
@@ -199,15 +220,20 @@ enum Setting: String, CaseIterable, Sendable {
             Self.complaint(Quantity.bytes(value), range, "a number of bytes such as 1048576 or 64mb")
         case .duration(let range): Self.complaint(Quantity.milliseconds(value), range, "a time such as 250ms or 4s")
         case .address: HostPort(value) == nil ? "is not HOST:PORT" : nil
+        case .announcedAddress:
+            value == "none" || HostPort(value)?.port ?? 0 > 0 ? nil : "is not HOST:PORT with a port above 0, or none"
+        case .name:
+            (1...128).contains(value.utf8.count) && Self.isWord(value) ? nil : "is not 1 to 128 letters, digits and .-_"
         case .nodes: Self.nodes(value) == nil ? "is not N=HOST:PORT,…" : nil
         case .domain: Self.isDomain(value) ? nil : "is not a host's name such as s3.example.com"
         case .choice(let choices): choices.contains(value) ? nil : "is none of \(choices.joined(separator: ", "))"
         }
     }
 
-    private static func isDomain(_ text: String) -> Bool {
-        text.utf8.contains(where: \.isLetter)
-            && text.utf8.allSatisfy { $0.isLetter || $0.isDigit || ".-_".utf8.contains($0) }
+    private static func isDomain(_ text: String) -> Bool { text.utf8.contains(where: \.isLetter) && Self.isWord(text) }
+
+    private static func isWord(_ text: String) -> Bool {
+        text.utf8.allSatisfy { $0.isLetter || $0.isDigit || ".-_".utf8.contains($0) }
     }
 
     private static func complaint(_ value: Int?, _ range: ClosedRange<Int>, _ what: String) -> String? {

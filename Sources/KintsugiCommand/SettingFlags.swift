@@ -23,8 +23,8 @@ extension Setting {
         case .number: "n"
         case .bytes: "bytes"
         case .duration: "time"
-        case .address: "host:port"
-        case .domain: "name"
+        case .address, .announcedAddress: "host:port"
+        case .domain, .name: "name"
         case .nodes: "n=host:port,…"
         case .choice: "word"
         }
@@ -45,6 +45,10 @@ struct SettingFlags: ParsableArguments {
     var tlsClientAuthority: String?
     @Option(name: Setting.redisListen.flag, help: Setting.redisListen.help) var redisListen: String?
     @Option(name: Setting.redisAdvertise.flag, help: Setting.redisAdvertise.help) var redisAdvertise: String?
+    @Option(name: Setting.sentinelListen.flag, help: Setting.sentinelListen.help) var sentinelListen: String?
+    @Option(name: Setting.sentinelName.flag, help: Setting.sentinelName.help) var sentinelName: String?
+    @Option(name: Setting.sentinelMaster.flag, help: Setting.sentinelMaster.help) var sentinelMaster: String?
+    @Option(name: Setting.clusterListen.flag, help: Setting.clusterListen.help) var clusterListen: String?
     @Option(name: Setting.peerListen.flag, help: Setting.peerListen.help) var peerListen: String?
     @Option(name: Setting.postgresListen.flag, help: Setting.postgresListen.help) var postgresListen: String?
     @Option(name: Setting.s3Listen.flag, help: Setting.s3Listen.help) var s3Listen: String?
@@ -74,6 +78,8 @@ struct SettingFlags: ParsableArguments {
             .tls: self.tls, .tlsCertificate: self.tlsCertificate, .tlsKey: self.tlsKey,
             .tlsClientAuthority: self.tlsClientAuthority, .redisListen: self.redisListen,
             .redisAdvertise: self.redisAdvertise, .peerListen: self.peerListen,
+            .sentinelListen: self.sentinelListen, .sentinelName: self.sentinelName,
+            .sentinelMaster: self.sentinelMaster, .clusterListen: self.clusterListen,
             .postgresListen: self.postgresListen,
             .s3Listen: self.s3Listen, .s3Domain: self.s3Domain, .filesListen: self.filesListen,
             .consoleListen: self.consoleListen, .peerAdvertise: self.peerAdvertise,

@@ -13,8 +13,9 @@ package func started(
 ) throws(CommandFailure) -> LocalCluster {
     do {
         return try LocalCluster.start(
-            directory: directory, count: nodes, basePort: basePort, protocols: ["postgres", "s3"], program: program(),
-            options: [],
+            directory: directory, count: nodes, basePort: basePort,
+            protocols: ["postgres", "s3", "sentinel", "cluster"],
+            program: program(), options: [],
             makeSeed: { peers in
                 do { return try ClusterSeed.founding(peers: peers, strategy: strategy).text } catch {
                     fatalError("own addresses refused: \(error)")

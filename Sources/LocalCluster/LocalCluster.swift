@@ -15,6 +15,19 @@ package struct LocalNode: Codable, Sendable, Equatable {
     /// Nil where this program has no such server.
     package var postgres: String?
     package var s3: String?
+    /// Nil also in a cluster that an earlier release made.
+    package var sentinel: String?
+    package var cluster: String?
+
+    var listenerFlags: [String] {
+        let listeners = [
+            ("postgres", self.postgres), ("s3", self.s3), ("sentinel", self.sentinel), ("cluster", self.cluster),
+        ]
+        let flags = listeners.flatMap { name, address in address.map { ["--\(name)-listen", $0] } ?? [] }
+        // Nobody asked for this Sentinel port, so it must not break scripts that find the leader by ROLE.
+        let isChosen = getenv("KINTSUGI_SENTINEL_MASTER") != nil
+        return self.sentinel == nil || isChosen ? flags : flags + ["--sentinel-master", "leader"]
+    }
 
     package var redisPort: Int { Int(self.redis.split(separator: ":").last ?? "") ?? 0 }
     package var peerPort: Int { Int(self.peer.split(separator: ":").last ?? "") ?? 0 }
@@ -62,7 +75,7 @@ package struct LocalCluster: Codable, Sendable {
 
     /// Ports of a node in its block: base + id, and so on.
     package static let peerOffset = 100
-    static let protocolOffsets = ["postgres": 200, "s3": 300]
+    static let protocolOffsets = ["postgres": 200, "s3": 300, "sentinel": 600, "cluster": 700]
     /// Ports from here on may be given to outgoing connections.
     static let ephemeralStart = 32768
 
@@ -142,7 +155,7 @@ package struct LocalCluster: Codable, Sendable {
     /// has succeeded.
     ///
     /// - Parameters:
-    ///   - protocols: what the program serves beside Redis: `postgres`, `s3`.
+    ///   - protocols: what the program serves beside Redis: keys of `protocolOffsets`.
     ///   - program: this program's path.
     ///   - makeSeed: gives the text of a cluster seed for nodes 1... with these peer addresses.
     ///   - progress: told of each step.
@@ -159,18 +172,27 @@ package struct LocalCluster: Codable, Sendable {
         if access(directory + "/cluster.json", F_OK) == 0 {
             cluster = try Self.load(directory)
         } else {
-            let offsets = Self.protocolOffsets.filter { protocols.contains($0.key) }
+            var offsets = Self.protocolOffsets.filter { protocols.contains($0.key) }
+            // Earlier releases did not need these ports, and a base that worked with them has to work still.
+            for name in ["sentinel", "cluster"] {
+                guard let basePort, let offset = offsets[name],
+                    let taken = (1...count).map({ basePort + offset + $0 }).first(where: { !Self.isFree($0) })
+                else { continue }
+                offsets[name] = nil
+                progress("port \(taken) is taken, so the nodes get no \(name) port")
+            }
             let base = try Self.choosePorts(
                 count: count, from: basePort,
                 offsets: offsets.values + [LocalNode.contentsPort(beside: Self.peerOffset)])
             let root = Self.absolute(directory)
             cluster = LocalCluster(
                 nodes: (1...count).map { id in
-                    LocalNode(
+                    func address(_ name: String) -> String? { offsets[name].map { "127.0.0.1:\(base + $0 + id)" } }
+                    return LocalNode(
                         id: id, pid: 0, dir: "\(root)/\(id)", redis: "127.0.0.1:\(base + id)",
                         peer: "127.0.0.1:\(base + Self.peerOffset + id)",
-                        postgres: offsets["postgres"].map { "127.0.0.1:\(base + $0 + id)" },
-                        s3: offsets["s3"].map { "127.0.0.1:\(base + $0 + id)" })
+                        postgres: address("postgres"), s3: address("s3"), sentinel: address("sentinel"),
+                        cluster: address("cluster"))
                 })
             let seed = makeSeed(cluster.nodes.map { "\($0.id)=\($0.peer)" })
             guard Self.write(directory + "/cluster.seed", Array(seed.utf8)) else {
@@ -228,7 +250,7 @@ package struct LocalCluster: Codable, Sendable {
         let last = self.nodes.max { $0.id < $1.id }!
         func port(_ address: String) -> Int { Int(address.split(separator: ":").last!)! }
         let ports =
-            [last.redis, last.peer, last.postgres, last.s3].compactMap { $0.map(port) }
+            [last.redis, last.peer, last.postgres, last.s3, last.sentinel, last.cluster].compactMap { $0.map(port) }
             + [LocalNode.contentsPort(beside: last.peerPort)]
         guard let step = (1...99).first(where: { step in ports.allSatisfy { Self.isFree($0 + step) } }) else {
             throw LocalClusterError(code: 69, message: "No free ports were found beside those of node \(last.id).")
@@ -237,7 +259,8 @@ package struct LocalCluster: Codable, Sendable {
         let id = last.id + 1
         let node = LocalNode(
             id: id, pid: 0, dir: "\(Self.absolute(directory))/\(id)", redis: next(last.redis), peer: next(last.peer),
-            postgres: last.postgres.map(next), s3: last.s3.map(next))
+            postgres: last.postgres.map(next), s3: last.s3.map(next), sentinel: last.sentinel.map(next),
+            cluster: last.cluster.map(next))
         let file = Self.joinFile(of: id, in: directory)
         guard Self.write(file, Array(try admit(node).utf8)) else {
             throw LocalClusterError(
@@ -264,8 +287,7 @@ package struct LocalCluster: Codable, Sendable {
                 program, "serve", "--dir", node.dir, "--node", "\(node.id)", "--seed", seed, "--redis-listen",
                 node.redis, "--peer-listen", node.peer,
             ] + (Self.read(tls.certificate) == nil ? [] : ["--tls-certificate", tls.certificate, "--tls-key", tls.key])
-            + (node.postgres.map { ["--postgres-listen", $0] } ?? []) + (node.s3.map { ["--s3-listen", $0] } ?? [])
-            + options
+            + node.listenerFlags + options
         var argv: [UnsafeMutablePointer<CChar>?] = arguments.map { strdup($0) } + [nil]
         defer { for pointer in argv { free(pointer) } }
         var pid: pid_t = 0
@@ -380,7 +402,7 @@ package struct LocalCluster: Codable, Sendable {
         count: Int, from wish: Int?, offsets: [Int] = []
     ) throws(LocalClusterError) -> Int {
         var base = wish ?? 7000
-        while base + 4 * Self.peerOffset + count < Self.ephemeralStart {
+        while base + offsets.reduce(Self.peerOffset, max) + count < Self.ephemeralStart {
             let taken = (1...count).flatMap { id in ([0, Self.peerOffset] + offsets).map { base + $0 + id } }.first {
                 !Self.isFree($0)
             }

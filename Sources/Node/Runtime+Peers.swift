@@ -12,6 +12,7 @@ extension Runtime: PeerTransportDelegate {
     func peerConnected(_ hello: Hello) {
         self.begin()
         self.redisAddresses[hello.member.node] = (hello.redisHost, Int(hello.redisPort))
+        self.announcedPorts[hello.member.node] = hello.ports
         self.core.peerConnected(hello.member, history: hello.history, version: hello.highestVersion)
         self.scheduleTurn()
     }

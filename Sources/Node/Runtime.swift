@@ -40,6 +40,8 @@ final class Runtime {
     private let damageAtStart: [Rot]
     /// Redis addresses that the peers told of themselves.
     var redisAddresses: [NodeID: (host: String, port: Int)] = [:]
+    /// Of the peers, and of this node.
+    var announcedPorts: [NodeID: [AnnouncedPort]]
     /// When each peer's last heartbeat came, of whatever process.
     var heardAt: [NodeID: Instant] = [:]
     var rivalWarnedAt: Instant?
@@ -94,6 +96,7 @@ final class Runtime {
         self.heartbeats = parts.heartbeats
         self.logger = parts.logger
         self.peerPort = parts.local.listenPort
+        self.announcedPorts = [parts.identity.node: parts.local.ports]
         self.runs = parts.runs
         self.scrubber = parts.scrubber
         self.directory = parts.directory

@@ -167,6 +167,7 @@ package final class Server: Sendable {
             redisPort: configuration.redisAdvertised.port)
         local.address = configuration.peerAdvertised ?? ""
         local.encryption = configuration.peerEncryption
+        local.ports = configuration.announcedPorts
         let nodes = directory.present
         let peers = nodes.nodes.filter { $0.node != identity.node }.map {
             PeerAddress(member: $0.member, host: $0.host, port: $0.port)

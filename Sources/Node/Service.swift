@@ -33,6 +33,8 @@ package struct ServicePort: Sendable {
     /// 0 asks for any free port.
     package var port: Int
     package var audience: Audience
+    /// If set, the node tells its peers that clients reach this port under that host.
+    package var announcedHost: String?
 
     package init(_ name: String, _ address: (host: String, port: Int), for audience: Audience) {
         self.name = name

@@ -7,6 +7,11 @@ import Replication
 /// What each request does. Texts as in Redis 7.0.15.
 extension RedisConnection {
     func run(_ arguments: RedisArguments) {
+        switch self.port {
+        case .plain: break
+        case .sentinel: return self.runAsSentinel(arguments)
+        case .cluster: if self.interceptForCluster(arguments) { return }
+        }
         guard let spec = CommandTable.spec(named: arguments[0]) else { return self.unknown(arguments) }
         var fullName = spec.name
         var isAccepted = spec.accepts(argumentCount: arguments.count - 1)
@@ -58,7 +63,7 @@ extension RedisConnection {
         }
     }
 
-    private static func namesDatabase(_ id: CommandID, _ arguments: RedisArguments) -> Bool {
+    static func namesDatabase(_ id: CommandID, _ arguments: RedisArguments) -> Bool {
         id == .move || id == .swapdb || id == .copy && (3..<arguments.count).contains { arguments.isWord($0, "db") }
     }
 
@@ -125,7 +130,7 @@ extension RedisConnection {
         case .lastsave: self.lastSave()
         case .acl: self.accessControl(arguments)
         case .save, .bgsave: self.fail(Self.isSaved)
-        case .cluster: self.fail("ERR This instance has cluster support disabled")
+        case .cluster: self.cluster(arguments)
         case .shutdown: self.fail("ERR a client does not stop a node: send it SIGTERM, and it hands over what it leads")
         case .replconf: self.copyOptions(arguments)
         case .sync: self.copyOut()
@@ -148,7 +153,7 @@ extension RedisConnection {
     }
 
     /// As Redis composes it: all arguments together give at most 128 bytes and their quotes.
-    private func unknown(_ arguments: RedisArguments) {
+    func unknown(_ arguments: RedisArguments) {
         if arguments.isWord(0, "post") || arguments.isWord(0, "host:") { return self.endWebRequest() }
         var quoted: [UInt8] = []
         var at = 1
@@ -172,7 +177,7 @@ extension RedisConnection {
         self.close()
     }
 
-    private func unknownSubcommand(of spec: CommandSpec, _ arguments: RedisArguments) {
+    func unknownSubcommand(of spec: CommandSpec, _ arguments: RedisArguments) {
         self.transaction?.isBroken = true
         self.answer {
             $0.error(
@@ -220,7 +225,7 @@ extension RedisConnection {
             return self.answer { $0.simple("QUEUED") }
         }
         let size: Int
-        if spec.id == .select, let number = integer(arguments[1]) {
+        if spec.id == .select, self.port == .plain, let number = integer(arguments[1]) {
             guard self.space(of: number).map({ $0 == self.space }) ?? true else {
                 return self.fail("ERR a transaction is of one space: SELECT of another is not allowed in it")
             }
@@ -288,7 +293,7 @@ extension RedisConnection {
         guard !self.server.outage.affects(self.space) else {
             return self.fail("MASTERDOWN this node is cut off from the other nodes: connect to another one")
         }
-        if self.version == 2, !self.subscriptions.isEmpty {
+        if self.version == 2, !self.subscriptions.isEmpty || !self.sentinelChannels.isEmpty {
             return self.answer { reply in
                 reply.array(2)
                 reply.bulk("pong")
@@ -298,9 +303,14 @@ extension RedisConnection {
         if arguments.count == 2 { self.answer { $0.bulk(arguments[1]) } } else { self.answer { $0.simple("PONG") } }
     }
 
-    /// Whether the credentials are the default user's.
+    /// Whether the credentials are the default user's. On the Cluster port the user name selects a space.
     private func authenticate(_ user: UnsafeRawBufferPointer?, _ password: UnsafeRawBufferPointer) -> Bool {
-        if let user, !user.elementsEqual("default".utf8) { return false }
+        guard self.isPassword(password) else { return false }
+        if self.port == .cluster { return self.enterSpace(named: user.map { Array($0) } ?? []) }
+        return user?.elementsEqual("default".utf8) ?? true
+    }
+
+    func isPassword(_ password: UnsafeRawBufferPointer) -> Bool {
         guard let expected = self.server.options.password else { return true }
         let bytes = Array(expected.utf8)
         // In a time that does not tell where they differ.
@@ -364,7 +374,7 @@ extension RedisConnection {
             )
         }
         self.version = version
-        let isLeader = self.server.backend?.describe().isLeader ?? false
+        let role = self.port == .sentinel ? "sentinel" : self.describeNode()?.isLeader == true ? "master" : "replica"
         self.answer { reply in
             reply.map(7)
             reply.bulk("server")
@@ -376,9 +386,9 @@ extension RedisConnection {
             reply.bulk("id")
             reply.integer(Int64(self.id))
             reply.bulk("mode")
-            reply.bulk("standalone")
+            reply.bulk(text: self.port.mode)
             reply.bulk("role")
-            if isLeader { reply.bulk("master") } else { reply.bulk("replica") }
+            reply.bulk(text: role)
             reply.bulk("modules")
             reply.array(0)
         }
@@ -391,6 +401,8 @@ extension RedisConnection {
     private static let spaces: ClosedRange<Int64> = 16...Int64(UInt32.max)
 
     private func select(_ arguments: RedisArguments) {
+        // Only SELECT 0 gets here, and must not leave the user's space.
+        if self.port == .cluster { return self.answer { $0.ok() } }
         guard let index = self.number(arguments[1], in: Int64(Int32.min)...Int64(Int32.max)) else { return }
         guard self.executing == nil, self.space(of: index) == nil, Self.spaces.contains(index) else {
             return self.select(index)
@@ -415,8 +427,19 @@ extension RedisConnection {
         return Self.spaces.contains(index) ? self.server.backend?.space(numbered: UInt32(index)) : nil
     }
 
+    /// For ROLE, HELLO and INFO. Clients refuse a node that they were sent to unless it says that it is a master.
+    func describeNode() -> RedisNodeDescription? {
+        guard let backend = self.server.backend else { return nil }
+        var node = backend.describe()
+        let mayBeNamed = self.port == .cluster || self.server.discovery.sentinel?.master == .sticky
+        if mayBeNamed, !node.isLeader, backend.hasServed, !self.server.outage.affects(self.space) {
+            (node.isLeader, node.peers) = (true, [])
+        }
+        return node
+    }
+
     private func role() {
-        guard let node = self.server.backend?.describe() else { return }
+        guard let node = self.describeNode() else { return }
         self.answer { reply in
             if node.isLeader {
                 reply.array(3)

@@ -2,12 +2,13 @@ import AdminAPI
 import Cache
 import Glibc
 import NIOCore
+import Replication
 
 /// INFO. Fields have Redis's names where they mean the same here, so that its exporters and dashboards find them; what has no
 /// meaning here is not there.
 extension RedisConnection {
     func info(_ arguments: RedisArguments) {
-        guard let node = self.server.backend?.describe() else { return }
+        guard let node = self.describeNode() else { return }
         let wanted = (1..<arguments.count).map { arguments.text($0).lowercased() }
         let isAll = wanted.contains { ["all", "everything"].contains($0) }
         let isDefault = isAll || wanted.isEmpty || wanted.contains("default")
@@ -39,6 +40,7 @@ extension RedisConnection {
             [
                 "cluster:\(node.cluster)", "node:\(node.node)", "run:\(node.run)", "term:\(node.term)",
                 "commit_index:\(node.commitIndex)", "applied_index:\(node.appliedIndex)",
+                "leader:\(self.server.discovery.source?.topology(of: .default).availableLeader?.rawValue ?? 0)",
             ])
         section("Scrub", node.scrub)
         section("Events", node.events, always: false)
@@ -46,7 +48,7 @@ extension RedisConnection {
         section("Commandstats", self.commandLines, always: false)
         section("Latencystats", self.latencyLines, always: false)
         section("Errorstats", self.errorLines)
-        section("Cluster", ["cluster_enabled:0"])
+        section("Cluster", ["cluster_enabled:\(self.port == .cluster ? 1 : 0)"])
         section("Spaces", self.spaceLines)
         section("Keyspace", self.keyspaceLines(node))
         self.answer { $0.verbatim(Array(text.utf8)) }
@@ -79,10 +81,11 @@ extension RedisConnection {
             withUnsafeBytes(of: field) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
         }
         return [
-            "redis_version:\(Self.redisVersion)", "redis_mode:standalone",
+            "redis_version:\(Self.redisVersion)", "redis_mode:\(self.port.mode)",
             "os:\(text(system.sysname)) \(text(system.release)) \(text(system.machine))", "server_name:kintsugi",
             "arch_bits:64", "process_id:\(getpid())", "run_id:\(node.incarnation)\(node.run)",
-            "tcp_port:\(self.server.port)", "uptime_in_seconds:\(uptime)", "uptime_in_days:\(uptime / 86400)",
+            "tcp_port:\(self.context?.localAddress?.port ?? self.server.port)", "uptime_in_seconds:\(uptime)",
+            "uptime_in_days:\(uptime / 86400)",
         ]
     }
 

@@ -266,6 +266,7 @@ extension RedisConnection {
         self.version = 2
         self.name = []
         self.replyMode = .on
+        self.redirection.readsAnywhere = false
         self.isAuthenticated = self.server.options.password == nil
     }
 }

@@ -41,6 +41,7 @@ final class RedisConnection: ChannelInboundHandler {
     let id: ConnectionID
     /// Held for as long as the channel lives: a server that was stopped may go before its last connection has.
     let server: RedisServer
+    let port: RedisPort
     var context: ChannelHandlerContext?
     /// Nil where it is encrypted.
     var writer: SocketWriter?
@@ -133,6 +134,8 @@ final class RedisConnection: ChannelInboundHandler {
     var executing: Int?
     var remoteAddress = ""
     var localAddress = ""
+    var redirection = Redirection()
+    var sentinelChannels: [SentinelChannel] = []
 
     enum ReplyMode {
         case on, off, skipNext, skip
@@ -170,10 +173,11 @@ final class RedisConnection: ChannelInboundHandler {
     /// Bytes that are gathered before they are handed to the channel.
     static let flushBytes = 256 << 10
 
-    init(id: ConnectionID, server: RedisServer) {
+    init(id: ConnectionID, server: RedisServer, port: RedisPort) {
         self.id = id
         self.server = server
-        self.isAuthenticated = server.options.password == nil
+        self.port = port
+        self.isAuthenticated = server.options.password == nil || port == .sentinel
     }
 
     // MARK: Channel
@@ -209,7 +213,7 @@ final class RedisConnection: ChannelInboundHandler {
 
     /// The next request. One that is not whole yet counts against the limit before login too.
     private func parse(_ bytes: UnsafeRawBufferPointer, from start: Int) -> RESPParser.Outcome {
-        let outcome = self.parser.parse(bytes, from: start, isTrusted: self.isAuthenticated)
+        let outcome = self.parser.parse(bytes, from: start, isTrusted: self.isAuthenticated && self.port != .sentinel)
         guard !self.isAuthenticated else { return outcome }
         var pending = 0
         switch outcome {

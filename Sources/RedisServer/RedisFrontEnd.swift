@@ -1,5 +1,6 @@
 import AdminAPI
 import Cache
+import Formats
 import Journal
 import NIOCore
 import Node
@@ -14,6 +15,8 @@ final class RedisFrontEnd {
     let context: ServiceContext
     let server: RedisServer
     let name: String
+    let clusterID: String
+    private let discoveryPorts: [RedisPort]
     /// Exports under way, each on a thread of its own.
     var copies: [UInt64: JoinableThread] = [:]
     var lastCopy: UInt64 = 0
@@ -22,7 +25,8 @@ final class RedisFrontEnd {
     /// The nodes' runs, and the terms in which this node has since looked for subscribers that are gone.
     var listenersSeen: (runs: [UInt32: Run], terms: [GroupID: Term]) = ([:], [:])
 
-    init(_ node: ServiceHost, _ context: ServiceContext, port: ServicePort, maxClients: Int) {
+    init(_ node: ServiceHost, _ context: ServiceContext, service: RedisService) {
+        let (port, maxClients) = (service.ports[0], service.maxClients)
         let configuration = context.configuration
         // All clients' requests and replies may take half as much memory as the state, within bounds.
         var options = RedisServerOptions(
@@ -35,8 +39,12 @@ final class RedisFrontEnd {
         self.node = node
         self.context = context
         self.name = port.name
+        self.clusterID = "\(context.directory.identity.cluster)"
+        self.discoveryPorts = [RedisPort.sentinel, .cluster].filter { service.ports.map(\.name).contains($0.name) }
         self.server = RedisServer(loop: context.loop, options: options, logger: context.logger)
         self.server.setBackend(self)
+        self.server.discovery.source = self
+        self.server.discovery.sentinel = service.sentinel
     }
 
     func cache(of space: GroupID) -> CacheMachine? { self.node.machine(of: space) as? CacheMachine }
@@ -60,7 +68,7 @@ final class RedisFrontEnd {
 extension RedisFrontEnd: Sendable {}
 
 extension RedisFrontEnd: RunningService {
-    var servers: [any SpaceServer] { [self] }
+    var servers: [any SpaceServer] { [self] + self.discoveryPorts.map { DiscoveryListener($0, of: self.server) } }
     var clients: (any CoreLoopClients)? { self }
 
     func handle(_ event: ServiceEvent) {

@@ -61,7 +61,8 @@ package final class RedisServer {
     let logger: Logger
     /// Until `stop`.
     var backend: (any RedisBackend)?
-    private var listener: (any Channel)?
+    private var listeners: [any Channel] = []
+    let discovery = Discovery()
     private(set) var connections: [ConnectionID: RedisConnection] = [:]
     private var dirty: [RedisConnection] = []
     /// What the connections hold: see `RedisConnection.heldBytes`.
@@ -104,7 +105,9 @@ package final class RedisServer {
     /// `busy-reply-threshold`.
     var busyMilliseconds: Int64 = 5000
     /// See `turnClientsAway`.
-    package var outage = Outage()
+    package var outage = Outage() {
+        didSet { if self.outage.affects(.default) { self.discovery.dismissSubscribers() } }
+    }
 
     package init(loop: any EventLoop, options: RedisServerOptions, logger: Logger) {
         self.loop = loop
@@ -118,8 +121,11 @@ package final class RedisServer {
 
     /// Opens the listener. Fails with the socket's `IOError` where the port is taken.
     package func listen() -> EventLoopFuture<Int> {
+        self.listen(as: .plain, host: self.options.host, port: self.options.port)
+    }
+
+    func listen(as kind: RedisPort, host: String, port: Int) -> EventLoopFuture<Int> {
         let bound = NIOLoopBound(self, eventLoop: self.loop)
-        let (host, port) = (self.options.host, self.options.port)
         let bootstrap = ServerBootstrap(group: self.loop)
             .serverChannelOption(.backlog, value: 4096)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
@@ -134,13 +140,14 @@ package final class RedisServer {
                 .recvAllocator, value: AdaptiveRecvByteBufferAllocator(minimum: 1024, initial: 4096, maximum: 1 << 18)
             )
             .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try bound.value.accept(channel) }
+                channel.eventLoop.makeCompletedFuture { try bound.value.accept(channel, on: kind) }
             }
         return bootstrap.bind(address: host, port: port)
             .map { channel in
-                bound.value.listener = channel
-                bound.value.port = channel.localAddress?.port ?? bound.value.options.port
-                return bound.value.port
+                bound.value.listeners.append(channel)
+                let port = channel.localAddress?.port ?? port
+                if kind == .plain { bound.value.port = port }
+                return port
             }
     }
 
@@ -153,7 +160,7 @@ package final class RedisServer {
 
     /// Takes no more clients and no more requests: what has come is answered, then each connection ends.
     package func endAfterReplies() {
-        self.listener?.close(promise: nil)
+        for listener in self.listeners { listener.close(promise: nil) }
         for connection in self.connections.values { connection.endAfterReplies() }
     }
 
@@ -167,9 +174,10 @@ package final class RedisServer {
     }
 
     package func stop() {
-        self.listener?.close(promise: nil)
+        for listener in self.listeners { listener.close(promise: nil) }
         for connection in self.connections.values { connection.close() }
         self.backend = nil
+        self.discovery.held = []
     }
 
     /// An operation's reply. Bytes are copied.
@@ -221,6 +229,7 @@ package final class RedisServer {
         _ = self.hasStoodStill
         self.traffic.count(now: .now())
         self.askPostponed()
+        self.discovery.tick()
         if !self.outage.spaces.isEmpty { self.turnClientsAway() }
         for clients in self.spaces.values {
             self.noteListeners(clients)
@@ -263,8 +272,8 @@ package final class RedisServer {
     private static let wantsTLS =
         "-ERR this node wants TLS: rediss:// instead of redis://, redis-cli --tls --cacert FILE, kintsugi --tls-ca FILE\r\n"
 
-    private func accept(_ channel: any Channel) throws {
-        let connection = RedisConnection(id: self.nextID(), server: self)
+    private func accept(_ channel: any Channel, on port: RedisPort) throws {
+        let connection = RedisConnection(id: self.nextID(), server: self, port: port)
         if let tls = self.options.tls {
             try channel.pipeline.syncOperations.addHandler(
                 TLSHandler(tls, refusal: Self.wantsTLS, provingOn: self.options.provingLoop))
@@ -279,17 +288,23 @@ package final class RedisServer {
 
     /// Whether there is room for one more.
     func opened(_ connection: RedisConnection) -> Bool {
-        guard self.connections.count < self.options.maxClients else {
+        // Sentinel clients need no password, so they may take only half of the places.
+        let isSentinel = connection.port == .sentinel
+        guard self.connections.count < self.options.maxClients,
+            !isSentinel || 2 * self.discovery.sentinelClients.count < self.options.maxClients
+        else {
             self.traffic.refused += 1
             return false
         }
         self.traffic.connections += 1
         self.connections[connection.id] = connection
+        if isSentinel { self.discovery.sentinelClients[connection.id] = connection }
         return true
     }
 
     func closed(_ connection: RedisConnection) {
         guard self.connections.removeValue(forKey: connection.id) != nil else { return }
+        self.discovery.sentinelClients[connection.id] = nil
         self.unsubscribe(connection)
         self.endWaiting(connection, takesNothing: true)
         self.monitors.remove(connection.id)

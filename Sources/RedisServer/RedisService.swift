@@ -7,12 +7,20 @@ package import Replication
 /// Caches, served over the Redis protocol. Its port also takes administrative commands (`KINTSUGI …`).
 package struct RedisService: Service {
     package let kind = SpaceKind.cache
-    package let ports: [ServicePort]
-    private let maxClients: Int
+    package private(set) var ports: [ServicePort]
+    /// Goes with a Sentinel port.
+    package var sentinel: SentinelOptions?
+    let maxClients: Int
 
     package init(address: (host: String, port: Int), maxClients: Int) {
         self.ports = [ServicePort("redis", address, for: .clientsAndOperators)]
         self.maxClients = maxClients
+    }
+
+    package mutating func add(_ kind: RedisPort, at address: (host: String, port: Int), announcedHost: String) {
+        var port = ServicePort(kind.name, address, for: .clients)
+        port.announcedHost = announcedHost
+        self.ports.append(port)
     }
 
     package func open(_ context: ServiceContext) -> OpenService {
@@ -23,6 +31,6 @@ package struct RedisService: Service {
                 cache.notifies = true
                 return cache
             },
-            attach: { RedisFrontEnd($0, context, port: self.ports[0], maxClients: self.maxClients) })
+            attach: { RedisFrontEnd($0, context, service: self) })
     }
 }

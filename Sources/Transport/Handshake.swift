@@ -27,6 +27,7 @@ package struct Hello: Sendable, Equatable {
     package var wantsEncryption = false
     /// HOST:PORT, where the node says that the others reach it; empty: where they know it to be.
     package var peerAddress = ""
+    package var ports: [AnnouncedPort] = []
 
     static let magic: UInt32 = 0x314d_534b  // "KSM1"
     package var run: RunMark { self.history.last }
@@ -50,12 +51,15 @@ package struct Hello: Sendable, Equatable {
         out.append(UInt8(host.count))
         out.append(contentsOf: host)
         // What came later stands at the end, where programs that do not know it stop reading.
-        if !self.peerAddress.isEmpty || self.wantsEncryption {
+        if !self.peerAddress.isEmpty || self.wantsEncryption || !self.ports.isEmpty {
             let address = Array(self.peerAddress.utf8.prefix(255))
             out.append(UInt8(address.count))
             out.append(contentsOf: address)
         }
-        if self.wantsEncryption { out.append(1) }
+        if self.wantsEncryption || !self.ports.isEmpty { out.append(self.wantsEncryption ? 1 : 0) }
+        // Peers refuse a longer hello, and can do without the ports.
+        let ports = self.ports.flatMap { $0.encoded(usualHost: self.redisHost) }
+        if !ports.isEmpty, out.count + 1 + ports.count <= Self.maxBytes { out += [UInt8(self.ports.count)] + ports }
         return out
     }
 
@@ -84,6 +88,10 @@ package struct Hello: Sendable, Equatable {
         self.peerAddress = String(decoding: try reader.take(more), as: UTF8.self)
         guard reader.remaining > 0 else { return }
         self.wantsEncryption = try reader.read(UInt8.self) == 1
+        guard reader.remaining > 0 else { return }
+        for _ in 0..<(try reader.read(UInt8.self)) {
+            self.ports.append(try AnnouncedPort(&reader, usualHost: self.redisHost))
+        }
     }
 
     package init(

@@ -20,6 +20,7 @@ package struct LocalPeer: Sendable {
     /// HOST:PORT, where it has to tell the others that it is reached.
     package var address = ""
     package var encryption = PeerEncryption.auto
+    package var ports: [AnnouncedPort] = []
 
     package init(
         cluster: ClusterID, member: MemberID, history: RunHistory, key: [UInt8], listenHost: String, listenPort: Int,
@@ -358,6 +359,7 @@ package final class PeerTransport {
             nonce: Hash128(low: self.generator.next(), high: self.generator.next()), redisHost: self.local.redisHost,
             redisPort: UInt16(self.local.redisPort))
         hello.peerAddress = self.local.address
+        hello.ports = self.local.ports
         return hello
     }
 

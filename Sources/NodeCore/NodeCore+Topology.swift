@@ -1,0 +1,65 @@
+import Catalog
+package import Replication
+
+/// Where a space's clients could go, as this node sees it.
+package struct Topology: Sendable {
+    package struct Node: Sendable {
+        package var id: NodeID
+        /// Connected, and neither suspected nor stopping.
+        package var isAvailable = true
+        /// Drained, or being removed.
+        package var isDrained = false
+        package var hasCopy = true
+
+        package init(_ id: NodeID) { self.id = id }
+    }
+
+    package var me: NodeID
+    /// In ascending order.
+    package var nodes: [Node]
+    /// It may have failed since.
+    package var leader: NodeID?
+    package var term: Term = 0
+    /// This node turns the space's clients away.
+    package var isCutOff = false
+
+    package init(me: NodeID, nodes: [Node], leader: NodeID?) {
+        self.me = me
+        self.nodes = nodes
+        self.leader = leader
+    }
+
+    package subscript(id: NodeID?) -> Node? { self.nodes.first { $0.id == id } }
+}
+
+extension NodeCore {
+    /// Does not wake the group.
+    package func topology(of space: GroupID) -> Topology {
+        let me = self.configuration.me.node
+        let voters = self.members(of: space).voters
+        func node(_ id: NodeID, isAvailable: Bool) -> Topology.Node {
+            var node = Topology.Node(id)
+            node.isAvailable = isAvailable
+            node.isDrained = self.register[id]?.part == .drained || self.register.isLeaving(id)
+            node.hasCopy = voters.contains { $0.node == id }
+            return node
+        }
+        var nodes = self.peers.map {
+            node($0.member.node, isAvailable: $0.isConnected && !$0.isUnreachable && !self.hasAnnouncedStop($0))
+        }
+        nodes.append(node(me, isAvailable: !self.isStopping))
+        nodes.sort { $0.id < $1.id }
+        let served = (self.guests[space] ?? self.groups[space] as Entrance?)?.servedBy
+        var topology = Topology(me: me, nodes: nodes, leader: served?.leader)
+        topology.term = served?.term ?? 0
+        topology.isCutOff = self.outage.affects(space)
+        return topology
+    }
+
+    /// A stopping node closes its client ports first and its peer connections last. In between, only the ledger tells.
+    private func hasAnnouncedStop(_ peer: Peer) -> Bool {
+        self.catalog.incidents.suffix(NodeRegister.maxNodes).contains {
+            $0.cause == .stopped && $0.node == peer.member.node && $0.run == peer.run
+        }
+    }
+}

@@ -1,0 +1,153 @@
+import Cache
+import DequeModule
+import NodeCore
+import Replication
+
+/// What the Cluster port does differently from the plain one.
+extension RedisConnection {
+    private static let clusterDown = "CLUSTERDOWN nothing was written: this node cannot serve the space, so ask another"
+
+    /// - Returns: false if the request is to run as on the plain port, which also refuses what is malformed.
+    func interceptForCluster(_ arguments: RedisArguments) -> Bool {
+        guard self.version == 3 || self.subscriptions.isEmpty else { return false }
+        guard let spec = CommandTable.spec(named: arguments[0]) else { return self.setReadMode(arguments) }
+        guard spec.accepts(argumentCount: arguments.count - 1) else { return false }
+        if spec.id == .auth || spec.id == .hello { return self.awaitSpace(spec, arguments) }
+        guard self.isAuthenticated else { return false }
+        if spec.id == .select && integer(arguments[1]) != 0 || Self.namesDatabase(spec.id, arguments) {
+            self.fail(
+                "ERR \("\(spec.name)".uppercased()) is not allowed in cluster mode: the user name selects the space")
+            return true
+        }
+        guard let key = Self.firstKey(of: spec, arguments), let refusal = self.refusal(spec, key: key) else {
+            return false
+        }
+        self.server.statistics.rejected(spec.id)
+        self.fail(refusal)
+        return true
+    }
+
+    // MARK: Redirects
+
+    private func refusal(_ spec: CommandSpec, key: UnsafeRawBufferPointer) -> String? {
+        let request = Redirection.Request(
+            isRead: spec.kind == .read && spec.id != .watch,
+            isSilent: self.replyMode == .off || self.replyMode == .skip,
+            continuesWork: !self.owed.isEmpty || !self.watched.isEmpty || self.transaction?.commands.isEmpty == false)
+        return self.redirection.decide(request) { () -> String? in
+            guard !self.server.outage.affects(self.space) else {
+                // So that `turnClientsAway` closes the connection.
+                self.usedSpace = self.space
+                return Self.clusterDown
+            }
+            let master = self.server.discovery.redirect(for: self.space, now: self.lastCommandAt)
+            return master.map { "MOVED \(HashSlot.of(key)) \($0.host):\($0.port)" }
+        }
+    }
+
+    private static func firstKey(of spec: CommandSpec, _ arguments: RedisArguments) -> UnsafeRawBufferPointer? {
+        guard spec.kind == .read || spec.kind == .write else { return nil }
+        var place = spec.keys.first
+        if spec.id == .xread || spec.id == .xreadgroup {
+            let options = (spec.id == .xread ? 1 : 4)..<arguments.count
+            place = options.first { arguments.isWord($0, "streams") }.map { $0 + 1 } ?? 0
+        } else if place == 0, spec.keyCount > 0, integer(arguments[spec.keyCount]) ?? 0 > 0 {
+            place = spec.keyCount + 1
+        }
+        return (1..<arguments.count).contains(place) ? arguments[place] : nil
+    }
+
+    private func setReadMode(_ arguments: RedisArguments) -> Bool {
+        let names: [StaticString] = ["readonly", "readwrite", "asking"]
+        guard let name = names.first(where: { arguments.isWord(0, $0) }) else { return false }
+        if arguments.count > 1 {
+            self.failArity("\(name)")
+        } else if !self.isAuthenticated {
+            self.fail("NOAUTH Authentication required.")
+        } else if self.transaction != nil {
+            self.fail("ERR '\(name)' is not supported within a transaction")
+        } else {
+            if !arguments.isWord(0, "asking") { self.redirection.readsAnywhere = arguments.isWord(0, "readonly") }
+            self.answer { $0.ok() }
+        }
+        return true
+    }
+
+    // MARK: The user name selects the space
+
+    /// Clients do not retry after `WRONGPASS`, so a login waits for a space that this node may not have heard of yet.
+    private func awaitSpace(_ spec: CommandSpec, _ arguments: RedisArguments) -> Bool {
+        guard self.transaction == nil, let at = (0..<arguments.count).first(where: { arguments.isWord($0, "auth") }),
+            at + 2 < arguments.count, self.isPassword(arguments[at + 2])
+        else { return false }
+        let user = Array(arguments[at + 1])
+        let isKnown = { self.space(named: user) != nil }
+        guard !isKnown() else { return false }
+        self.hold(arguments, until: isKnown) { arguments in
+            guard isKnown() || self.server.backend?.hasServed == true else {
+                return self.fail("\(PostponedRequest.loading)")
+            }
+            self.local(spec, arguments)
+        }
+        return true
+    }
+
+    private func space(named user: [UInt8]) -> (id: GroupID, number: UInt32)? {
+        if user.isEmpty || user.elementsEqual("default".utf8) { return (.default, 0) }
+        guard let number = self.server.discovery.source?.number(ofCache: user) else { return nil }
+        return self.server.backend?.space(numbered: number).map { ($0, number) }
+    }
+
+    /// False if there is no such cache, or a transaction ties the connection to another.
+    func enterSpace(named user: [UInt8]) -> Bool {
+        guard let space = self.space(named: user) else { return false }
+        guard space.id == self.space || self.watched.isEmpty && self.executing == nil else { return false }
+        (self.space, self.selected) = (space.id, Int(space.number))
+        return true
+    }
+
+    // MARK: CLUSTER
+
+    private enum Question: String, CaseIterable {
+        case info, slots, shards, nodes, replicas, slaves, myid, keyslot, help
+
+        var argument: String? {
+            self == .keyslot ? " <key>" : [.replicas, .slaves].contains(self) ? " <node-id>" : nil
+        }
+    }
+
+    private var slotMap: SlotMap? {
+        let discovery = self.server.discovery
+        guard let topology = discovery.source?.topology(of: self.space),
+            let master = discovery.endpoint(of: discovery.choice(for: self.space).master, .cluster),
+            master.node != topology.me || self.server.backend?.hasServed == true
+        else { return nil }
+        return SlotMap(topology, master: master) { discovery.endpoint(of: $0, .cluster) }
+    }
+
+    func cluster(_ arguments: RedisArguments) {
+        guard self.port == .cluster else { return self.fail("ERR This instance has cluster support disabled") }
+        guard let question = Question(rawValue: arguments.text(1).lowercased()) else {
+            return self.unknownSubcommand(of: CommandTable.spec(.cluster), arguments)
+        }
+        guard arguments.count == (question.argument == nil ? 2 : 3) else {
+            return self.failArity("cluster|\(question.rawValue)")
+        }
+        switch (question, self.slotMap) {
+        case (.help, _):
+            self.answer { $0.texts(Question.allCases.map { $0.rawValue.uppercased() + ($0.argument ?? "") }) }
+        case (.keyslot, _): self.answer { $0.integer(Int64(HashSlot.of(arguments[2]))) }
+        case (.myid, _): self.answer { $0.bulk(text: self.server.discovery.ownEndpoint(.cluster)?.id ?? "") }
+        case (.info, let map): self.answer { $0.verbatim(lines: SlotMap.infoLines(map)) }
+        case (_, nil): self.fail(Self.clusterDown)
+        case (.slots, let map?): self.answer(map.writeSlots)
+        case (.shards, let map?): self.answer { map.writeShards(to: &$0, hasTLS: self.server.options.tls != nil) }
+        case (.nodes, let map?): self.answer { $0.verbatim(lines: map.nodeLines, ending: "\n") }
+        case (.replicas, let map?), (.slaves, let map?):
+            guard arguments[2].elementsEqual(map.master.id.utf8) else {
+                return self.fail("ERR The specified node is not a master")
+            }
+            self.answer { $0.texts(Array(map.nodeLines.dropFirst())) }
+        }
+    }
+}
