@@ -22,6 +22,8 @@ extension RedisConnection {
         // Fast: each time that a pipeline waits for the window may cost a sync.
         self.reach = min(self.reach + 7, Self.maxOwed)
         switch purpose {
+        case .blocking where reply.first == 0x2d && self.server.discovery.hangsUpOnWorkers(of: self.space):
+            if !self.isClosing { self.closeAfterReplies() }
         case .command, .blocking, .trial, .administration:
             if isSilent { break }
             if reply.first == 0x2d, self.burst == 1, reply.starts(with: Self.nothingDone) {

@@ -106,6 +106,12 @@ final class Discovery {
         for client in self.sentinelClients.values where !client.sentinelChannels.isEmpty { client.endAfterReplies() }
     }
 
+    /// Whether a blocking command that fails ends its connection without a reply. A Celery worker exits at an error, but
+    /// asks the sentinels again when its connection closes.
+    func hangsUpOnWorkers(of space: GroupID) -> Bool {
+        self.sentinel != nil && self.source?.topology(of: space).isCutOff == true
+    }
+
     // MARK: Cluster
 
     private func observe(_ space: GroupID) {
