@@ -188,7 +188,7 @@ let package = Package(
         tests(of: "TLS"),
         tests(of: "Transport", ["Eventually", "Digests", "Formats", "Listening", "Replication", logging] + nio),
         tests(of: "S3Server", ["AdminAPI", "Chunks", "Files", "Digests", "Fuzzing", "Replication", logging] + nio),
-        tests(of: "RedisServer", ["Cache", "Fuzzing", "NodeCore", "Replication", logging] + nio),
+        tests(of: "RedisServer", ["Cache", "Eventually", "Fuzzing", "NodeCore", "Replication", logging] + nio),
         tests(of: "Linearizability", ["Replication", "Cache"]),
         tests(of: "Simulation", ["NodeCore", "Formats", "Cache", "Catalog", "Replication", "Counter"]),
         tests(of: "KintsugiNode", ["Eventually", "Formats", "Replication", lifecycle, logging]),

@@ -26,6 +26,8 @@ final class DirectBackend: RedisBackend {
     /// Requests are queued until `endQueue`.
     var isFull = false
     private(set) var waiting: [(connection: ConnectionID, submit: () -> Void)] = []
+    /// Ticks leave held Sentinel questions alone.
+    var holdsDiscovery = false
     /// Nil: any.
     var queuedCommand: CommandID?
     /// What came is not carried out yet, where replies are deferred.
@@ -276,6 +278,7 @@ final class TestServer: Sendable {
             for clients in server.spaces.values { server.expireWaiting(clients) }
             _ = server.hasStoodStill
             server.askPostponed()
+            if parts.value?.backend.holdsDiscovery == false { server.discovery.tick() }
             server.flush()
         }
     }

@@ -333,10 +333,19 @@ struct PeerTransportTests {
         for count in 0..<bytes.count where count != old.count {
             #expect(throws: (any Error).self) { try Array(bytes[..<count]).withUnsafeBytes { _ = try Hello($0) } }
         }
+        hello.ports = [
+            AnnouncedPort(name: "sentinel", host: "host.example", port: 1),
+            AnnouncedPort(name: "cluster", host: "::1", port: 2),
+        ]
+        let withPorts = hello.encoded()
+        #expect(try withPorts.withUnsafeBytes { try Hello($0) } == hello)
+        #expect(withPorts.starts(with: bytes + [0]), "where release 5138d96 stops reading")
+        for at in 0...1 { hello.ports[at].host = String(repeating: "h", count: 250) }
+        #expect(hello.encoded() == bytes + [0], "ports that do not fit are left out")
         var random = Random(seed: 1)
         for _ in 0..<10_000 {
-            var mutated = bytes
-            mutated[Int(random.next() % UInt64(bytes.count))] = UInt8(truncatingIfNeeded: random.next())
+            var mutated = withPorts
+            mutated[Int(random.next() % UInt64(withPorts.count))] = UInt8(truncatingIfNeeded: random.next())
             _ = try? mutated.withUnsafeBytes { try Hello($0) }
         }
     }
