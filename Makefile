@@ -19,6 +19,7 @@ help:
 	@echo "make install      install the binary in PREFIX/bin (/usr/local); it runs without Swift"
 	@echo "make package      write a Debian package and a tarball to dist/"
 	@echo "make apps         run Celery, RQ and others while nodes are killed (SECONDS=600: ten minutes each)"
+	@echo "make clients      kill the node of each Sentinel, Cluster, SQL and S3 client 10 times (FAULT=silent, cut-off)"
 	@echo "make test         run all tests"
 	@echo "make simulation   run only the simulator's tests"
 	@echo "make differential compare the replies to 1,000,000 random requests with redis-server"
@@ -71,6 +72,15 @@ apps: build
 	@.build/apps/bin/pip install --quiet --disable-pip-version-check --requirement Examples/apps/requirements.txt
 	@test -d .build/apps/arq || .build/apps/bin/pip install --quiet --disable-pip-version-check --no-warn-conflicts --target .build/apps/arq arq
 	@.build/apps/bin/python Examples/apps/run.py --kintsugi $(BUILD)/kintsugi --seconds $(or $(SECONDS),30)
+
+.PHONY: clients
+clients:
+	@tools/setup.sh clients
+	$(if $(BINARY),,swift build --product kintsugi)
+	@test -x .build/clients/bin/python || python3 -m venv .build/clients
+	@.build/clients/bin/pip install --quiet --disable-pip-version-check --requirement tools/clients/requirements.txt
+	PYTHONPATH=Benchmarks .build/clients/bin/python -B tools/clients/run.py --kintsugi $(or $(BINARY),.build/debug/kintsugi) \
+		--fault $(or $(FAULT),dead) --rounds $(or $(ROUNDS),10) $(if $(ONLY),--only $(ONLY))
 
 # Built for debugging: every check is on. The process tests run the program that was built with them, one after the other. The
 # simulator knows no real time: it takes what all of these leave of the processors. (Swift's tools undo `nice` where they may.)

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Installs, quietly, what is missing of the system: `setup.sh build` what the program is built with, `setup.sh` also what
-# tests and measurements need, `setup.sh python` also what a virtual environment needs, `setup.sh package` also Debian's
-# packaging tools.
+# tests and measurements need, `setup.sh python` also what a virtual environment needs, `setup.sh clients` also the
+# client libraries of `make clients`, `setup.sh package` also the packaging tools.
 set -euo pipefail
 missing=()
 # Headers and archives that are linked in.
@@ -15,6 +15,11 @@ if [ "${1:-}" = python ]; then
 elif [ "${1:-}" = package ]; then
   command -v dpkg-shlibdeps >/dev/null || missing+=(dpkg-dev)
   command -v python3 >/dev/null || missing+=(python3)
+elif [ "${1:-}" = clients ]; then
+  for package in python3-venv ruby-redis ruby-sidekiq php-cli php-redis golang-go golang-gopkg-redis.v5-dev haproxy \
+    iproute2 nftables; do
+    [ "$(dpkg-query -Wf '${db:Status-Status}' $package 2>/dev/null)" = installed ] || missing+=("$package")
+  done
 elif [ "${1:-}" != build ]; then
   for pair in redis-server:redis-server redis-cli:redis-tools stress-ng:stress-ng cc:gcc ip:iproute2 nft:nftables curl:curl \
     psql:postgresql-client sqlite3:sqlite3 fusermount3:fuse3 git:git xz:xz-utils openssl:openssl \

@@ -11,7 +11,7 @@ from typing import Any, Self
 
 NODES = (1, 2, 3)
 HOST = "127.0.0.1"
-PORT_OFFSETS = {"redis": 0, "peer": 100, "postgres": 200, "s3": 300}
+PORT_OFFSETS = {"redis": 0, "peer": 100, "postgres": 200, "s3": 300, "sentinel": 600, "cluster": 700}
 # Reached only if something is wrong.
 TIMEOUT = 120
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("KINTSUGI")}
@@ -38,6 +38,9 @@ class Cluster:
         self.flags = flags
         self.folder = folder
         self.base_port = base_port
+        # Ports that are off by default.
+        self.listeners: Sequence[str] = ()
+        self._login: list[str] = []
         self._processes: dict[int, subprocess.Popen[bytes]] = {}
 
     def __enter__(self) -> Self:
@@ -56,6 +59,16 @@ class Cluster:
     def address(self, node: int, protocol: str) -> str:
         return f"{HOST}:{self.port(node, protocol)}"
 
+    def pid(self, node: int) -> int:
+        return self._processes[node].pid
+
+    def require_password(self, password: str) -> None:
+        """Before the first start."""
+        file = self.folder / "password"
+        file.touch(0o600)
+        file.write_text(password)
+        self._login = ["--password-file", str(file.absolute())]
+
     def log(self, node: int) -> str:
         """Since the node's last start."""
         return (self.folder / f"{node}.log").read_text(errors="replace")
@@ -65,7 +78,8 @@ class Cluster:
 
     def ask(self, *words: str) -> Any:
         """The JSON output of an administration command."""
-        return json.loads(self.run(*words, "--connect", self.address(min(self._processes), "redis"), "--json"))
+        address = self.address(min(self._processes), "redis")
+        return json.loads(self.run(*words, "--connect", address, *self._login, "--json"))
 
     def start(self, *nodes: int) -> None:
         """Returns when all running nodes are up."""
@@ -77,6 +91,7 @@ class Cluster:
             words = [str(self.binary.absolute()), "serve", "--dir", str(node), "--node", str(node), "--seed", seed.name]
             # An overloaded machine should slow requests down, not fail them.
             words += ["--redis-listen", self.address(node, "redis"), "--request-timeout", "60s", *self.flags]
+            words += [f"--{name}-listen={self.address(node, name)}" for name in self.listeners] + self._login
             with (self.folder / f"{node}.log").open("w") as log:
                 self._processes[node] = subprocess.Popen(
                     words, cwd=self.folder, env=ENVIRONMENT, stdout=log, stderr=log
@@ -94,6 +109,10 @@ class Cluster:
         except subprocess.CalledProcessError:
             return False
         return all(states.get(node) == "up" for node in self._processes)
+
+    def kill(self, node: int) -> None:
+        self._processes[node].kill()
+        self._processes.pop(node).wait()
 
     def stop(self, *nodes: int) -> None:
         """Gracefully."""
