@@ -13,7 +13,7 @@ app = Celery(broker=";".join(urls))
 app.conf.worker_redirect_stdouts = False
 app.conf.broker_transport_options = {
     "master_name": "mymaster",
-    "socket_timeout": 3,
+    "socket_timeout": 2,
     "socket_connect_timeout": 1,
     "health_check_interval": 3,
     "sentinel_kwargs": {"socket_timeout": 1, "retry": Retry(NoBackoff(), 0)},
