@@ -29,6 +29,7 @@ help:
 	@echo "make rot          corrupt a stopped node's files 100 times, and check the repair"
 	@echo "make kills        kill a leader 100 times under each strategy, and count lost writes"
 	@echo "make alter        change a space's strategy 100 times under load, and count lost writes"
+	@echo "make eviction     write ten times max-memory to an evicting cache, through leader kills (MIB=128)"
 	@echo "make soak         run all protocols under mixed faults, for 20 minutes under each strategy"
 	@echo "make upgrade      test a rolling upgrade under load (FROM=commit or binary; TO=binary)"
 	@echo "make example      build the library's example outside the checkout, and kill its nodes"
@@ -93,6 +94,7 @@ processes: units $(PYTHON)
 	$(HARNESS) tools/upgrade/stored.py --kintsugi .build/debug/kintsugi
 	tools/swift-test.sh --skip-build --filter RedisServerTests
 	tools/swift-test.sh --skip-build --no-parallel --filter KintsugiCommandTests
+	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Quotas
 	@$(MAKE) --no-print-directory console
 
 units:
@@ -149,6 +151,13 @@ kills: build
 # Some two minutes.
 alter: build
 	@Benchmarks/alter.py --kintsugi $(BUILD)/kintsugi
+
+.PHONY: eviction
+eviction: $(if $(BINARY),,build) $(PYTHON)
+	for strategy in consensus in-sync primary-backup; do \
+		$(HARNESS) Benchmarks/eviction.py flood --kintsugi '$(or $(BINARY),$(BUILD)/kintsugi)' --strategy $$strategy \
+			--max-memory $(or $(MIB),128) $(if $(PORT),--base-port $(PORT)) || exit; \
+	done
 
 upgrade: setup $(PYTHON)
 	$(if $(FROM),,$(error Name the old release: make upgrade FROM=COMMIT))

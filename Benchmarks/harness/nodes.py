@@ -122,3 +122,8 @@ class Cluster:
             if code := self._processes[node].wait(TIMEOUT):
                 raise Failure(f"node {node} exited with {code}")
             del self._processes[node]
+
+    def kill(self, node: int) -> None:
+        process = self._processes.pop(node)
+        process.kill()
+        process.wait()

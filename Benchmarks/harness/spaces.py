@@ -94,6 +94,9 @@ class Bucket(Space):
             for node in NODES
         }
 
+    def client(self, node: int) -> Any:
+        return self._clients[node]
+
     @staticmethod
     def _body(item: int) -> bytes:
         """Every other object is large enough to be stored in chunks. Recorded releases hold these bytes."""

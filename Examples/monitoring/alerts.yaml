@@ -38,7 +38,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: the disk will be full within a day."
       - alert: KintsugiMemoryNearLimit
-        expr: kintsugi_memory_state_bytes > 0.85 * kintsugi_memory_limit_bytes
+        expr: kintsugi_memory_pinned_bytes > 0.75 * kintsugi_memory_limit_bytes
         for: 15m
         labels: {severity: ticket}
         annotations:

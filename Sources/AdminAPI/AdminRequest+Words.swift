@@ -45,7 +45,7 @@ extension AdminRequest {
 
 extension SpaceRequest {
     package static let usage = AdminError.refused(
-        "usage: KINTSUGI SPACE LIST | DROP name | COPY name | RECOVER name nodes | ALTER name [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds] | CREATE name [KIND k] [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds]"
+        "usage: KINTSUGI SPACE LIST | DROP name | COPY name | RECOVER name nodes | ALTER name [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds] | CREATE name [KIND k] [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds]; the last two with [MAXMEMORY bytes] [MAXMEMORY-POLICY p]"
     )
 
     fileprivate init(words: [String]) throws(AdminError) {
@@ -75,6 +75,8 @@ extension SpaceRequest {
             case ("STRATEGY", _): settings.strategy = value
             case ("COPIES", let copies?): settings.copies = copies
             case ("MIN-COPIES", let copies?): settings.minCopies = copies
+            case ("MAXMEMORY", let bytes?): settings.maxMemory = bytes
+            case ("MAXMEMORY-POLICY", _): settings.maxMemoryPolicy = value
             case ("MAX-LAG", _):
                 let parts = value.split(separator: ",").compactMap { UInt64($0) }
                 guard parts.count == 3 else { throw Self.usage }
@@ -104,6 +106,8 @@ extension SpaceSettings {
         if let strategy { words += ["STRATEGY", strategy] }
         if let copies { words += ["COPIES", "\(copies)"] }
         if let minCopies { words += ["MIN-COPIES", "\(minCopies)"] }
+        if let maxMemory { words += ["MAXMEMORY", "\(maxMemory)"] }
+        if let maxMemoryPolicy { words += ["MAXMEMORY-POLICY", maxMemoryPolicy] }
         if let maxLag { words += ["MAX-LAG", "\(maxLag.writes),\(maxLag.bytes),\(maxLag.milliseconds)"] }
         return words
     }

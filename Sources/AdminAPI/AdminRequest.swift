@@ -48,12 +48,20 @@ package struct SpaceSettings: Codable, Equatable, Sendable {
     package var copies: Int?
     package var minCopies: Int?
     package var maxLag: Lag?
+    /// The quota in bytes; 0 removes it.
+    package var maxMemory: Int?
+    package var maxMemoryPolicy: String?
 
-    package init(strategy: String? = nil, copies: Int? = nil, minCopies: Int? = nil, maxLag: Lag? = nil) {
+    package init(
+        strategy: String? = nil, copies: Int? = nil, minCopies: Int? = nil, maxLag: Lag? = nil, maxMemory: Int? = nil,
+        maxMemoryPolicy: String? = nil
+    ) {
         self.strategy = strategy
         self.copies = copies
         self.minCopies = minCopies
         self.maxLag = maxLag
+        self.maxMemory = maxMemory
+        self.maxMemoryPolicy = maxMemoryPolicy
     }
 }
 

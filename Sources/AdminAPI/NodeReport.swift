@@ -2,6 +2,8 @@
 package struct NodeReport: Codable, Equatable, Sendable {
     package struct Resources: Codable, Equatable, Sendable {
         package var memory_bytes = 0
+        /// The part that neither eviction nor a checkpoint frees.
+        package var memory_pinned_bytes: Int?
         package var memory_limit_bytes = 0
         package var disk_free_bytes: Int?
         package var disk_size_bytes: Int?

@@ -39,6 +39,10 @@ package struct SpaceInfo: Codable, Equatable, Sendable {
     package var awaits: [Int]?
     /// What the last command asked for.
     package var asked: Desired?
+    /// The quota in bytes, if there is one.
+    package var maxmemory: Int?
+    /// Of a cache.
+    package var maxmemory_policy: String?
 
     package init(
         name: String, kind: String, number: Int? = nil, strategy: String, copies: Int, min_copies: Int, nodes: [Int],

@@ -15,14 +15,28 @@ extension CacheMachine: HostedState {
         self.awaitedElsewhere[key] = nodes > 0 ? nodes : nil
     }
 
-    /// The settings' values, with a zero between them.
+    /// The settings' values and then the number of evicted keys, as text, with a zero after each setting.
     package var summary: [UInt8] {
-        get { Array(CacheSetting.allCases.map(self.value).joined(separator: [0])) }
+        get {
+            let settings = self.settingsSummary ?? CacheSetting.allCases.flatMap { self.value(of: $0) + [0] }
+            self.settingsSummary = settings
+            return settings + String(self.evictedKeys).utf8
+        }
         set {
-            let values = newValue.split(separator: 0, omittingEmptySubsequences: false)
-            for (setting, value) in zip(CacheSetting.allCases, values) {
-                _ = value.withUnsafeBytes { self.follow(setting, $0) }
+            let isFirst = self.settingsSummary == nil
+            if !(self.settingsSummary.map(newValue.starts) ?? false) {
+                let values = newValue.split(separator: 0, omittingEmptySubsequences: false)
+                for (setting, value) in zip(CacheSetting.allCases, values) {
+                    _ = value.withUnsafeBytes { self.follow(setting, $0) }
+                }
+                // A leader of an earlier version sends fewer.
+                guard values.count > CacheSetting.allCases.count else { return }
+                self.settingsSummary = Array(newValue[..<values[CacheSetting.allCases.count].startIndex])
             }
+            let count = newValue.dropFirst(self.settingsSummary!.count).prefix { $0 != 0 }.withUnsafeBytes(integer)
+            let evicted = UInt64(clamping: count ?? 0)
+            if !isFirst, evicted > self.evictedKeys { self.statistics?.evicted(evicted - self.evictedKeys) }
+            self.evictedKeys = evicted
         }
     }
 }

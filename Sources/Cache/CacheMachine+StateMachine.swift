@@ -15,6 +15,7 @@ extension CacheMachine: StateMachine, DigestedState {
         self.contentLimit = call.stateLimit
         self.isBeforeVersion5 = call.version < 5
         self.isBeforeVersion7 = call.version < 7
+        if call.version >= 7 { self.hasVersion7State = true }
         self.budget = call.budget
         defer {
             call.budget = self.budget

@@ -29,6 +29,8 @@ package final class CacheMachine {
     package private(set) var countWithExpiry = 0
     /// Bytes of all records, expired ones included until they are swept: the same on every replica.
     package private(set) var contentBytes = 0
+    /// The part of them in records with an expiry.
+    private(set) var expiringBytes = 0
     /// Bytes of contents beyond which no command may grow them: of the entry that is applied.
     package var contentLimit = Int.max
     /// Sum over all keys of the hash of what is known of each: equal states, equal digests. O(1).
@@ -63,6 +65,16 @@ package final class CacheMachine {
     var events = KeyspaceEvents()
     var changes: [KeyChange] = []
     var streamNodeEntries = 100
+    var eviction = EvictionSettings()
+    /// The settings as `summary` last encoded or decoded them.
+    var settingsSummary: [UInt8]?
+    /// A command of version 7 has been applied, so the state includes `evictedKeys` and `tombstones`.
+    var hasVersion7State = false
+    package internal(set) var evictedKeys: UInt64 = 0
+    /// By shard.
+    var tombstones: [Int: Tombstones] = [:]
+    var access = AccessTracking()
+    var compaction: Compaction?
     /// Libraries of functions, as they were loaded: made from the state.
     var libraries: [FunctionLibrary] = []
     /// Bytes of the shards' tables.
@@ -276,11 +288,13 @@ package final class CacheMachine {
         guard let slot = self.shards[self.shardIndex(hash)].find(key, hash: hash) else { return nil }
         let record = self.shards[self.shardIndex(hash)].record(at: slot)!
         guard self.isAlive(record) else { return nil }
-        if self.isReading, touches { record.accessed = Self.seconds(self.readClock) }
+        if touches, self.access.isOn {
+            self.noteUse(of: record, hash: hash)
+        } else if touches, self.isReading {
+            record.accessed = AccessTime(self.readClock)
+        }
         return record
     }
-
-    private static func seconds(_ time: WallTime) -> UInt32 { UInt32(truncatingIfNeeded: time.milliseconds / 1000) }
 
     func isAlive(_ record: Record) -> Bool {
         guard let expiry = record.expiry else { return true }
@@ -302,13 +316,14 @@ package final class CacheMachine {
         let block = self.slabs.allocate(size)
         let record = Record.initialize(
             block, key: key, valueLength: valueLength, expiry: expiry, modified: self.appliedIndex,
-            accessed: Self.seconds(self.time), form: form)
+            accessed: AccessTime(self.time), form: form)
         fill(record.mutableValue)
         if form.treeCount > 0 { self.noteReady(key) }
         if let slot = self.shards[shard].find(key, hash: hash) {
             let old = self.shards[shard].record(at: slot)!
             if old.form == .stream, form != .stream { self.noteVanished(key, in: shard) }
             if !self.events.isEmpty { self.note(old, with: record, in: shard) }
+            if self.access.isOn { self.noteReplacement(of: old, by: record) }
             if !keepsTrees { self.dropTrees(of: old) }
             self.forget(old, in: shard)
             self.shards[shard].replace(at: slot, record)
@@ -330,6 +345,8 @@ package final class CacheMachine {
     func shrink(_ shard: Int) {
         let capacity = self.shards[shard].capacity
         self.shards[shard].shrink(self.hash)
+        // Empty tables cannot be evicted, and would use up a small quota.
+        if self.shards[shard].count == 0, self.eviction.quota != nil { self.shards[shard].removeAll() }
         self.tableBytes += (self.shards[shard].capacity - capacity) * 8
     }
 
@@ -358,9 +375,9 @@ package final class CacheMachine {
 
     /// Notes that a key went which may never have been there: who watches it is told.
     func noteRemoval(of key: UnsafeRawBufferPointer) {
-        let shard = self.shardIndex(self.hash(key))
-        self.willChange(shard)
-        self.shards[shard].lastRemoval = self.appliedIndex
+        let hash = self.hash(key)
+        self.willChange(self.shardIndex(hash))
+        self.noteRemoval(Shard.tag(of: hash), modified: self.appliedIndex, in: self.shardIndex(hash))
     }
 
     func remove(_ slot: Int, in shard: Int, keepsTrees: Bool = false) {
@@ -369,8 +386,8 @@ package final class CacheMachine {
         if !self.events.isEmpty { self.note(record, with: nil, in: shard) }
         if !keepsTrees { self.dropTrees(of: record) }
         self.forget(record, in: shard)
+        self.noteRemoval(self.shards[shard].tag(at: slot), modified: record.modified, in: shard)
         self.shards[shard].remove(at: slot, rehash: self.hash)
-        self.shards[shard].lastRemoval = self.appliedIndex
         self.databases.keys[self.area(of: shard)] -= 1
         self.release(record, in: shard)
     }
@@ -381,6 +398,7 @@ package final class CacheMachine {
         if self.shards[shard].count > 0 {
             self.willChange(shard)
             self.shards[shard].lastRemoval = self.appliedIndex
+            self.tombstones[shard] = nil
         }
         guard !withAllOthers else { return self.dropShard(shard) }
         for slot in 0..<self.shards[shard].capacity {
@@ -405,6 +423,7 @@ package final class CacheMachine {
         self.databases.expiring = .init(repeating: 0)
         self.countWithExpiry = 0
         self.contentBytes = 0
+        self.expiringBytes = 0
         self.digest = .zero
     }
 
@@ -425,6 +444,7 @@ package final class CacheMachine {
         if record.hasExpiry {
             self.shards[shard].expiring += 1
             self.countWithExpiry += 1
+            self.expiringBytes += record.size
             self.databases.expiring[self.area(of: shard)] += 1
             self.noteExpiry(of: record, hash: hash, in: shard)
         }
@@ -436,6 +456,7 @@ package final class CacheMachine {
         if record.hasExpiry {
             self.shards[shard].expiring -= 1
             self.countWithExpiry -= 1
+            self.expiringBytes -= record.size
             self.databases.expiring[self.area(of: shard)] -= 1
         }
         self.contentBytes -= record.size
@@ -475,7 +496,7 @@ package final class CacheMachine {
         let block = self.slabs.allocate(Record.size(key: key.count, value: value.count, hasExpiry: expiry != nil))
         let record = Record.initialize(
             block, key: key, valueLength: value.count, expiry: expiry, modified: modified,
-            accessed: Self.seconds(self.time), form: form)
+            accessed: AccessTime(self.time), form: form)
         record.mutableValue.copyMemory(from: value)
         self.insert(record, hash: hash, in: shard)
         self.remember(record, hash: hash, in: shard)

@@ -26,6 +26,7 @@ package final class CommandStatistics {
     package private(set) var misses: UInt64 = 0
     /// Keys whose time was over.
     package private(set) var expired: UInt64 = 0
+    package private(set) var evicted: UInt64 = 0
     /// Nanoseconds from which on a command is slow; nil: none is.
     package var slowFrom: UInt64? = 10_000_000
     /// Commands under way, one within the other: a script's are in the script.
@@ -46,13 +47,14 @@ package final class CommandStatistics {
         for at in self.commands.indices { self.commands[at] = Command() }
         self.subcommands = [:]
         self.errors = [:]
-        (self.hits, self.misses, self.expired) = (0, 0, 0)
+        (self.hits, self.misses, self.expired, self.evicted) = (0, 0, 0, 0)
     }
 
     @inline(__always)
     func looked(isFound: Bool) { if isFound { self.hits &+= 1 } else { self.misses &+= 1 } }
 
     func expired(_ count: Int) { self.expired &+= UInt64(count) }
+    func evicted(_ count: UInt64) { self.evicted &+= count }
 
     package func rejected(_ id: CommandID) { self.commands[Int(id.rawValue)].rejected += 1 }
 

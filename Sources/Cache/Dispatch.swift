@@ -116,7 +116,7 @@ extension CacheMachine {
         case .pubsub: self.pubsub(&reply)
         case .subscriptions: self.noteListeners(&reply)
         case .setting: try self.changeSettings(&reply)
-        case .watch: reply.integer(Int64(self.appliedIndex))
+        case .watch: self.watch(&reply)
         case .hset: return try self.hset(isOld: false, &reply)
         case .hmset: return try self.hset(isOld: true, &reply)
         case .hsetnx: try self.hsetnx(&reply)

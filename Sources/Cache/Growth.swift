@@ -22,7 +22,19 @@ extension CacheMachine {
         // Where it has paused before it changed anything the answer is the same.
         guard CommandTable.spec(id).mayGrow, self.long.step == 0, self.long.phase == 0 else { return false }
         let growth = self.growth(by: reader, id, size: size)
-        return growth > 0 && self.contentBytes + growth > self.contentLimit
+        let excess = self.contentBytes + growth - self.contentLimit
+        return growth > 0 && excess > 0 && (self.isBeforeVersion7 || excess > self.toleratedExcess(of: id))
+    }
+
+    private func toleratedExcess(of id: CommandID) -> Int {
+        // A transaction was charged as a whole, and must not fail halfway. Only these commands can grow more than was known then.
+        if self.long.transaction != nil, self.long.script == nil, ![.copy, .setrange, .setbit, .bitfield].contains(id) {
+            return .max
+        }
+        // The leader may have set the limit before there were any victims.
+        if self.hasVictims { return 4 << 20 }
+        // A script that has popped a job must be able to store it elsewhere.
+        return self.long.script?.hasWritten == true ? 1 << 20 : 0
     }
 
     /// Bytes that the contents may grow by, as far as the state of now tells.

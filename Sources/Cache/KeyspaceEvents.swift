@@ -18,6 +18,7 @@ package struct KeyspaceEvents: OptionSet, Sendable {
     static let hash = KeyspaceEvents("h")
     static let sortedSet = KeyspaceEvents("z")
     static let expired = KeyspaceEvents("x")
+    static let evicted = KeyspaceEvents("e")
     static let stream = KeyspaceEvents("t")
     static let new = KeyspaceEvents("n")
     /// On channels of the keys' names.
@@ -110,6 +111,17 @@ extension CacheMachine {
     /// Keys that were over, and are freed.
     func publishExpired() {
         for change in self.changes { self.publish(.expired, "expired", change) }
+        self.changes.removeAll(keepingCapacity: true)
+    }
+
+    func publishEvicted() {
+        for change in self.changes {
+            if case .expired = change.kind {
+                self.publish(.expired, "expired", change)
+            } else {
+                self.publish(.evicted, "evicted", change)
+            }
+        }
         self.changes.removeAll(keepingCapacity: true)
     }
 

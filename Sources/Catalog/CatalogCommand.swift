@@ -8,6 +8,8 @@ package enum CatalogCommand: Sendable {
     case create(SpaceTable.Wish)
     case drop(name: String)
     case alter(SpaceTable.Change)
+    /// For a database or a bucket, from version 7 on. 0 removes the quota.
+    case setQuota(name: String, bytes: UInt64)
     /// A node's disk was replaced, and no group counts the old one any more: nothing that it says counts.
     case retire(MemberID)
     /// Who leads the groups whose terms the catalog gives out, and whose copies count.
@@ -50,6 +52,12 @@ package enum CatalogCommand: Sendable {
             out.put(change.maxLag ?? MaxLag())
             if change.strategy != nil || change.copies != nil { out.put(change.strategy?.rawValue ?? .max) }
             if let copies = change.copies { out.put(copies) }
+            return out.bytes
+        case .setQuota(let name, let bytes):
+            var out = FieldWriter()
+            out.put(UInt8(12))
+            out.put(name)
+            out.put(bytes)
             return out.bytes
         case .retire(let member):
             var out = FieldWriter()

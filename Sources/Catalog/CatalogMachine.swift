@@ -62,6 +62,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
             var reader = FieldReader(UnsafeRawBufferPointer(rebasing: command[1...]))
             self.version = max(self.version, reader.take(UInt16.self) ?? 0)
         case 11: self.place(command)
+        case 12 where self.version >= 7: call.reply.append(contentsOf: self.changeSpaces(command))
         default: break
         }
         return .done
@@ -185,6 +186,8 @@ package final class CatalogMachine: StateMachine, DigestedState {
             } else if command[0] == 3, let name = reader.text() {
                 space = try spaces.drop(name)
                 self.records[space.group.id] = nil
+            } else if command[0] == 12, let name = reader.text(), let bytes = reader.take(UInt64.self) {
+                space = try spaces.setQuota(of: name, to: bytes)
             } else if command[0] == 8, let name = reader.text(), let minCopies = reader.take(UInt8.self),
                 let hasLag = reader.take(UInt8.self), let maxLag = reader.maxLag()
             {

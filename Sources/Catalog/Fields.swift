@@ -75,6 +75,7 @@ struct FieldWriter {
         self.record { record in
             record.put(space.group.id.rawValue)
             record.put(space.group.members)
+            if let quota = space.quota { record.put(UInt64(quota)) }
         }
     }
 }
@@ -160,20 +161,22 @@ struct FieldReader {
         guard var record = self.record(), let name = record.text(),
             let kind = record.take(UInt8.self).flatMap(SpaceKind.init), let number = record.take(UInt32.self),
             let strategy = record.take(UInt8.self).flatMap(Strategy.init), let copies = record.take(UInt8.self),
-            let minCopies = record.take(UInt8.self), let maxLag = record.maxLag(), let group = self.group()
+            let minCopies = record.take(UInt8.self), let maxLag = record.maxLag(), let (group, quota) = self.group()
         else { return nil }
         var space = Space(
             name: name, kind: kind, number: number == .max ? nil : number, strategy: strategy, copies: copies,
             minCopies: minCopies, maxLag: maxLag, group: group)
+        space.quota = quota
         guard !record.isAtEnd else { return space }
         space.placement = SpacePlacement(&record)
         return space.placement == nil ? nil : space
     }
 
-    private mutating func group() -> GroupConfiguration? {
+    private mutating func group() -> (GroupConfiguration, quota: Int?)? {
         guard var record = self.record(), let id = record.take(UInt64.self), let members = record.members() else {
             return nil
         }
-        return GroupConfiguration(id: GroupID(rawValue: id), members: members)
+        let quota = record.take(UInt64.self).map { Int(clamping: $0) }
+        return (GroupConfiguration(id: GroupID(rawValue: id), members: members), quota)
     }
 }

@@ -15,6 +15,8 @@ package struct Space: Equatable, Sendable {
     package var group: GroupConfiguration
     /// Nil: it is on all nodes.
     package var placement: SpacePlacement?
+    /// In bytes. A cache's quota is in its own state instead.
+    package var quota: Int?
 
     package init(
         name: String, kind: SpaceKind, number: UInt32? = nil, strategy: Strategy = .consensus, copies: UInt8 = 3,

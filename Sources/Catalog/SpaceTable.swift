@@ -177,6 +177,14 @@ package struct SpaceTable: Equatable, Sendable {
     private static let noLag = CatalogRefusal(
         "with a max-lag of 0 nothing could be acknowledged: in-sync is for that")
 
+    mutating func setQuota(of name: String, to bytes: UInt64) throws(CatalogRefusal) -> Space {
+        guard let at = self.spaces.firstIndex(where: { $0.name == name }) else {
+            throw CatalogRefusal("there is no space '\(name)'")
+        }
+        self.spaces[at].quota = bytes == 0 ? nil : Int(clamping: bytes)
+        return self.spaces[at]
+    }
+
     mutating func drop(_ name: String) throws(CatalogRefusal) -> Space {
         guard let at = self.spaces.firstIndex(where: { $0.name == name }) else {
             throw CatalogRefusal("there is no space '\(name)'")

@@ -67,6 +67,7 @@ extension PrometheusText {
         self.family("space_bytes", .gauge, "Size of a space's state, without chunks of files.")
         for space in snapshot.report.spaces { self.sample(space.bytes, ["space": space.name]) }
         self.gauge("memory_state_bytes", resources.memory_bytes, "Memory that counts towards max-memory.")
+        self.gauge("memory_pinned_bytes", resources.memory_pinned_bytes ?? 0, "State that cannot be evicted.")
         self.gauge("memory_limit_bytes", resources.memory_limit_bytes, "The setting max-memory.")
         self.gauge("disk_free_bytes", resources.disk_free_bytes, "Free space on the data directory's file system.")
         self.gauge("disk_size_bytes", resources.disk_size_bytes, "Size of the data directory's file system.")

@@ -41,6 +41,8 @@ extension Database {
     static let lookEvery = 1000
     /// Milliseconds that a transaction waits for others at most: see `isGathering`.
     static let longestGathering = 4
+    /// In milliseconds: see `isolatesUntil`.
+    private static let isolationTime = 10_000
 
     func talk() {
         while true {
@@ -148,7 +150,7 @@ extension Database {
     /// lock.
     private var isGathering: Bool {
         !self.unsent.isEmpty && self.line.count > self.unsent.count && !self.isLaneFree
-            && self.monitor.now < self.gathersUntil
+            && self.isolatesUntil == nil && self.monitor.now < self.gathersUntil
     }
 
     /// What was executed and is not on its way, if nothing else is: whoever gets it has to `send` it. Under the lock.
@@ -231,6 +233,12 @@ extension Database {
     /// 3. That transaction would name the stamp of pages that it has never seen, and break them at every node.
     private func settle(_ commit: Commit, _ result: Outcome.Result) {
         self.monitor.locked {
+            var result = result
+            if case .refused(.memoryFull) = result {
+                self.isolatesUntil = self.monitor.now.advanced(milliseconds: Self.isolationTime)
+                // Some of them may add nothing. Each gets its own answer when it runs again.
+                if self.sent.count + self.unsent.count > 1 { result = .undone }
+            }
             for outcome in self.sent { outcome.end(result) }
             self.sent = []
             switch result {
@@ -238,6 +246,10 @@ extension Database {
             // What was executed on top of it never was, either.
             case .unreachable, .refused: self.discard(result)
             default: self.discard(.undone)
+            }
+            if let until = self.isolatesUntil {
+                if self.monitor.now >= until { self.isolatesUntil = nil }
+                self.offerTurn()
             }
             self.finishCommand()
         }

@@ -45,6 +45,9 @@ package final class Database: @unchecked Sendable {
     var sent: [Outcome] = []
     /// The last that was executed: who builds on it waits for it.
     var last: Outcome?
+    /// Memory was full lately. Transactions then run and commit one at a time, so that a DELETE is not refused along with
+    /// another session's INSERT. The first commit after this deadline ends that.
+    var isolatesUntil: Deadline?
 
     /// A command is on its way, or its answer is being dealt with.
     var isBusy = false
@@ -209,7 +212,10 @@ package final class Database: @unchecked Sendable {
         if self.mayBegin { self.line.first?.isNext.signal() }
     }
 
-    private var mayBegin: Bool { self.tenure != nil && self.turn == nil && self.allowance != 0 }
+    private var mayBegin: Bool {
+        self.tenure != nil && self.turn == nil && self.allowance != 0
+            && (self.isolatesUntil == nil || self.sent.isEmpty && self.unsent.isEmpty)
+    }
 }
 
 /// The right to run one transaction that writes.

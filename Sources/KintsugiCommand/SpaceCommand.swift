@@ -33,6 +33,8 @@ struct SpaceCommand: ParsableCommand {
                   kintsugi space create carts --strategy in-sync --copies 2 --dir /tmp/k
                   kintsugi space create clicks --strategy primary-backup \\
                     --max-lag 1000,1mb,100ms --dir /tmp/k
+                  kintsugi space create pages --maxmemory 2gb \\
+                    --maxmemory-policy allkeys-lfu --dir /tmp/k
                 """)
 
         @Argument(help: "1 to 63 of a-z 0-9 . _ -") var name: String
@@ -52,6 +54,7 @@ struct SpaceCommand: ParsableCommand {
             help: ArgumentHelp(
                 "How far a backup may lag behind, under primary-backup.", valueName: "entries,bytes,time"))
         var maxLag: String?
+        @OptionGroup var limits: SpaceLimitFlags
         @OptionGroup var target: Target
 
         func validate() throws {
@@ -69,7 +72,8 @@ struct SpaceCommand: ParsableCommand {
         func run() throws {
             let settings = SpaceSettings(
                 strategy: self.strategy, copies: self.copies, minCopies: self.minCopies,
-                maxLag: try self.maxLag.map(SpaceCommand.maxLag))
+                maxLag: try self.maxLag.map(SpaceCommand.maxLag), maxMemory: self.limits.quota,
+                maxMemoryPolicy: self.limits.maxmemoryPolicy)
             var view = try self.target.view()
             let (json, node) = try view.askOne(.space(.create(name: self.name, kind: self.kind, settings: settings)))
             guard !self.target.json else { return print(json) }
@@ -112,6 +116,7 @@ struct SpaceCommand: ParsableCommand {
                   kintsugi space alter clicks --strategy in-sync --dir /tmp/k
                   kintsugi space alter sessions --copies 5 --dir /tmp/k
                   kintsugi space alter clicks --max-lag 100,64kb,20ms --dir /tmp/k
+                  kintsugi space alter jobs --maxmemory 500mb --dir /tmp/k
                 """)
 
         @Argument(help: "The space's name.") var name: String
@@ -123,6 +128,7 @@ struct SpaceCommand: ParsableCommand {
             help: ArgumentHelp(
                 "How far a backup may lag behind, under primary-backup.", valueName: "entries,bytes,time"))
         var maxLag: String?
+        @OptionGroup var limits: SpaceLimitFlags
         @OptionGroup var target: Target
 
         func run() throws {
@@ -132,9 +138,12 @@ struct SpaceCommand: ParsableCommand {
             if let copies { try self.check(copies) }
             let settings = SpaceSettings(
                 strategy: self.strategy, copies: self.copies, minCopies: self.minCopies,
-                maxLag: try self.maxLag.map(SpaceCommand.maxLag))
+                maxLag: try self.maxLag.map(SpaceCommand.maxLag), maxMemory: self.limits.quota,
+                maxMemoryPolicy: self.limits.maxmemoryPolicy)
             guard settings != SpaceSettings() else {
-                throw CommandFailure.usage("Say what to change: --strategy, --copies, --min-copies or --max-lag.")
+                throw CommandFailure.usage(
+                    "Say what to change: --strategy, --copies, --min-copies, --max-lag, --maxmemory or --maxmemory-policy."
+                )
             }
             var answer = try ask(.alter(name: self.name, settings: settings), self.target)
             // Copies are made at 10 MB a second or more.
@@ -169,6 +178,7 @@ struct SpaceCommand: ParsableCommand {
             }
             guard !self.target.json else { return print(encoded(SpaceList(spaces: [space]))) }
             print("\(self.name) is changed")
+            if let warning = self.limits.warning(about: space) { note(warning) }
             if space.awaits?.isEmpty == false {
                 note("It is on \(space.place). The change completes when the absent nodes return or are removed.")
             }
@@ -240,8 +250,7 @@ struct SpaceCommand: ParsableCommand {
                 + (space.number.map { "\($0)" } ?? "-").padded(to: 8) + space.strategy.padded(to: 16)
                 + "\(space.copies)".padded(to: 8) + (space.leader.map { "\($0)" } ?? "-").padded(to: 6)
                 + (space.keys.map { "\($0)" } ?? "-").leftPadded(to: 12) + "\(space.bytes)".leftPadded(to: 14)
-                + "\(space.survives)".leftPadded(to: 10) + "  \(space.place)"
-
+                + "\(space.survives)".leftPadded(to: 10) + "  \(space.place)\(space.limits)"
         }
         return ([heading] + rows).joined(separator: "\n")
     }
@@ -271,6 +280,11 @@ extension SpaceCommand {
 }
 
 extension SpaceInfo {
+    fileprivate var limits: String {
+        let policy = self.maxmemory_policy.flatMap { $0 == EvictionPolicy.noEviction.rawValue ? nil : "; \($0)" }
+        return (self.maxmemory.map { "; quota \($0)" } ?? "") + (policy ?? "")
+    }
+
     fileprivate var place: String {
         func text(_ nodes: [Int]) -> String { nodes.map { "\($0)" }.joined(separator: ", ") }
         let now = (self.nodes.count == 1 ? "node " : "nodes ") + text(self.nodes)

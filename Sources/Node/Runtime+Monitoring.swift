@@ -91,6 +91,7 @@ extension Runtime {
         report.not_ready = self.whyNotReady(hasMajority: report.has_majority)
         for (node, time) in self.heardAt { report.silence_ms[node.number] = Int((now - min(now, time)) / 1_000_000) }
         report.resources.memory_bytes = self.core.usedMemory(with: .system)
+        report.resources.memory_pinned_bytes = self.core.pinnedMemory
         report.resources.memory_limit_bytes = self.configuration.maxMemory
         report.resources.disk_free_bytes = disk?.free
         report.resources.disk_size_bytes = disk?.total

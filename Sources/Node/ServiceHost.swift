@@ -59,6 +59,8 @@ package struct ServiceHost {
 
     package func name(of space: GroupID) -> String { self.node.name(of: space) }
 
+    /// Including those that have no copy here.
+    package var spaces: [GroupID] { self.node.core.spaces.map(\.group.id) }
     package var groups: [GroupStatus] { self.node.core.groupStatus }
     package var peers: [PeerStatus] { self.node.core.peerStatus }
     package var maxCommandBytes: Int { self.node.core.configuration.maxCommandBytes }
@@ -67,6 +69,9 @@ package struct ServiceHost {
         (self.node.core.configuration.maxOutstandingCommands, self.node.core.configuration.maxOutstandingBytes)
     }
     package var usedMemory: Int { self.node.core.usedMemory(with: .default) }
+    package func memoryUse(of space: GroupID) -> MemoryUse? { self.node.core.memoryUse(of: space) }
+    /// All nodes support protocol version 7, although they may not have agreed on it yet.
+    package var supportsVersion7: Bool { self.node.core.supports(version: 7) }
     package var peakMemory: Int { self.node.core.peakMemory }
     package var isDiskWell: Bool { self.node.core.disk.isWell }
     package var metrics: NodeMetrics { self.node.metrics }

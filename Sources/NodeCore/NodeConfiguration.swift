@@ -54,6 +54,8 @@ package struct NodeConfiguration: Sendable {
     package var checkpointInterval: Nanoseconds = .seconds(60)
     /// Bytes of state past which growing writes are refused.
     package var maxMemory = Int.max
+    /// Bytes that a leader's unapplied writes may exceed a cache's limit by.
+    package var maxOvershoot = 0
     /// Bytes of state past which nothing more is applied or read back: the process could not hold it.
     package var memoryCeiling = Int.max
     /// Commands and bytes of this node's stream that may wait for their outcome.

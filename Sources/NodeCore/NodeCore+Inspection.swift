@@ -48,6 +48,9 @@ extension NodeCore {
             hasState: group.hasState)
     }
 
+    /// Unlike `machine(of:)`, it does not schedule the group.
+    package func inspectMachine(_ id: GroupID) -> (any StateMachine)? { self.groups[id]?.machine }
+
     /// How far the group's log is durable here.
     package func durableIndex(of id: GroupID) -> LogIndex? { self.groups[id]?.replica.persistedIndex }
 

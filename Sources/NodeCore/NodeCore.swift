@@ -192,7 +192,7 @@ package final class NodeCore {
         }
         self.proposeCheckpoints()
         self.superviseGuests()
-        self.countMemory()
+        self.superviseMemory()
         self.superviseRecords(isTick: true)
         self.considerDetour()
         self.superviseRollback()
@@ -267,7 +267,12 @@ package final class NodeCore {
         self.askForReads(group)
         group.replica.flush(now: self.now, into: &group.effects)
         self.drain(group)
+        let applied = group.appliedIndex
         self.apply(group)
+        // The leader may have to evict now, or have room for the writes that it held back.
+        if group.appliedIndex > applied, group.awaitsRoom || group.evicts, group.isLeader {
+            self.effects.wantsTurn = true
+        }
         self.giveTurns(in: group)
         self.serveReads(group)
         self.pumpCheckpoint(group)

@@ -16,6 +16,8 @@ package protocol PagedState: StateMachine {
     var grownBytes: Int { get }
     /// Bytes of all pages, wherever they are.
     var size: Int { get }
+    /// Bytes of the pages that would be in use after a command. This is what a quota limits.
+    func occupiedBytes(after command: UnsafeRawBufferPointer) -> Int
 }
 
 /// The pages of a state at one moment, for the thread that writes them. Positions count from 0.

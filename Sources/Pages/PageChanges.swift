@@ -64,6 +64,14 @@ package enum PageChanges {
         return different
     }
 
+    /// Nil unless the changes begin with page 1.
+    static func rangesOfFirstPage(in changes: UnsafeRawBufferPointer) throws(MalformedBytes) -> PageRanges? {
+        var reader = ByteReader(changes)
+        guard try reader.read(UInt32.self) == 1 else { return nil }
+        _ = try reader.read(UInt32.self)
+        return try PageRanges(&reader)
+    }
+
     /// Whether `apply` would take all of it.
     static func parses(_ changes: UnsafeRawBufferPointer) -> Bool { (try? Self.read(changes) { _, _, _ in }) != nil }
 

@@ -70,8 +70,9 @@ struct PostgresError: Error {
                 hint: "`kintsugi status` shows which nodes are unhealthy.")
         case .memoryFull:
             self.init(
-                "53200", "nothing was written: the node is past `max-memory`; reads go on, and DELETE makes room",
-                hint: "All spaces of a node share it: `kintsugi space list` tells what each takes.")
+                "53200",
+                "nothing was written: the database has reached its quota or its share of `max-memory`; reads go on, and DELETE makes room",
+                hint: "`kintsugi space list` shows what each space takes.")
         case .tooFewCopies:
             self.init(
                 "53000", "nothing was written: fewer copies are there than the space's `min-copies`",

@@ -39,6 +39,10 @@ package protocol RedisBackend: AnyObject {
 
     /// Of a space at all its nodes, as far as this one has applied it.
     func value(of setting: CacheSetting, in space: GroupID) -> [UInt8]
+    /// `reserved`: the bytes that this node's copy has taken from the system.
+    func memory(of space: GroupID) -> (use: MemoryUse, reserved: Int)?
+    /// Every node knows quotas, eviction and `WatchMark.wasAbsent`.
+    var supportsVersion7: Bool { get }
 
     /// The script that this node's copy of the space is busy with.
     func pausedScript(in space: GroupID) -> PausedScript?

@@ -8,17 +8,13 @@ extension RedisConnection {
     private var configuration: [(name: String, value: String)] {
         let options = self.server.options
         let shared = CacheSetting.allCases.map { setting in
-            (
-                setting.rawValue,
-                String(decoding: self.server.backend?.value(of: setting, in: self.space) ?? [], as: UTF8.self)
-            )
+            let value = String(decoding: self.server.backend?.value(of: setting, in: self.space) ?? [], as: UTF8.self)
+            return (setting.rawValue, setting == .quota && value == "0" ? "\(options.maxMemory)" : value)
         }
         let fixed = [
             ("appendfsync", "always"), ("appendonly", "yes"), ("bind", options.host), ("cluster-enabled", "no"),
-            ("databases", "\(Self.databases.count)"), ("hz", "10"), ("io-threads", "1"), ("lfu-decay-time", "1"),
-            ("lfu-log-factor", "10"),
-            ("maxclients", "\(options.maxClients)"), ("maxmemory", "\(options.maxMemory)"), ("maxmemory-clients", "0"),
-            ("maxmemory-policy", "noeviction"), ("maxmemory-samples", "5"),
+            ("databases", "\(Self.databases.count)"), ("hz", "10"), ("io-threads", "1"),
+            ("maxclients", "\(options.maxClients)"), ("maxmemory-clients", "0"),
             ("port", "\(self.server.port)"), ("proto-max-bulk-len", "\(RESPParser.maxBulk)"), ("protected-mode", "no"),
             ("replica-read-only", "no"), ("requirepass", options.password ?? ""), ("save", ""),
             ("slave-read-only", "no"), ("tcp-backlog", "4096"), ("tcp-keepalive", "300"), ("timeout", "0"),
@@ -95,7 +91,11 @@ extension RedisConnection {
             }
             if let setting = CacheSetting(rawValue: name) {
                 if let reason = setting.refusal(of: arguments[at + 1]) { return refuse(reason) }
-                if !arguments[at + 1].elementsEqual(parameter.value.utf8) {
+                let isSupported = !setting.needsVersion7 || self.server.backend?.supportsVersion7 == true
+                let isSame = arguments[at + 1].elementsEqual(parameter.value.utf8)
+                guard isSupported || isSame else { return refuse("not all nodes are upgraded yet") }
+                // This node's copy may be behind, and a lost change of policy would cost keys.
+                if !isSame || setting == .policy && isSupported && self.executing == nil {
                     settings += [Array(name.utf8), Array(arguments[at + 1])]
                 }
             } else if name.hasPrefix("slowlog-") {

@@ -92,13 +92,19 @@ extension RedisConnection {
     private func memoryLines(_ node: RedisNodeDescription) -> [String] {
         let resident = Self.residentMemory
         let system = sysconf(Int32(_SC_PHYS_PAGES)) * Int(getpagesize())
+        let space = self.server.backend?.memory(of: self.space)
+        let (own, quota) = (space?.use.used ?? 0, space?.use.quota)
+        // Monitors divide `used_memory` by `maxmemory`, so both are the space's or both are the node's.
         let sizes = [
-            ("used_memory", node.usedMemory), ("used_memory_rss", resident), ("used_memory_peak", node.peakMemory),
-            ("total_system_memory", system), ("maxmemory", node.maxMemory),
+            ("used_memory", quota == nil ? node.usedMemory : own), ("used_memory_rss", resident),
+            ("used_memory_peak", node.peakMemory),
+            ("total_system_memory", system), ("maxmemory", quota ?? node.maxMemory), ("space_used_memory", own),
+            ("space_reserved_memory", space?.reserved ?? 0),
         ]
         let ratio = Double(resident) / Double(max(1, node.usedMemory))
         return sizes.flatMap { ["\($0.0):\($0.1)", "\($0.0)_human:\(Self.readable($0.1))"] } + [
-            "number_of_cached_scripts:\(node.scripts)", "maxmemory_policy:noeviction",
+            "number_of_cached_scripts:\(node.scripts)",
+            "maxmemory_policy:\((space?.use.policy ?? .noEviction).rawValue)",
             "mem_fragmentation_ratio:\(Self.decimals(ratio, 2))",
             "mem_fragmentation_bytes:\(resident - node.usedMemory)", "mem_clients_normal:\(self.server.clientBytes)",
         ]
@@ -113,7 +119,8 @@ extension RedisConnection {
             "total_net_input_bytes:\(traffic.total.inputBytes)", "total_net_output_bytes:\(traffic.total.outputBytes)",
             "instantaneous_input_kbps:\(Self.decimals(Double(traffic.perSecond.inputBytes) / 1024, 2))",
             "instantaneous_output_kbps:\(Self.decimals(Double(traffic.perSecond.outputBytes) / 1024, 2))",
-            "rejected_connections:\(traffic.refused)", "expired_keys:\(statistics.expired)", "evicted_keys:0",
+            "rejected_connections:\(traffic.refused)", "expired_keys:\(statistics.expired)",
+            "evicted_keys:\(statistics.evicted)",
             "keyspace_hits:\(statistics.hits)", "keyspace_misses:\(statistics.misses)",
             "pubsub_channels:\(channels.count { $0.kind == .channel })",
             "pubsub_patterns:\(channels.count { $0.kind == .pattern })",

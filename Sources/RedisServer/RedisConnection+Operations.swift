@@ -168,8 +168,7 @@ extension RedisConnection {
         withUnsafeBytes(of: UInt32(self.watched.count).littleEndian) { CommandCoding.append($0, into: &command) }
         for watch in self.watched {
             var bytes: [UInt8] = []
-            let mark = WatchMark(database: watch.key.database, index: watch.value)
-            withUnsafeBytes(of: mark.rawValue.littleEndian) { bytes.append(contentsOf: $0) }
+            withUnsafeBytes(of: watch.value.rawValue.littleEndian) { bytes.append(contentsOf: $0) }
             bytes.append(contentsOf: watch.key.key)
             bytes.withUnsafeBytes { CommandCoding.append($0, into: &command) }
         }

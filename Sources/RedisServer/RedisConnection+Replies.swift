@@ -81,16 +81,16 @@ extension RedisConnection {
     func watched(_ reply: UnsafeRawBufferPointer, version: Int, isSilent: Bool) {
         let keys = self.watching
         self.watching = []
-        var index: UInt64 = 0
-        guard reply.first == 0x3a else {
+        guard let state = WatchReply(reply) else {
             if !isSilent { ReplyConversion.append(reply, version: version, to: &self.output) }
             return
         }
-        for byte in reply.dropFirst() where byte >= 0x30 && byte <= 0x39 { index = index * 10 + UInt64(byte - 0x30) }
-        for key in keys {
+        let marksAbsence = self.server.backend?.supportsVersion7 ?? false
+        for (at, key) in keys.enumerated() {
             let watch = WatchedKey(database: self.database, key: key)
             guard self.watched[watch] == nil else { continue }
-            self.watched[watch] = index
+            self.watched[watch] = WatchMark(
+                database: self.database, index: state.index, wasAbsent: marksAbsence && state.wasAbsent(at))
             self.watchedBytes += key.count + 16
         }
         if !isSilent { self.output.writeStaticString("+OK\r\n") }

@@ -120,7 +120,7 @@ final class RedisConnection: ChannelInboundHandler {
     var database = 0
     var transaction: Transaction?
     /// Watched keys, each with the index from which it counts as unchanged.
-    var watched: [WatchedKey: UInt64] = [:]
+    var watched: [WatchedKey: WatchMark] = [:]
     var watchedBytes = 0
     var watching: [[UInt8]] = []
     var mixed: [Queued] = []

@@ -39,6 +39,12 @@ extension RedisFrontEnd: RedisBackend {
         self.cache(of: space)?.value(of: setting) ?? []
     }
 
+    func memory(of space: GroupID) -> (use: MemoryUse, reserved: Int)? {
+        self.node.memoryUse(of: space).map { ($0, self.cache(of: space)?.reservedMemory ?? 0) }
+    }
+
+    var supportsVersion7: Bool { self.node.supportsVersion7 }
+
     func pausedScript(in space: GroupID) -> PausedScript? { self.cache(of: space).flatMap(PausedScript.init) }
 
     var listener: Listener { Listener(node: self.context.configuration.node, run: self.context.directory.identity.run) }

@@ -74,7 +74,7 @@ extension RedisFrontEnd: RunningService {
     func handle(_ event: ServiceEvent) {
         switch event {
         case .beganServing:
-            for group in self.node.groups { self.measure(group.id) }
+            self.node.spaces.forEach(self.measure)
             self.server.askPostponed()
         case .tick:
             self.server.supervise()

@@ -112,7 +112,8 @@ struct S3Error: Error {
             self.init(.badRequest, "EntityTooLarge", "The request is larger than what the log takes.")
         case .outOfMemory:
             self.init(
-                .insufficientStorage, "InsufficientStorage", "The space is full: max-memory of a node is reached.")
+                .insufficientStorage, "InsufficientStorage",
+                "The space is full: it has reached its quota or its share of max-memory.")
         case .disksFull:
             self.init(
                 .insufficientStorage, "InsufficientStorage",

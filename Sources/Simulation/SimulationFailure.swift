@@ -52,6 +52,12 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case givenUpStaysSo
     /// A key with an expiry ends when it should, whatever single clocks do.
     case keysEndInTime
+    /// A key vanishes only by an eviction entry, if its policy allows that and it has not changed since it was chosen.
+    case evictionsFollowPolicy
+    /// An evicting cache stays near its limit, neither far above nor far below, and refuses no write.
+    case cachesStayNearLimit
+    /// A transaction does not run if a watched key has come or gone.
+    case watchedKeysAbort
     /// A process that answers keeps its number, whoever else comes with it.
     case numbersAreKept
     /// What is published is heard at every node, once, in the order of the log.
@@ -186,5 +192,6 @@ package struct SimulationReport: Sendable {
     package var transactions = 0
     /// Objects of files that were acknowledged.
     package var objects = 0
+    package var evictedKeys = 0
     package var answeredWithoutCopy = 0
 }

@@ -22,6 +22,7 @@ extension World {
         // A third of the first nodes have the program of before, until they are started again. It has no primary-backup for databases.
         node.version =
             isFirst && self.schedule.model[.audited] == 0 && self.placed == nil && self.founders.contains(node.member)
+                && (self.evicting == nil || self.options.seed % 5 == 0)
                 && !(self.database != nil && self.mayLoseTails) && (self.files == nil || self.options.seed % 5 == 0)
                 && (self.options.seed &+ UInt64(node.index)) % 3 == 0
             ? CatalogMachine.firstVersion : WireCodec.highestVersion
@@ -109,6 +110,7 @@ extension World {
         // In half of the runs so little that a sick disk is soon given up.
         if self.checkpointBytes % 2 == 0 { configuration.maxUnwrittenBytes = self.checkpointBytes / 8 }
         configuration.maxLastBytes = SimulatedJournal.segmentBytes / 16
+        self.limitMemory(&configuration, of: node)
         if self.applications != nil { configuration.maxKeptReplyBytes = 400 }
         if self.options.bug != .keepsAllOfTheLog { configuration.maxLogBytes = self.maxLogBytes }
         // In part of the runs so little work in a turn that entries are applied in parts.
@@ -337,7 +339,7 @@ extension World {
         for reply in core.effects.replies where reply.client < NodeChanges.firstClient && reply.outcome != .admitted {
             let bytes = core.effects.replyBytes[reply.offset..<reply.offset + reply.count]
             if try self.takePlaced(reply, bytes, node) || self.takeForDatabase(reply, bytes, node) { continue }
-            if self.takeForFiles(reply, bytes, node) { continue }
+            if try self.takeForFiles(reply, bytes, node) || self.takeForEvicting(reply, bytes, node) { continue }
             if case .notice = reply.outcome {
                 try self.noticed(bytes, node)
                 continue
@@ -468,7 +470,7 @@ extension World {
         case .logWhole(let group): self.note(.logWhole, node, raw(group))
         case .stateDiverged(let group, let index):
             self.counts.diverged += 1
-            guard self.applications == nil || self.mayStatesRot else {
+            guard self.applications == nil && self.evicting == nil || self.mayStatesRot else {
                 throw Violation(
                     .equalStates, "node \(node.number) is told that its state at \(index) of group \(group) is wrong")
             }

@@ -79,6 +79,7 @@ package final class World {
     var placed: PlacedLoad?
     let database: DatabaseLoad?
     let files: FilesLoad?
+    let evicting: EvictingLoad?
     var tails = Tails()
     var ambush: Ambush?
     var isAuditing = false
@@ -151,6 +152,7 @@ package final class World {
         self.options = options
         self.database = options.workload == .database ? DatabaseLoad() : nil
         self.files = options.workload == .files ? FilesLoad() : nil
+        self.evicting = options.workload == .evicting ? EvictingLoad(seed: options.seed) : nil
         var random = Random(seed: options.seed ^ options.noise &* 0x9e37_79b9_7f4a_7c15)
         self.schedule = FaultSchedule(options)
         self.requestTimeout = .milliseconds(300) + random.below(.milliseconds(1800))
@@ -196,6 +198,7 @@ package final class World {
         self.beginSpaces()
         self.beginApplications()
         self.beginPlacement()
+        self.beginEvicting()
         self.beginDatabase()
         defer { for node in self.nodes { self.endDatabase(at: node) } }
         self.beginFiles()
@@ -251,6 +254,7 @@ package final class World {
             recovery: self.recoveredAt - self.healedAt)
         report.transactions = self.database?.history.count ?? 0
         report.objects = self.files?.objects.count { $0.state != .sent } ?? 0
+        report.evictedKeys = self.evicting?.evictedKeys ?? 0
         report.disksRestored = self.counts.disksRestored
         report.copiesDeleted = self.counts.copiesDeleted
         report.answeredWithoutCopy = self.counts.answeredWithoutCopy

@@ -414,8 +414,9 @@ import Testing
         }
         #expect(Reply(Array(try socket.ask("CONFIG", "GET", "*").utf8)).elements.count >= 40)
         #expect(
-            try socket.ask("CONFIG", "SET", "maxmemory", "1")
-                == "-ERR CONFIG SET failed (possibly related to argument 'maxmemory') - can't set immutable config\r\n")
+            try socket.ask("CONFIG", "SET", "maxclients", "1")
+                == "-ERR CONFIG SET failed (possibly related to argument 'maxclients') - can't set immutable config\r\n"
+        )
         #expect(try socket.ask("CONFIG", "RESETSTAT") == "+OK\r\n")
     }
 }

@@ -201,6 +201,12 @@ final class DirectBackend: RedisBackend {
 
     func awaits(_ keys: Set<DatabaseKey>, in space: GroupID) { self.machines[space]?.awaited = keys }
 
+    func memory(of space: GroupID) -> (use: MemoryUse, reserved: Int)? {
+        self.machines[space].map { ($0.memoryUse, $0.reservedMemory) }
+    }
+
+    let supportsVersion7 = true
+
     func value(of setting: CacheSetting, in space: GroupID) -> [UInt8] {
         self.machines[space]?.value(of: setting) ?? []
     }

@@ -163,6 +163,10 @@ import Testing
     /// What may show it.
     private static func invariants(of bug: PlantedBug) -> [SimulationInvariant] {
         switch bug {
+        case .evictsLocally: [.equalStates]
+        case .evictsChangedKeys: [.evictionsFollowPolicy]
+        case .evictsByAmounts, .outrunsEviction: [.cachesStayNearLimit]
+        case .evictsUnwatched: [.watchedKeysAbort]
         case .completesBeforeSync:
             // Also a snapshot whose mark was not durable when the file before it went.
             // And a leader never sends again what it counted and its peer then lost: that one stays behind.

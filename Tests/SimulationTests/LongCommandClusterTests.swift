@@ -67,7 +67,7 @@ import Testing
     /// 2. Each replica refuses the same ones, whatever memory it has itself.
     @Test func whatGrowsUnseenIsRefusedByAll() {
         let cluster = CoreCluster(3)
-        for node in 1...3 as ClosedRange<UInt32> { cluster.maxMemory[node] = Int(node) << 22 }
+        for node in 1...3 as ClosedRange<UInt32> { cluster.maxMemory[node] = Int(node) << 22 / 7 * 8 }
         cluster.start(1, 2, 3)
         #expect(cluster.run(.seconds(20)) { cluster.isReady(1, 2, 3) && cluster.leaders().count == 1 })
         let leader = cluster.leaders()[0]

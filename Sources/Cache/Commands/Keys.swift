@@ -271,19 +271,27 @@ extension CacheMachine {
             case .stream: reply.bulk("stream")
             }
         } else if spells(subcommand, "freq") {
-            reply.error(
-                "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust."
-            )
+            guard self.eviction.policy.order == .frequency else {
+                return reply.error(
+                    "ERR An LFU maxmemory policy is not selected, access frequency not tracked. \(Self.policyNote)")
+            }
+            // Access data differs between nodes, and the reply to a write must not.
+            reply.integer(self.isReading ? Int64(self.frequency(of: record, at: AccessTime(self.readClock))) : 0)
         } else if spells(subcommand, "idletime") {
-            let now = UInt32(truncatingIfNeeded: self.readClock.milliseconds / 1000)
-            // Each node knows its own reads alone: within a transaction, whose reply is the same on all, it is none.
-            reply.integer(Int64(self.isReading && now > record.accessed ? now - record.accessed : 0))
+            guard self.eviction.policy.order != .frequency else {
+                return reply.error("ERR An LFU maxmemory policy is selected, idle time not tracked. \(Self.policyNote)")
+            }
+            let idle = AccessTime(self.readClock).ticks(since: record.accessed) / AccessTime.ticksPerSecond
+            reply.integer(self.isReading ? Int64(idle) : 0)
         } else {
             // Redis shares the small integers, and says so with its greatest count.
             let isShared = record.form == .automatic && integer(record.value).map { (0..<10000).contains($0) } ?? false
             reply.integer(isShared ? Int64(Int32.max) : 1)
         }
     }
+
+    private static let policyNote =
+        "Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust."
 
     private func objectArity(_ name: StaticString, _ reply: inout ReplyBuffer) {
         reply.error("ERR wrong number of arguments for 'object|\(name)' command")

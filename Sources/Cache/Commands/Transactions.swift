@@ -11,20 +11,53 @@ extension CommandTable {
 }
 
 /// What a watched key is checked against, in one number: its database in the upper byte, below it the index from which it
-/// counts as unchanged.
+/// counts as unchanged. From version 7 on, the bit between them says that the key was absent at that index.
 package struct WatchMark: RawRepresentable, Sendable {
     package var rawValue: UInt64
 
     package init(rawValue: UInt64) { self.rawValue = rawValue }
-    package init(database: Int, index: LogIndex) { self.rawValue = UInt64(database) << 56 | index }
+    package init(database: Int, index: LogIndex, wasAbsent: Bool = false) {
+        self.rawValue = UInt64(database) << 56 | (wasAbsent ? 1 << 55 : 0) | index
+    }
 
     package var database: Int { Int(self.rawValue >> 56) }
-    package var index: LogIndex { self.rawValue & (1 << 56 - 1) }
+    package var index: LogIndex { self.rawValue & (1 << 55 - 1) }
+    package var wasAbsent: Bool { self.rawValue & 1 << 55 != 0 }
+}
+
+/// The state's answer to WATCH, which no client sees: `:`, the index, and a letter for each key. Earlier versions send no letters,
+/// and ignore them.
+package struct WatchReply {
+    fileprivate static let (absent, present) = (UInt8(ascii: "a"), UInt8(ascii: "p"))
+
+    package let index: LogIndex
+    private let letters: [UInt8]
+
+    /// Nil for an error.
+    package init?(_ reply: some Collection<UInt8>) {
+        guard reply.first == UInt8(ascii: ":") else { return nil }
+        let digits = reply.dropFirst().prefix { (0x30...0x39).contains($0) }
+        self.index = digits.reduce(0) { $0 &* 10 &+ UInt64($1 - 0x30) }
+        self.letters = Array(reply[digits.endIndex...])
+    }
+
+    package func wasAbsent(_ key: Int) -> Bool { key < self.letters.count && self.letters[key] == Self.absent }
 }
 
 /// EXEC: one command that holds a transaction. Its arguments are, first, the watched keys as `WatchMark`, key bytes each,
 /// preceded by an argument of u32 their number; then each queued command in canonical form.
 extension CacheMachine {
+    func watch(_ reply: inout ReplyBuffer) {
+        reply.integer(Int64(self.appliedIndex))
+        guard self.isReading else { return }
+        let letters = self.arguments.map { key in
+            let hash = self.hash(key)
+            return self.shards[self.shardIndex(hash)].find(key, hash: hash) == nil
+                ? WatchReply.absent : WatchReply.present
+        }
+        reply.bytes.insert(contentsOf: letters, at: reply.bytes.count - 2)
+    }
+
     /// False where it has paused.
     func execute(_ reader: CommandReader, reply: inout ReplyBuffer) -> Bool {
         var walker = reader
@@ -77,7 +110,7 @@ extension CacheMachine {
                 return nil
             }
             self.select(mark.database)
-            if self.isChanged(UnsafeRawBufferPointer(rebasing: watch[8...]), since: mark.index) {
+            if self.isChanged(UnsafeRawBufferPointer(rebasing: watch[8...]), since: mark) {
                 reply.nullArray()
                 return nil
             }
@@ -100,15 +133,14 @@ extension CacheMachine {
         return count
     }
 
-    /// Whether a key was changed after `index`. For an absent key its shard's last removal stands in: a false yes is
-    /// allowed, a missed one never.
-    private func isChanged(_ key: UnsafeRawBufferPointer, since index: LogIndex) -> Bool {
-        if self.databases.swapped[self.database] > index { return true }
+    /// Whether a key was changed after the mark. For an absent key a false yes is allowed, a missed one never.
+    private func isChanged(_ key: UnsafeRawBufferPointer, since mark: WatchMark) -> Bool {
+        if self.databases.swapped[self.database] > mark.index { return true }
         let hash = self.hash(key)
         let shard = self.shardIndex(hash)
-        guard let slot = self.shards[shard].find(key, hash: hash) else { return self.shards[shard].lastRemoval > index }
+        guard let slot = self.shards[shard].find(key, hash: hash) else { return self.mayHaveRemoved(hash, since: mark) }
         // What is over and not yet freed was there when it was looked at, or went just before.
         let record = self.shards[shard].record(at: slot)!
-        return !self.isAlive(record) || record.modified > index
+        return !self.isAlive(record) || record.modified > mark.index
     }
 }

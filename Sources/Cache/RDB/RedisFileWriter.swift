@@ -21,6 +21,7 @@ package struct RedisFileWriter {
     private var dump = RedisDump()
     private var checksum: UInt64 = 0
     private var hasHeader = false
+    private var hasTombstones = false
     /// The state's time, in milliseconds.
     private var now: UInt64 = 0
     private var shardCount = 0
@@ -107,9 +108,8 @@ package struct RedisFileWriter {
             }
             return true
         }
-        guard bytes.count - offset >= 12 else { return false }
-        self.records = UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: offset + 8, as: UInt32.self))
-        offset += 12
+        guard let shard = CheckpointShard(bytes, &offset, hasTombstones: self.hasTombstones) else { return false }
+        self.records = shard.records
         return true
     }
 
@@ -117,6 +117,7 @@ package struct RedisFileWriter {
         _ bytes: UnsafeRawBufferPointer, _ offset: inout Int
     ) throws(CheckpointMalformed) -> Bool {
         guard let header = try CheckpointHeader(bytes, &offset) else { return false }
+        self.hasTombstones = header.hasVersion7State
         self.hasHeader = true
         self.shardCount = header.shardCount
         self.shards = header.shardCount

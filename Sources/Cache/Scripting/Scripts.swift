@@ -22,6 +22,7 @@ extension CommandID {
 final class ScriptRun {
     let pointer: OpaquePointer
     fileprivate let mayWrite: Bool
+    fileprivate(set) var hasWritten = false
     /// Where the whole command's reply begins.
     fileprivate let start: Int
     /// That its next command is on.
@@ -292,6 +293,7 @@ extension CacheMachine {
                 self.long.isBegun = true
                 return false
             }
+            if CommandTable.spec(id).kind == .write { run.hasWritten = true }
         }
         // Now, not when the next one begins: the script may pause in between, and all that has paused counts as begun.
         self.long.beginNext()

@@ -24,6 +24,7 @@ final class CheckpointState {
     var written = 0
     /// Bytes in the slabs that are only there for the checkpoint.
     var keptBytes = 0
+    var hasTombstones = false
 
     init(index: LogIndex, shards: [Int]) {
         self.index = index
@@ -37,6 +38,7 @@ struct ShardView {
     var shard: Int
     var words: UnsafeMutableBufferPointer<UInt64>
     var lastRemoval: LogIndex
+    var tombstones: Tombstones
 }
 
 extension CheckpointState {
@@ -160,6 +162,9 @@ package struct CheckpointMalformed: Error, CustomStringConvertible {
 /// exchanged, the magic is "KCA2", and the header goes on with u32 areas that follow (a bit each, lowest first), and for each
 /// of 16 databases u8 area, u64 last exchange.
 ///
+/// From the first command of version 7 on, the number of shards has its top bit set, the 12 bytes begin with the u64 number of
+/// evicted keys, and each shard's `Tombstones` follow its number of records.
+///
 /// The world does not stop: shards are written one after the other, a block at a time between other work. Of one that
 /// is about to change before its turn the list of records is copied, 8 bytes for each; and records of the checkpoint that
 /// leave the keyspace stay in memory until they are written. So a write costs hardly more while a checkpoint runs, and the
@@ -189,10 +194,13 @@ extension CacheMachine {
         let state = CheckpointState(index: self.appliedIndex, shards: self.shards(ofAreas: areas))
         let isPlain = areas == 1 && self.databases.areUntouched
         CommandCoding.put(isPlain ? CheckpointHeader.magic : CheckpointHeader.magicOfMany, into: &state.head)
-        CommandCoding.put(UInt32(self.shardCount), into: &state.head)
+        state.hasTombstones = self.hasVersion7State
+        let flag = self.hasVersion7State ? CheckpointHeader.version7Flag : 0
+        CommandCoding.put(UInt32(self.shardCount) | flag, into: &state.head)
         CommandCoding.put(self.appliedIndex, into: &state.head)
         CommandCoding.put(self.time.nanoseconds, into: &state.head)
-        state.head.append(contentsOf: repeatElement(0, count: 12))
+        CommandCoding.put(self.evictedKeys, into: &state.head)
+        CommandCoding.put(UInt32(0), into: &state.head)
         if !isPlain {
             CommandCoding.put(areas, into: &state.head)
             for database in 0..<Databases.count {
@@ -241,7 +249,9 @@ extension CacheMachine {
         let words = UnsafeMutableBufferPointer<UInt64>.allocate(capacity: self.shards[shard].count)
         self.shards[shard].copyWords(to: words)
         self.shards[shard].checkpointPhase = .viewed
-        return ShardView(shard: shard, words: words, lastRemoval: self.shards[shard].lastRemoval)
+        return ShardView(
+            shard: shard, words: words, lastRemoval: self.shards[shard].lastRemoval,
+            tombstones: self.tombstones[shard] ?? Tombstones())
     }
 
     /// The shard is written, or not wanted: what was kept for it goes.
@@ -281,6 +291,7 @@ extension CacheMachine {
             Shard.sort(view.words)
             CommandCoding.put(view.lastRemoval, into: &state.head)
             CommandCoding.put(UInt32(view.words.count), into: &state.head)
+            if state.hasTombstones { view.tombstones.append(to: &state.head) }
             state.current = view
             state.position = 0
             state.next += 1
@@ -320,10 +331,6 @@ extension CacheMachine {
         var offset = 0
         let buffer = state.buffer
         func has(_ count: Int) -> Bool { buffer.count - offset >= count }
-        func take<T: FixedWidthInteger & BitwiseCopyable>(_ type: T.Type) -> T {
-            defer { offset += MemoryLayout<T>.size }
-            return buffer.withUnsafeBytes { T(littleEndian: $0.loadUnaligned(fromByteOffset: offset, as: T.self)) }
-        }
         if !state.hasHeader {
             let found = buffer.withUnsafeBytes { bytes in
                 Result { () throws(CheckpointMalformed) in try CheckpointHeader(bytes, &offset) }
@@ -335,15 +342,18 @@ extension CacheMachine {
             self.restore(appliedIndex: header.index, time: header.time)
             (self.databases.area, self.databases.swapped) = (header.databases.area, header.databases.swapped)
             state.shards = self.shards(ofAreas: header.areas)
+            (self.hasVersion7State, self.evictedKeys) = (header.hasVersion7State, header.evictedKeys)
             state.hasHeader = true
         }
         while state.next < state.shards.count {
             let shard = state.shards[state.next]
             if !state.isInShard {
-                guard has(12) else { return offset }
+                let head = buffer.withUnsafeBytes { CheckpointShard($0, &offset, hasTombstones: self.hasVersion7State) }
+                guard let head else { return offset }
                 self.enter(area: self.area(of: shard))
-                self.shards[shard].lastRemoval = take(UInt64.self)
-                state.remainingInShard = take(UInt32.self)
+                self.shards[shard].lastRemoval = head.lastRemoval
+                self.tombstones[shard] = head.tombstones
+                state.remainingInShard = head.records
                 state.isInShard = true
             }
             while state.remainingInShard > 0 {

@@ -4,6 +4,8 @@ import Replication
 struct CheckpointHeader {
     static let magic: UInt32 = 0x3141_434b
     static let magicOfMany: UInt32 = 0x3241_434b
+    /// Added to the number of shards.
+    static let version7Flag: UInt32 = 1 << 31
 
     var shardCount: Int
     var index: LogIndex
@@ -11,6 +13,8 @@ struct CheckpointHeader {
     /// Those that follow, a bit each.
     var areas: UInt32 = 1
     var databases = Databases()
+    var hasVersion7State: Bool
+    var evictedKeys: UInt64
 
     /// Nil where it is not whole yet.
     init?(_ bytes: UnsafeRawBufferPointer, _ offset: inout Int) throws(CheckpointMalformed) {
@@ -25,11 +29,15 @@ struct CheckpointHeader {
             throw CheckpointMalformed(description: "not a cache's checkpoint")
         }
         guard bytes.count - at >= (magic == Self.magic ? 32 : 36 + Databases.count * 9) else { return nil }
-        self.shardCount = Int(take(UInt32.self))
+        let shards = take(UInt32.self)
+        self.shardCount = Int(shards & ~Self.version7Flag)
+        self.hasVersion7State = shards & Self.version7Flag != 0
         self.index = take(UInt64.self)
         self.time = WallTime(nanoseconds: take(UInt64.self))
         guard self.shardCount > 0 else { throw CheckpointMalformed(description: "a checkpoint without shards") }
-        at += 12
+        let evictedKeys = take(UInt64.self)
+        self.evictedKeys = self.hasVersion7State ? evictedKeys : 0
+        at += 4
         if magic == Self.magicOfMany {
             self.areas = take(UInt32.self)
             var found: Set<UInt8> = []
@@ -43,6 +51,25 @@ struct CheckpointHeader {
             else { throw CheckpointMalformed(description: "databases that share their keys") }
         }
         offset = at
+    }
+}
+
+/// What stands before a shard's records.
+struct CheckpointShard {
+    var lastRemoval: LogIndex
+    var records: UInt32
+    var tombstones: Tombstones?
+
+    /// Nil if the bytes end early.
+    init?(_ bytes: UnsafeRawBufferPointer, _ offset: inout Int, hasTombstones: Bool) {
+        var end = offset + 12
+        guard end <= bytes.count, let tombstones = hasTombstones ? Tombstones(bytes, &end) : Tombstones() else {
+            return nil
+        }
+        self.lastRemoval = UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
+        self.records = UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: offset + 8, as: UInt32.self))
+        self.tombstones = tombstones.words.isEmpty ? nil : tombstones
+        offset = end
     }
 }
 

@@ -6,6 +6,8 @@ struct Record {
     let base: UnsafeMutableRawPointer
 
     static let headerBytes = 24
+    /// Above zero, so that a new key has time to be used.
+    static let initialFrequency: UInt8 = 5
 
     /// What kind of value it is, and which encoding it reports: checkpoints hold the number. A string's is told by its
     /// content, or by what made it.
@@ -75,10 +77,15 @@ struct Record {
     var valueLength: Int { Int(self.base.load(fromByteOffset: 4, as: UInt32.self)) }
     /// Index of the entry that last changed it.
     var modified: LogIndex { self.base.load(fromByteOffset: 8, as: UInt64.self) }
-    /// Seconds of this node's clock at the last use. This node's alone: no part of the replicated state.
-    var accessed: UInt32 {
-        get { self.base.load(fromByteOffset: 16, as: UInt32.self) }
-        nonmutating set { self.base.storeBytes(of: newValue, toByteOffset: 16, as: UInt32.self) }
+    /// The time of the last use. This node's alone: no part of the replicated state.
+    var accessed: AccessTime {
+        get { AccessTime(ticks: self.base.load(fromByteOffset: 16, as: UInt32.self)) }
+        nonmutating set { self.base.storeBytes(of: newValue.ticks, toByteOffset: 16, as: UInt32.self) }
+    }
+    /// The LFU counter at the time `accessed`. It is not replicated either.
+    var frequency: UInt8 {
+        get { self.base.load(fromByteOffset: 23, as: UInt8.self) }
+        nonmutating set { self.base.storeBytes(of: newValue, toByteOffset: 23, as: UInt8.self) }
     }
     var hasExpiry: Bool { self.base.load(fromByteOffset: 20, as: UInt8.self) == 1 }
     var form: Form { Form(rawValue: self.base.load(fromByteOffset: 21, as: UInt8.self)) ?? .automatic }
@@ -104,18 +111,27 @@ struct Record {
         UnsafeMutableRawBufferPointer(start: self.base + self.keyOffset + self.keyLength, count: self.valueLength)
     }
 
+    /// The root of one of the value's trees; nil if it is empty.
+    subscript(root tree: Int) -> TreeNode? {
+        get { PackedTree(word: self.value.loadUnaligned(fromByteOffset: 8 * tree, as: UInt64.self)).root }
+        nonmutating set {
+            self.mutableValue.storeBytes(of: newValue?.word ?? 0, toByteOffset: 8 * tree, as: UInt64.self)
+        }
+    }
+
     /// Writes header and key; the value's bytes are the caller's to fill.
     static func initialize(
         _ base: UnsafeMutableRawPointer, key: UnsafeRawBufferPointer, valueLength: Int, expiry: UInt64?,
-        modified: LogIndex, accessed: UInt32, form: Form
+        modified: LogIndex, accessed: AccessTime, form: Form
     ) -> Record {
         base.storeBytes(of: UInt32(key.count), as: UInt32.self)
         base.storeBytes(of: UInt32(valueLength), toByteOffset: 4, as: UInt32.self)
         base.storeBytes(of: modified, toByteOffset: 8, as: UInt64.self)
-        base.storeBytes(of: accessed, toByteOffset: 16, as: UInt32.self)
+        base.storeBytes(of: accessed.ticks, toByteOffset: 16, as: UInt32.self)
         base.storeBytes(of: expiry == nil ? 0 : 1, toByteOffset: 20, as: UInt8.self)
         base.storeBytes(of: form.rawValue, toByteOffset: 21, as: UInt8.self)
-        base.storeBytes(of: 0, toByteOffset: 22, as: UInt16.self)
+        base.storeBytes(of: 0, toByteOffset: 22, as: UInt8.self)
+        base.storeBytes(of: Self.initialFrequency, toByteOffset: 23, as: UInt8.self)
         var offset = Self.headerBytes
         if let expiry {
             base.storeBytes(of: expiry, toByteOffset: 24, as: UInt64.self)

@@ -31,6 +31,9 @@ struct Shard {
         return word == 0 ? nil : Record(base: UnsafeMutableRawPointer(bitPattern: UInt(word & Self.addressMask))!)
     }
 
+    static func tag(of hash: UInt64) -> UInt16 { UInt16(hash >> 48) }
+    func tag(at slot: Int) -> UInt16 { Self.tag(of: self.slots![slot]) }
+
     /// The slot of a key; nil where it is absent. `hash` is the key's; its low half picked the shard.
     func find(_ key: UnsafeRawBufferPointer, hash: UInt64) -> Int? {
         guard self.capacity > 0 else { return nil }

@@ -27,6 +27,7 @@ struct SlabSpan {
     }
 
     var isFull: Bool { self.used == self.capacity }
+    var usedBytes: Int { Int(self.used) * Int(self.blockBytes) }
 
     /// - Parameter place: where this span stands, which tells where its blocks are.
     mutating func take(at place: UnsafeMutablePointer<SlabSpan>) -> UnsafeMutableRawPointer {
@@ -58,6 +59,7 @@ struct SlabChunk: Hashable {
         var previous: UnsafeMutableRawPointer?
         /// A bit for each unit.
         var free: UInt128
+        var isDraining = false
     }
 
     private static let allFree = ~UInt128(1)
@@ -85,6 +87,27 @@ struct SlabChunk: Hashable {
     }
     var isFull: Bool { self.head.pointee.free == 0 }
     var isEmpty: Bool { self.head.pointee.free == Self.allFree }
+
+    /// Its blocks are being moved out. Neither it nor its spans are in the lists that allocations use.
+    var isDraining: Bool {
+        get { self.head.pointee.isDraining }
+        nonmutating set { self.head.pointee.isDraining = newValue }
+    }
+
+    func forEachSpan(_ body: (UnsafeMutablePointer<SlabSpan>) -> Void) {
+        var rest = Self.allFree & ~self.head.pointee.free
+        while rest != 0 {
+            let first = rest.trailingZeroBitCount
+            rest &= ~Self.mask(first, Int(self.spans[first].units))
+            body(self.spans + first)
+        }
+    }
+
+    var usedBytes: Int {
+        var bytes = 0
+        self.forEachSpan { bytes += $0.pointee.usedBytes }
+        return bytes
+    }
 
     /// The first unit of so many free ones that lie together.
     func freeRun(_ units: Int) -> Int? {

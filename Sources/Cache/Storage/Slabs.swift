@@ -23,6 +23,9 @@ final class Slabs {
     private(set) var reserved = 0
     /// Bytes of blocks in use, by class size.
     private(set) var used = 0
+    private var draining: Set<SlabChunk> = []
+    /// `reserved` and `used` when draining last began. If it gained nothing, it is not repeated until they change.
+    private var lastDrain = (reserved: 0, used: 0)
 
     init() { self.open = Array(repeating: nil, count: Self.classIndex(Self.largest) + 1) }
 
@@ -87,10 +90,11 @@ final class Slabs {
             free(block)
             return
         }
-        let span = SlabChunk(holding: block).span(of: block)
+        let chunk = SlabChunk(holding: block)
+        let span = chunk.span(of: block)
         let wasFull = span.pointee.isFull
         span.pointee.put(block)
-        if wasFull { self.link(span) }
+        if wasFull, !chunk.isDraining { self.link(span) }
         // The last one of a class too: one empty span of each, in a chunk of its own, would keep most of the memory.
         if span.pointee.used == 0 { self.removeSpan(span) }
     }
@@ -101,11 +105,52 @@ final class Slabs {
         for block in self.largeBlocks { free(block) }
         self.chunks.removeAll()
         self.largeBlocks.removeAll()
+        self.draining.removeAll()
         self.roomy = nil
         self.spare = nil
         for index in self.open.indices { self.open[index] = nil }
         self.reserved = 0
         self.used = 0
+    }
+
+    // MARK: Draining
+
+    /// If much memory is wasted, stops allocating from the emptiest chunks. Their blocks take memory twice until the last has
+    /// moved, so they hold an eighth of the data at most. False if no chunk is worth it. O(spans).
+    func beginDraining() -> Bool {
+        guard self.reserved - self.used > self.used / 6 + 2 * SlabChunk.bytes,
+            self.reserved != self.lastDrain.reserved || abs(self.used - self.lastDrain.used) > SlabChunk.bytes
+        else { return false }
+        self.lastDrain = (self.reserved, self.used)
+        var budget = max(self.used / 8, 2 * SlabChunk.bytes)
+        for (chunk, bytes) in self.chunks.map({ ($0, $0.usedBytes) }).sorted(by: { $0.1 < $1.1 }) where bytes > 0 {
+            guard bytes <= budget, bytes < SlabChunk.bytes / 7 * 6 else { break }
+            budget -= bytes
+            chunk.forEachSpan { if !$0.pointee.isFull { self.unlink($0) } }
+            if !chunk.isFull { self.unlink(chunk) }
+            chunk.isDraining = true
+            self.draining.insert(chunk)
+        }
+        return !self.draining.isEmpty
+    }
+
+    /// Moves a block out of a draining chunk. Nil if it stays where it is.
+    func relocate(_ block: UnsafeMutableRawPointer, _ size: Int) -> UnsafeMutableRawPointer? {
+        guard !Self.isLarge(size), SlabChunk(holding: block).isDraining else { return nil }
+        let moved = self.allocate(size)
+        moved.copyMemory(from: block, byteCount: size)
+        self.release(block, size)
+        return moved
+    }
+
+    /// Chunks that still have blocks serve allocations again.
+    func endDraining() {
+        for chunk in self.draining {
+            chunk.isDraining = false
+            chunk.forEachSpan { if !$0.pointee.isFull { self.link($0) } }
+            if !chunk.isFull { self.link(chunk) }
+        }
+        self.draining.removeAll()
     }
 
     // MARK: Spans
@@ -150,8 +195,13 @@ final class Slabs {
     }
 
     private func removeSpan(_ span: UnsafeMutablePointer<SlabSpan>) {
-        self.unlink(span)
         let chunk = SlabChunk(holding: UnsafeMutableRawPointer(span))
+        guard !chunk.isDraining else {
+            chunk.end(span)
+            if chunk.isEmpty { self.remove(chunk) }
+            return
+        }
+        self.unlink(span)
         let wasFull = chunk.isFull
         chunk.end(span)
         if wasFull { self.link(chunk) }
@@ -160,9 +210,7 @@ final class Slabs {
             self.spare = chunk
         } else {
             self.unlink(chunk)
-            self.chunks.remove(chunk)
-            self.reserved -= SlabChunk.bytes
-            chunk.unmap()
+            self.remove(chunk)
         }
     }
 
@@ -176,6 +224,13 @@ final class Slabs {
         self.reserved += SlabChunk.bytes
         self.link(chunk)
         return chunk
+    }
+
+    private func remove(_ chunk: SlabChunk) {
+        self.chunks.remove(chunk)
+        self.draining.remove(chunk)
+        self.reserved -= SlabChunk.bytes
+        chunk.unmap()
     }
 
     private func link(_ chunk: SlabChunk) {

@@ -190,6 +190,7 @@ components:
       required: [memory_bytes, memory_limit_bytes]
       properties:
         memory_bytes: {type: integer}
+        memory_pinned_bytes: {type: integer}
         memory_limit_bytes: {type: integer}
         disk_free_bytes: {type: integer}
         disk_size_bytes: {type: integer}

@@ -19,6 +19,10 @@ public struct GuestMessage: Sendable, Equatable {
         case standing(term: Term, end: LogPosition)
         /// Whether the sender's states have reached its `max-memory`. Of the system group.
         case isFull(Bool)
+        /// The most evictable bytes that a space may keep at the sender, and the bytes that no space has pinned. Of the system group.
+        case memory(ceiling: UInt64, unpinned: UInt64)
+        /// Which keys the sender has read lately (`EvictingState`).
+        case hints([UInt8])
         /// Asks for `hasContents`, once the receiver holds all chunks that are named now in the spaces that the catalog has at this
         /// index. Of the system group; kinds 60 and 61.
         case askContents(ticket: UInt64, catalog: LogIndex)
@@ -53,6 +57,10 @@ extension GuestMessage.Body {
         case .ready(let version): put(6, version)
         case .standing(let term, let end): put(7, term, end.term, end.index)
         case .isFull(let isFull): put(8, isFull ? 1 : 0)
+        case .memory(let ceiling, let unpinned): put(9, ceiling, unpinned)
+        case .hints(let bytes):
+            put(10)
+            out.append(contentsOf: bytes)
         case .askContents(let ticket, let catalog): put(60, ticket, catalog)
         case .hasContents(let ticket): put(61, ticket)
         }
@@ -74,6 +82,8 @@ extension GuestMessage.Body {
         case 6: self = try .ready(version: field())
         case 7: self = try .standing(term: field(), end: LogPosition(term: field(), index: field()))
         case 8: self = try .isFull(field() != 0)
+        case 9: self = try .memory(ceiling: field(), unpinned: field())
+        case 10: self = try .hints(Array(reader.take(reader.remaining)))
         case 60: self = try .askContents(ticket: field(), catalog: field())
         case 61: self = try .hasContents(ticket: field())
         default: throw MalformedBytes("a guest's message of unknown kind")

@@ -14,6 +14,8 @@ public enum WireCodec {
     package static let placementVersion: UInt16 = 4
     /// From it on a node can be asked whether it holds the chunks of files.
     package static let contentsVersion: UInt16 = 7
+    /// From this version on, spaces have quotas and caches evict.
+    package static let evictionVersion: UInt16 = 7
     /// The lowest that copies the quarantine to other nodes, and continues after a majority's disks went back.
     package static let recoveryVersion: UInt16 = 7
     /// A frame's length beyond which it is refused: the largest entry, with room.

@@ -8,6 +8,10 @@ extension AdminService {
         func reply(_ outcome: Result<Space, SpaceRefusal>) {
             completion(outcome.map { self.list([$0]) }.mapError { AdminError($0) })
         }
+        func setLimits(_ settings: SpaceSettings, after outcome: Result<Space, SpaceRefusal>) {
+            guard case .success(let space) = outcome else { return reply(outcome) }
+            self.setLimits(settings, of: space, reply)
+        }
         switch request {
         case .list: self.list(completion)
         case .drop(let name): self.node.change(.drop(name: name), reply)
@@ -18,18 +22,24 @@ extension AdminService {
             guard let change = SpaceTable.Change(name, settings) else {
                 return completion(.failure(SpaceRequest.usage))
             }
-            if let refusal = self.core.refusal(of: change) { return completion(.failure(.refused(refusal))) }
-            self.node.change(.alter(change), reply)
+            let kind = self.core.spaces.first { $0.name == name }?.kind ?? .cache
+            if let refusal = self.core.refusal(of: change) ?? self.refusal(ofLimits: settings, for: kind) {
+                return completion(.failure(.refused(refusal)))
+            }
+            self.node.change(.alter(change)) { setLimits(settings, after: $0) }
         case .create(let name, let kind, let settings):
             guard let chosen = SpaceTable.Change(name, settings),
                 let kind = SpaceKind.allCases.first(where: { "\($0)" == kind ?? "cache" })
             else { return completion(.failure(SpaceRequest.usage)) }
+            if let refusal = self.refusal(ofLimits: settings, for: kind) {
+                return completion(.failure(.refused(refusal)))
+            }
             var wish = self.node.wish(name, kind)
             wish.strategy = chosen.strategy ?? wish.strategy
             wish.copies = chosen.copies ?? wish.copies
             wish.minCopies = chosen.minCopies ?? wish.minCopies
             wish.maxLag = chosen.maxLag ?? wish.maxLag
-            self.node.create(wish, reply)
+            self.node.create(wish) { setLimits(settings, after: $0) }
         }
     }
 
@@ -69,13 +79,16 @@ extension AdminService {
         let holders = space.placement?.holders ?? nodes
         let asked = SpaceInfo.Desired(
             strategy: space.strategy.name, copies: space.placement == nil ? copies : Int(space.copies))
-        return SpaceInfo(
+        var info = SpaceInfo(
             name: space.name, kind: "\(space.kind)", number: space.number.map { Int($0) },
             strategy: status.strategy.name, copies: copies, min_copies: needed, nodes: holders.map(\.number),
             wanted: nodes.map(\.number), leader: status.leader?.number,
             keys: space.kind == .cache ? status.size?.keys : nil, bytes: status.size?.bytes ?? 0,
             survives: max(0, survives), settled: space.placement?.isSettled ?? true, awaits: awaited.map(\.number),
             asked: asked)
+        let cache = space.kind == .cache ? self.core.memoryUse(of: space.group.id) : nil
+        (info.maxmemory, info.maxmemory_policy) = (cache?.quota ?? space.quota, cache?.policy.rawValue)
+        return info
     }
 
     private func copy(of name: String) -> Result<AdminResponse, AdminError> {

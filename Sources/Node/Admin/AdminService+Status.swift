@@ -36,7 +36,7 @@ extension AdminService {
         return NodeStatus(
             id: node.identity.node.number, state: self.state, disk: disk, run: node.identity.run, groups: groups,
             spaces: spaces.map(\.name), peers: peers, certificate: certificate,
-            full: self.core.usedMemory(with: .system) >= node.configuration.maxMemory,
+            full: self.core.isMemoryFull,
             clock_ahead_ms: self.core.clockAhead.map { $0 / 1_000_000 }, listeners: listeners, chunks: chunks,
             unserved: unserved.map(\.name), rolled_back: node.rollbackAdvice)
     }

@@ -38,12 +38,18 @@ final class Group: Entrance {
     /// Bytes of its state, and of a space's log, at the last tick.
     var countedMemory = 0
     var countedLog = 0
+    /// From `memoryUse`, at the last tick.
+    var countedPinned = 0
+    var evicts = false
     /// The last tick before its last part in a turn: what ticks ask of every group changes in turns alone.
     var advancedAfter: UInt64 = 0
 
     /// Blocks of all origins to go into the next entry, while this node leads.
     var queue: Deque<OriginBlock> = []
     var queuedBytes = 0
+    var pendingMemory = PendingMemory()
+    /// The queue is held back for lack of memory.
+    var awaitsRoom = false
     /// What has come of other nodes' streams while this node leads.
     var received = ReceivedStreams()
     /// Runs that asked for their session while this node leads.

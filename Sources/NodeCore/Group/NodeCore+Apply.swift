@@ -52,7 +52,11 @@ extension NodeCore {
             group.lastEffectiveIndex = entry.index
         case .decision:
             self.call.clearReply()
-            _ = entry.payload.withUnsafeBytes { group.machine.apply($0, &self.call) }
+            if let state = group.evicting {
+                guard self.applyEviction(entry, to: state) else { return false }
+            } else {
+                _ = entry.payload.withUnsafeBytes { group.machine.apply($0, &self.call) }
+            }
             group.lastEffectiveIndex = entry.index
         case .checkpoint:
             break

@@ -147,6 +147,7 @@ extension NodeCore {
         else { return .max }
         // Nothing is written before it is done.
         if group.paged != nil, self.memory.states >= self.configuration.maxMemory { return .max }
+        if self.memory.wantsCheckpoint(of: group) { return .max }
         let time = max(1, self.configuration.checkpointInterval / 4, Nanoseconds(stateBytes) * Self.quietPace)
         let byTime = Double(self.now - group.checkpoint.lastAt) / Double(time)
         let byLog = Double(group.bytesSinceCheckpoint) / Double(max(1, self.logDistance(of: group) / 2))

@@ -59,6 +59,7 @@ extension NodeCore {
             } else if self.wake(space.group.id) == nil, !(self.recovered[space.group.id]?.isDropped ?? false) {
                 self.open(space)
             }
+            self.groups[space.group.id]?.quota = space.quota
         }
     }
 

@@ -20,6 +20,9 @@ extension NodeCore {
     /// All nodes are there with a program that knows more than is agreed on: it will be in a moment.
     package var isVersionAboutToRise: Bool { self.commonVersion > self.agreedVersion }
 
+    /// The version is agreed on, or will be in a moment.
+    package func supports(version: UInt16) -> Bool { self.agreedVersion >= version || self.commonVersion >= version }
+
     func considerVersion() {
         guard self.agreedVersion != self.configuration.version, self.knows(self.agreedVersion) else { return }
         let system = self.wake(.system)!

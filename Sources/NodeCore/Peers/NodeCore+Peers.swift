@@ -59,6 +59,7 @@ struct Peer {
     var link = LinkWatch()
     /// Its states have reached its `max-memory`.
     var isFull = false
+    var memory = MemoryLevel()
     /// Since when it has been `isUnreachable`, as of the last tick.
     var unreachableSince: Instant?
     /// What it last said about its disk on this connection (`NodeCore+Rollback`).
@@ -240,8 +241,7 @@ extension NodeCore {
             if !isSame { group.digests.forget(member.node) }
         }
         self.endVisits(with: member.node)
-        self.peers[at].isFull = false
-        if self.memory.isFull { self.send(.isFull(true), of: .system, to: member.node) }
+        self.resetMemory(ofPeer: at)
         self.tellDigests(to: member.node)
         if self.peers[at].isMissed {
             self.peers[at].isMissed = false

@@ -208,6 +208,9 @@ extension NodeCore {
         case .ready(let version): self.acceptCopy(of: id, at: member.node, madeOf: version)
         case .standing(let term, let end): self.hear(Standing(member, term: term, end: end), of: id)
         case .isFull(let isFull): self.peers[at].isFull = isFull
+        case .memory(let ceiling, let unpinned):
+            self.receiveMemoryLevel(ceiling: ceiling, unpinned: unpinned, fromPeer: at)
+        case .hints(let hints): self.receive(hints: hints, of: id)
         case .askContents(let ticket, let catalog):
             self.receiveContentsQuestion(ticket, catalog: catalog, from: member.node)
         case .hasContents(let ticket): self.receiveContentsAnswer(ticket, from: member.node)

@@ -12,10 +12,15 @@ class Entrance {
             self.stateVersion += 1
             self.isReadPaused = false
             self.paged = self.machine as? any PagedState
+            self.evicting = self.machine as? any EvictingState
         }
     }
     /// The same, where it lies on the disk.
     final private(set) var paged: (any PagedState)?
+    /// The same, if it is a cache.
+    final private(set) var evicting: (any EvictingState)?
+    /// See `Space.quota`.
+    final var quota: Int?
     /// Counts the states that took the place of one before.
     final private(set) var stateVersion: UInt64 = 0
     /// Has a part in the next turn.
@@ -47,6 +52,7 @@ class Entrance {
         self.id = id
         self.machine = machine
         self.paged = machine as? any PagedState
+        self.evicting = machine as? any EvictingState
         self.origin = origin
     }
 

@@ -73,8 +73,7 @@ extension NodeCore {
                 group.origin.outstandingCommands + self.clients.held.count < self.configuration.maxOutstandingCommands,
                 group.origin.outstandingBytes + self.clients.held.bytes < self.configuration.maxOutstandingBytes
             else { throw .busy }
-            let growth = try group.machine.growth(by: command)
-            if growth > 0, !self.hasRoom(for: growth, in: group) { throw .outOfMemory }
+            try self.checkMemory(for: command, in: group)
         case .read, .wait:
             guard group.reads.count + self.clients.held.count < self.configuration.maxWaitingReads,
                 group.reads.byteCount + self.clients.held.bytes < self.configuration.maxOutstandingBytes

@@ -65,24 +65,29 @@ extension NodeCore {
                 group.lastTimeIndex = index
             }
         }
+        group.awaitsRoom = false
+        if group.evicts, group.queue.isEmpty { _ = self.makeRoom(in: group) }
         while !group.queue.isEmpty {
             let isIdle =
                 group.persistedIndex >= group.proposedIndex || group.replica.commitIndex >= group.proposedIndex
             guard isIdle || group.queuedBytes >= 256 << 10 else { return }
+            guard let room = self.makeRoom(in: group) else { return group.awaitsRoom = true }
+            var memory = 0
             var size = 0
             var count = 0
             for block in group.queue {
                 let bytes = block.commands.count + CommandsPayload.blockHeaderBytes
                 // A large one has an entry to itself.
                 guard count == 0 || size + bytes <= OriginStream.maxBlockBytes else { break }
+                guard count == 0 || memory + block.expectedMemory <= room.bytes else { break }
+                memory += block.expectedMemory
                 size += bytes
                 count += 1
                 if size >= 512 << 10 { break }
             }
             var payload: [UInt8] = []
             payload.reserveCapacity(size + 18)
-            CommandsPayload.begin(
-                limit: self.configuration.maxMemory, version: self.agreedVersion, in: &payload)
+            CommandsPayload.begin(limit: room.stateLimit, version: self.agreedVersion, in: &payload)
             var writes = 0
             for at in 0..<count {
                 CommandsPayload.append(group.queue[at], to: &payload)
@@ -94,6 +99,7 @@ extension NodeCore {
                     into: &group.effects)
             else { return }
             group.proposedIndex = index
+            if group.evicting != nil { group.pendingMemory.proposed(memory, at: index) }
             for _ in 0..<count {
                 let block = group.queue.removeFirst()
                 group.queuedBytes -= block.commands.count

@@ -56,6 +56,11 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case namesUnsyncedPages = "names-unsynced-pages"
     case countsWithoutChunks = "counts-without-chunks"
     case trustsDeletedChunks = "trusts-deleted-chunks"
+    case evictsLocally = "evicts-locally"
+    case evictsChangedKeys = "evicts-changed-keys"
+    case evictsByAmounts = "evicts-by-amounts"
+    case outrunsEviction = "outruns-eviction"
+    case evictsUnwatched = "evicts-unwatched"
     case namesOneCopy = "names-one-copy"
     case retriesWithoutSession = "retries-without-session"
     case keepsMutePrimaries = "keeps-mute-primaries"
@@ -128,6 +133,11 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .namesUnsyncedPages: "A snapshot counts before the pages that it names are durable."
         case .countsWithoutChunks: "A node is up, and votes, as soon as it has the log: its chunks come later."
         case .trustsDeletedChunks: "A node does not check that its files of chunks still exist."
+        case .evictsLocally: "Each replica chooses its own victims when it applies an eviction."
+        case .evictsChangedKeys: "A victim is evicted although it was written after it was chosen."
+        case .evictsByAmounts: "The leader frees the excess once for each replica."
+        case .outrunsEviction: "A leader does not hold back writes while its cache is over the limit."
+        case .evictsUnwatched: "WATCH forgets that its key was present, so an eviction of it goes unnoticed."
         case .namesOneCopy: "An entry names chunks as soon as one disk has them."
         case .retriesWithoutSession: "A mount retries a change at another node without a number."
         case .keepsMutePrimaries: "A primary whose heartbeats arrive is not replaced, although its streams fail."
@@ -158,6 +168,9 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     var workload: Workload {
         if [.countsWithoutChunks, .trustsDeletedChunks, .namesOneCopy, .retriesWithoutSession].contains(self) {
             return .files
+        }
+        if [.evictsLocally, .evictsChangedKeys, .evictsByAmounts, .outrunsEviction, .evictsUnwatched].contains(self) {
+            return .evicting
         }
         if self == .followsOneClock { return .locks }
         if self == .confirmsByApplied { return .writes }

@@ -2,7 +2,7 @@ import Replication
 
 /// What clients ask, and how often.
 package enum Workload: String, Sendable, CaseIterable {
-    case mixed, reads, writes, hot, pipelined, quiet, locks, applications, placed, database, files
+    case mixed, reads, writes, hot, pipelined, quiet, locks, applications, placed, database, files, evicting
 
     package var explanation: String {
         switch self {
@@ -16,6 +16,7 @@ package enum Workload: String, Sendable, CaseIterable {
         case .placed: "beside `quiet`: spaces on some of the nodes, used through all, whose copies come and go"
         case .database: "beside `quiet`: transactions of SQL at every node, on threads whose order is drawn"
         case .files: "beside `quiet`: objects of chunks at every node, and mounts that retry at other nodes"
+        case .evicting: "beside `quiet`: a cache that is always full, under changing policies and quotas"
         case .quiet: "a tenth of the requests: most of the time nothing is asked"
         }
     }
@@ -25,7 +26,7 @@ package enum Workload: String, Sendable, CaseIterable {
         switch self {
         case .reads: 10
         case .writes: 90
-        case .mixed, .hot, .pipelined, .quiet, .locks, .applications, .placed, .database, .files: 60
+        case .mixed, .hot, .pipelined, .quiet, .locks, .applications, .placed, .database, .files, .evicting: 60
         }
     }
 
@@ -34,7 +35,7 @@ package enum Workload: String, Sendable, CaseIterable {
         switch self {
         case .hot: 2...3
         case .locks: 5...5
-        case .mixed, .reads, .writes, .pipelined, .quiet, .applications, .placed, .database, .files:
+        case .mixed, .reads, .writes, .pipelined, .quiet, .applications, .placed, .database, .files, .evicting:
             0...Clients.keys.count - 1
         }
     }
@@ -49,7 +50,7 @@ package enum Workload: String, Sendable, CaseIterable {
     /// what they ask together stays the same.
     func meanPause(nodes: Int) -> Nanoseconds {
         let pause: Nanoseconds =
-            [.quiet, .placed, .database, .files].contains(self) ? .milliseconds(600) : .milliseconds(60)
+            [.quiet, .placed, .database, .files, .evicting].contains(self) ? .milliseconds(600) : .milliseconds(60)
         return nodes > 3 ? pause * 2 : pause
     }
 }

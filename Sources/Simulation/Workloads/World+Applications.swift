@@ -60,11 +60,13 @@ extension World {
         let views = self.database?.views
         // In most runs too small for the database.
         let pages = PageCache(bytes: [1, 5, 100][Int(self.options.seed % 3)] * Page.size)
-        return { kind, _ in
+        let limits = self.evicting?.limits
+        return { kind, group in
             if kind == .database { return DatabaseMachine(views!, cache: pages) }
             if kind == .files { return FilesMachine(hashKey: hashKey) }
             let cache = CacheMachine(shardCount: 16, hashKey: hashKey)
             cache.notifies = true
+            if let limits, group != .default { return CheckedCache(cache, limits: limits, bug: bug) }
             guard hasApplications else { return cache }
             let wait = CommandCoding.encode(.blpop, ApplicationLoad.wait)
             cache.awaited = Set(wait.withUnsafeBytes { CommandTable.patience(of: $0)!.keys })

@@ -37,7 +37,9 @@ struct SpaceLoad {
 
 extension World {
     func beginSpaces() {
-        guard self.options.workload != .placed, self.database == nil, self.files == nil else { return }
+        guard self.options.workload != .placed, self.database == nil, self.files == nil, self.evicting == nil else {
+            return
+        }
         guard self.options.seed % 3 == 0 || self.options.bug?.concernsSpaces == true else { return }
         self.spaces = SpaceLoad(seed: self.options.seed)
         self.after(.milliseconds(300)) { try $0.spacesAct() }

@@ -1,0 +1,29 @@
+import AdminAPI
+import ArgumentParser
+import Replication
+
+/// The flags of `space create` and `space alter` that are named after Redis's settings.
+struct SpaceLimitFlags: ParsableArguments {
+    @Option(help: ArgumentHelp("The space's quota (500mb, 2gb), or 0 for none.", valueName: "bytes"))
+    var maxmemory: String?
+    @Option(help: ArgumentHelp("Which keys a full cache evicts: \(EvictionPolicy.names).", valueName: "policy"))
+    var maxmemoryPolicy: String?
+
+    func validate() throws {
+        if let maxmemory, Quantity.bytes(maxmemory) == nil {
+            throw ValidationError("--maxmemory is a size such as 500mb, or 0 for no quota, not '\(maxmemory)'.")
+        }
+        if let maxmemoryPolicy, EvictionPolicy(rawValue: maxmemoryPolicy) == nil {
+            throw ValidationError("--maxmemory-policy is one of \(EvictionPolicy.names), not '\(maxmemoryPolicy)'.")
+        }
+    }
+
+    var quota: Int? { self.maxmemory.flatMap(Quantity.bytes) }
+
+    func warning(about space: SpaceInfo) -> String? {
+        guard let quota, quota > 0, space.bytes > quota else { return nil }
+        let evicts = space.maxmemory_policy.flatMap(EvictionPolicy.init) ?? .noEviction != .noEviction
+        return "\(space.name) holds \(space.bytes) bytes, which is above its quota: "
+            + (evicts ? "it evicts the excess." : "writes that add data fail until it fits.")
+    }
+}
