@@ -79,20 +79,13 @@ def store(client: Any, keys: list[str], size: int) -> None:
 
 def snapshot_digests(cluster: Cluster, node: int) -> dict[str, str]:
     """Of each group's newest snapshot. Equal states give equal files."""
-    paths = sorted((cluster.folder / str(node) / "snapshots").glob("*.snapshot"))
+    folder = cluster.folder / str(node) / "snapshots"
+    paths = sorted(folder.glob("*.snapshot"), key=lambda path: int(path.stem.rpartition("-")[2]))
     newest = {path.name.rpartition("-")[0]: path for path in paths}
     try:
         return {path.name: hashlib.sha256(path.read_bytes()).hexdigest() for path in newest.values()}
     except FileNotFoundError:
         return {}
-
-
-def check_digests(cluster: Cluster) -> None:
-    def are_equal() -> bool:
-        first, *others = (snapshot_digests(cluster, node) for node in NODES)
-        return bool(first) and all(other == first for other in others)
-
-    eventually("equal snapshots", are_equal)
 
 
 class Flood:
@@ -148,6 +141,16 @@ class Flood:
         for job in jobs:
             job.result()
 
+    def has_equal_snapshots(self) -> bool:
+        """Writes first, because a node that was busy may have skipped the last checkpoint."""
+        store(self.pages.at[1], ["last"], 1)
+        for space in self.items:
+            space.write(1, self.items[space])
+            self.items[space] += 1
+        time.sleep(6)
+        first, *others = (snapshot_digests(self.pages.cluster, node) for node in NODES)
+        return bool(first) and all(other == first for other in others)
+
     def check_divergences(self) -> None:
         """A diverged replica is repaired, so the final digests would not show it."""
         for node, client in self.pages.at.items():
@@ -162,7 +165,7 @@ def flood(cluster: Cluster, options: argparse.Namespace) -> None:
         load.round(10 * limit // kills)
     for space, count in load.items.items():
         space.expect(count)
-    check_digests(cluster)
+    eventually("equal snapshots", load.has_equal_snapshots)
     load.check_divergences()
     peak = max(*load.samples, *(client.info("memory")["used_memory_peak"] for client in load.pages.at.values()))
     print(

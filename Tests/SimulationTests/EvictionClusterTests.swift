@@ -1,5 +1,6 @@
 import Cache
 import Catalog
+import Formats
 import NodeCore
 import Replication
 import Simulation
@@ -63,6 +64,15 @@ import Testing
         self.write(.setting, [["maxmemory-policy", "allkeys-random"]])
         #expect(self.fill(300) == 300)
         #expect((165...181).contains(self.size()))
+    }
+
+    @Test(arguments: [(200, 400), (400, 200)]) func aLostCeilingIsRepeated(first: Int, last: Int) {
+        self.start(first, 400, last)
+        self.cluster.onTheWay = { _, message in if case .guest = message { nil } else { message } }
+        self.write(.setting, [["maxmemory-policy", "allkeys-random"]])
+        #expect(self.fill(300) == 300)
+        self.cluster.onTheWay = { $1 }
+        #expect(self.cluster.run(.seconds(5)) { self.size() <= 181 })
     }
 
     @Test(arguments: ["noeviction", "volatile-lru"]) func aPipelineStopsAtTheQuota(policy: String) {

@@ -43,8 +43,10 @@ extension CacheMachine {
         var decision: [UInt8] = []
         CommandCoding.put(self.appliedIndex, into: &decision)
         var freed = 0
+        // Large values may free much more than estimated, so the next decision measures before it takes further keys.
+        var uncertain = 0
         for count in 0..<Self.maxVictims {
-            guard freed < bytes else { break }
+            guard freed + uncertain < bytes else { break }
             if count % Self.victimsPerPool == 0 {
                 guard search.steps > 0 else { break }
                 self.sample(Self.victimsPerPool * min(self.eviction.samples, Self.maxSamples), for: &search)
@@ -52,7 +54,9 @@ extension CacheMachine {
             guard let victim = search.candidates.popMax() else { break }
             let record = self.shards[victim.shard].record(at: victim.slot)!
             KeyReference(area: self.area(of: victim.shard), hash: self.hash(record.key)).append(to: &decision)
-            freed += self.estimatedMemory(of: record)
+            let estimate = self.estimatedMemory(of: record)
+            freed += estimate
+            if record.form.treeCount > 0, record[root: 0]?.isLeaf == false { uncertain += estimate }
             // A table goes with its last key.
             if self.shards[victim.shard].count == 1 { freed += self.shards[victim.shard].capacity * 8 }
         }

@@ -113,7 +113,8 @@ extension NodeCore {
         if self.memory.isFull != wasFull {
             for peer in self.peers { self.send(.isFull(!wasFull), of: .system, to: peer.member.node) }
         }
-        guard self.memory.toldLevel != told else { return }
+        // It is repeated, because a message can be lost. This node's other spaces would wait for an eviction that never comes.
+        guard self.memory.toldLevel != told || told != MemoryLevel() && self.ticks % 64 == 0 else { return }
         for at in self.peers.indices { self.tellMemoryLevel(to: at) }
         if self.memory.toldLevel.ceiling < told.ceiling { self.wakeEvictingLeaders() }
     }

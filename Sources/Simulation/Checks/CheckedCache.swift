@@ -37,7 +37,7 @@ final class CheckedCache: StateMachine, DigestedState, EvictingState {
     func chooseVictims(freeing bytes: Int, at time: WallTime) -> (decision: [UInt8], bytes: Int) {
         let choice = self.cache.chooseVictims(freeing: self.bug == .evictsByAmounts ? 3 * bytes : bytes, at: time)
         let (left, limit) = (self.usedMemory - choice.bytes, self.memoryUse.quota ?? self.limits.lowerBound)
-        self.check(left >= limit - 2 * Self.slack, .cachesStayNearLimit, "evicts down to \(left) of \(limit) bytes")
+        self.check(left >= limit - Self.slack * 3 / 2, .cachesStayNearLimit, "evicts down to \(left) of \(limit) bytes")
         return choice
     }
 

@@ -76,7 +76,7 @@ extension World {
     }
 
     /// A command that pauses looks its keys up again each time, and has to come further all the same.
-    var leastTurnWork: Int { self.applications == nil ? 1 : 4096 }
+    var leastTurnWork: Int { self.applications == nil && self.evicting == nil ? 1 : 4096 }
 
     func beginApplications() {
         guard self.options.workload == .applications else { return }

@@ -14,7 +14,7 @@ final class EvictingLoad {
 
     static let name = "pages"
     static let clients: Range<ClientID> = 1 << 57..<1 << 58
-    static let lowQuota = 5 << 10
+    static let lowQuota = 6 << 10
 
     /// 0 is none.
     let quota: Int
@@ -65,7 +65,17 @@ extension World {
                 policy: policies[Int(load.random.below(UInt64(policies.count)))])
             return self.ask(.other, .write, command, of: group, at: node)
         }
+        if load.random.chance(1, in: 6) { return self.renewOldest(of: cache, group, at: node) }
         for _ in 0...load.random.below(4) { self.useCache(group, load, at: node) }
+    }
+
+    /// They are the likeliest victims, so this races with their eviction.
+    private func renewOldest(of cache: CheckedCache, _ group: GroupID, at node: SimulatedNode) {
+        let keys = cache.cache.inspectedKeys.map { ($0.value.modified, String(decoding: $0.key, as: UTF8.self)) }
+        let renewals = keys.sorted { $0 < $1 }.prefix(6).map {
+            CommandCoding.encode(.expire, [Array($0.1.utf8), Array("900001000".utf8)])
+        }
+        self.ask(.other, .write, CommandCoding.encode(.exec, [[0, 0, 0, 0]] + renewals), of: group, at: node)
     }
 
     private func useCache(_ group: GroupID, _ load: EvictingLoad, at node: SimulatedNode) {
