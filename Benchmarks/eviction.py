@@ -96,7 +96,9 @@ class Flood:
         self.may_lose_writes = strategy == "primary-backup"
         cluster.ask("space", "create", "shop", "--kind", "database")
         cluster.ask("space", "create", "media", "--kind", "files")
-        self.items = {space: 0 for space in (Queue(cluster), Database(cluster, "shop"), Bucket(cluster, "media"))}
+        self.items: dict[Space, int] = dict.fromkeys(
+            (Queue(cluster), Database(cluster, "shop"), Bucket(cluster, "media")), 0
+        )
         self.keys = itertools.count()
         self.batches: list[int] = []
         self.samples: list[int] = []
