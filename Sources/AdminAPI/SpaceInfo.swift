@@ -41,6 +41,8 @@ package struct SpaceInfo: Codable, Equatable, Sendable {
     package var asked: Desired?
     /// The quota in bytes, if there is one.
     package var maxmemory: Int?
+    /// What counts against it.
+    package var maxmemory_used: Int?
     /// Of a cache.
     package var maxmemory_policy: String?
 

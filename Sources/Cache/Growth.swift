@@ -60,6 +60,10 @@ extension CacheMachine {
                 isOffset = word.count < 4 && (word.first == UInt8(ascii: "u") || word.first == UInt8(ascii: "i"))
             }
             return size + max(0, Int(min(end / 8, Int64(Text.maxStringBytes))) - self.valueLength(key))
+        case .xgroup, .function, .script:
+            guard !self.isBeforeVersion7, let word = reader.next() else { return size }
+            let adding: [StaticString] = ["create", "createconsumer", "load", "restore"]
+            return adding.contains { spells(word, $0) } ? size : 0
         case .pfadd, .pfmerge: return size + 12_304
         case .copy:
             return size + (reader.next().map { self.valueBytes($0) } ?? 0)

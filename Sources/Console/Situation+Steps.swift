@@ -4,6 +4,16 @@ extension Situation {
     /// What the operator should do, most urgent first.
     var steps: [Answer] {
         var steps = self.stepsForAbsentNodes + self.reports.flatMap { Self.steps(for: $0.status) }
+        for space in self.own.spaces where space.maxmemory_policy ?? "noeviction" == "noeviction" {
+            guard let quota = space.maxmemory, let used = space.maxmemory_used, used >= quota - quota / 20 else {
+                continue
+            }
+            steps.append(
+                Answer(
+                    title: "Make room in \(space.name)",
+                    detail: "It uses \(size(used)) of its quota of \(size(quota)). Delete data, or raise the quota.",
+                    command: "kintsugi space alter \(space.name) --maxmemory SIZE"))
+        }
         if self.lostChunks > 0 {
             steps.append(
                 Answer(
@@ -49,10 +59,10 @@ extension Situation {
         if !steps.isEmpty, !self.unserved.isEmpty {
             steps += [
                 Answer(
-                    title: "If a node does not start", detail: "Inspect its directory. This changes nothing.",
+                    title: "If a node does not start, inspect its directory", detail: "This changes nothing.",
                     command: "kintsugi doctor DIR"),
                 Answer(
-                    title: "If the disks are permanently lost",
+                    title: "If the disks are permanently lost, recover",
                     detail: "Continue with the remaining data. This can lose acknowledged writes.",
                     command: self.own.has_majority ? "kintsugi space recover --help" : "kintsugi recover --help"),
             ]
@@ -76,7 +86,7 @@ extension Situation {
             add("Fix the disk of", "Its state is: \(status.disk ?? "failed"). The node resumes by itself.")
         }
         if status.full == true {
-            add("Free memory on", "It refuses writes that add data. Delete data, or raise max-memory.")
+            add("Free memory on", "Its largest space refuses writes that add data. Delete data, or raise max-memory.")
         }
         if let ahead = status.clock_ahead_ms {
             add("Synchronize the clock of", "It is \(duration(Double(ahead.magnitude))) off.")

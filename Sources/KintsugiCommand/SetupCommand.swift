@@ -37,6 +37,7 @@ struct SetupCommand: ParsableCommand {
         {
             throw CommandFailure(code: 73, message: "\(directory) belongs to another cluster. Nothing was changed.")
         }
+        try Self.check(me, against: directory)
         if mkdir(directory, 0o755) == 0 { chmod(directory, 0o755) }
         let files: KeyValuePairs = [
             "cluster.seed": seed.text, "password": Self.password(of: seed),
@@ -83,6 +84,25 @@ struct SetupCommand: ParsableCommand {
     }
 
     // MARK: The files
+
+    /// Refuses what would leave a node that cannot start, or that starts under another number.
+    private static func check(_ node: ClusterSeed.Node, against directory: String) throws(CommandFailure) {
+        if let password = LocalCluster.read(directory + "/password"), password.lines.allSatisfy(\.trimmed.isEmpty) {
+            throw .configuration("\(directory)/password is empty. Put a password there, or delete it.")
+        }
+        guard let settings = LocalCluster.read(directory + "/node.yaml") else {
+            guard [7001, 7201, 7301, 7401].contains(where: { $0 == node.port || $0 == node.port + 400 }) else { return }
+            throw .configuration(
+                "The peer port \(node.port) collides with a port for clients. Create a seed with another, such as 7101."
+            )
+        }
+        let numbers = settings.lines.compactMap { $0.removing(prefix: "node:").flatMap { UInt32($0.trimmed) } }
+        if let other = numbers.first(where: { $0 != node.node.rawValue }) {
+            throw CommandFailure(
+                code: 73, message: "\(directory)/node.yaml is for node \(other). Delete it to set up node \(node.node)."
+            )
+        }
+    }
 
     private static func password(of seed: ClusterSeed) -> String {
         let code = HMACSHA256.code(of: Array("kintsugi setup: client password".utf8), key: seed.key)

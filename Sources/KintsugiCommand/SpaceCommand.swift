@@ -282,7 +282,7 @@ extension SpaceCommand {
 extension SpaceInfo {
     fileprivate var limits: String {
         let policy = self.maxmemory_policy.flatMap { $0 == EvictionPolicy.noEviction.rawValue ? nil : "; \($0)" }
-        return (self.maxmemory.map { "; quota \($0)" } ?? "") + (policy ?? "")
+        return (self.maxmemory.map { "; quota \($0), used \(self.maxmemory_used ?? 0)" } ?? "") + (policy ?? "")
     }
 
     fileprivate var place: String {

@@ -21,9 +21,9 @@ struct SpaceLimitFlags: ParsableArguments {
     var quota: Int? { self.maxmemory.flatMap(Quantity.bytes) }
 
     func warning(about space: SpaceInfo) -> String? {
-        guard let quota, quota > 0, space.bytes > quota else { return nil }
+        guard let quota, quota > 0, let used = space.maxmemory_used, used > quota else { return nil }
         let evicts = space.maxmemory_policy.flatMap(EvictionPolicy.init) ?? .noEviction != .noEviction
-        return "\(space.name) holds \(space.bytes) bytes, which is above its quota: "
+        return "\(space.name) holds \(used) bytes, which is above its quota: "
             + (evicts ? "it evicts the excess." : "writes that add data fail until it fits.")
     }
 }

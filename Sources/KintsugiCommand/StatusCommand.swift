@@ -132,7 +132,7 @@ struct StatusCommand: ParsableCommand {
         }
         for status in statuses where status.full == true {
             lines.append(
-                "Node \(status.id) has reached max-memory: its spaces cannot grow. Delete data, or raise the limit."
+                "Node \(status.id) has reached max-memory: its largest space cannot grow. Delete data, or raise the limit."
             )
         }
         lines += statuses.flatMap(Self.missingChunks)

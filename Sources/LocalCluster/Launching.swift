@@ -54,7 +54,10 @@ extension ClusterSeed {
             guard parts.count == 2, let number = UInt32(parts[0]), (1...65535).contains(number),
                 let address = HostPort(parts[1]),
                 address.port > 0
-            else { throw .usage("'\(peer)' is not N=HOST:PORT, as in 1=10.0.0.1:7101.") }
+            else {
+                throw .usage(
+                    "'\(peer)' is not N=HOST:PORT, as in 1=10.0.0.1:7101, nor a host. Separate nodes by commas.")
+            }
             guard !nodes.contains(where: { $0.node.rawValue == number }) else {
                 throw .usage("Node \(number) is named twice.")
             }

@@ -64,6 +64,15 @@ extension CacheMachine {
         #expect(leader.wholeCheckpoint() == follower.wholeCheckpoint())
     }
 
+    @Test func subcommandsThatAddNothingPassWhenFull() {
+        let cache = CacheMachine.small()
+        cache.enter(.xgroup, "create", "s", "g", "0", "mkstream")
+        #expect(cache.enter(.xgroup, ["create", "s", "h", "0"].map(bytes), limit: 0).hasPrefix("-OOM"))
+        #expect(cache.enter(.xgroup, ["destroy", "s", "g"].map(bytes), version: 6, limit: 0).hasPrefix("-OOM"))
+        #expect(cache.enter(.xgroup, ["destroy", "s", "g"].map(bytes), limit: 0) == ":1\r\n")
+        #expect(cache.enter(.function, [bytes("flush")], limit: 0) == "+OK\r\n")
+    }
+
     @Test func aKeyInConstantUseIsHintedOncePerEpoch() {
         let cache = self.filled(.allKeysLRU)
         let hinted = (1...200).count { step in

@@ -66,6 +66,15 @@ func failover(writesLost: String) -> [LedgerEntry] {
         #expect(self.summary(report(), peers: [report(of: 2)]).action.detail.contains("of node 3 are unknown"))
     }
 
+    @Test(arguments: [("noeviction", "Make room in default"), ("allkeys-lru", "Nothing to do")])
+    func aSpaceAtItsQuotaIsNamedUnlessItEvicts(policy: String, action: String) {
+        var own = report()
+        own.spaces[0].maxmemory = 1000
+        own.spaces[0].maxmemory_used = 990
+        own.spaces[0].maxmemory_policy = policy
+        #expect(self.summary(own).action.title == action)
+    }
+
     @Test func aRepairShowsItsProgress() {
         var peer = report(of: 2)
         peer.status.state = "recovering"

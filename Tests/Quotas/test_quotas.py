@@ -89,7 +89,7 @@ def test_evictions_show_at_nodes_with_and_without_a_copy(cluster, strategy):
     eventually("sizes", lambda: all(150_000 < c.info("memory")["used_memory"] <= 204800 for c in clients))
     for client in clients:
         with pytest.raises(redis.OutOfMemoryError):
-            client.set("huge", b"x" * 300_000)
+            client.set("huge", b"x" * 204_000)
 
     space(cluster, f"alter {strategy} --maxmemory 50kb")
     eventually("the lower quota", lambda: clients[0].dbsize() < 8)
@@ -135,6 +135,7 @@ def test_a_full_database_takes_deletions_among_refused_insertions(cluster):
             other.result()
         sql.execute("delete from t")
         sql.execute(INSERT)
+    eventually("freed pages", lambda: space(cluster, "alter shop --maxmemory 80kb")["maxmemory_used"] < 80_000)
 
 
 def test_a_full_bucket_takes_deletions(cluster):

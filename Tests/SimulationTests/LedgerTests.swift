@@ -69,6 +69,16 @@ import Testing
         #expect(try self.faults(2).map { self.seconds($0.outage) } == [10, 10])
     }
 
+    @Test func twoLostDisksStayOpenAtTheSurvivor() {
+        self.cluster.stop(2, 3)
+        for node: UInt32 in 2...3 { self.cluster.wipe(node) }
+        self.cluster.run(.seconds(1))
+        self.cluster.start(2, 3)
+        self.cluster.run(.seconds(6))
+        let json = String(decoding: self.cluster.cores[1]!.incidentsJSON(withOwn: true), as: UTF8.self)
+        #expect(json.ranges(of: "disk lost").count == 2 && !json.contains(#""state":"repaired""#), "\(json)")
+    }
+
     @Test func theKindIsCorrectedWhenAnIsolatedNodeReturns() throws {
         self.cluster.reach = [[1, 2]]
         let during = try self.faults()[0]

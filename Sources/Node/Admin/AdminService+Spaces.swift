@@ -88,6 +88,7 @@ extension AdminService {
             asked: asked)
         let cache = space.kind == .cache ? self.core.memoryUse(of: space.group.id) : nil
         (info.maxmemory, info.maxmemory_policy) = (cache?.quota ?? space.quota, cache?.policy.rawValue)
+        if info.maxmemory != nil { info.maxmemory_used = self.core.quotaUsed(by: space.group.id) }
         return info
     }
 

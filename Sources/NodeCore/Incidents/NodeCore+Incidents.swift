@@ -65,7 +65,9 @@ extension NodeCore {
 
     /// The spaces that lack a majority or copies while this member of theirs is unreachable.
     private func spacesOut(without node: NodeID) -> [GroupID] {
-        guard let at = self.place(ofPeer: node), self.peers[at].isUnreachable else { return [] }
+        guard let at = self.place(ofPeer: node),
+            self.peers[at].isUnreachable || self.peers[at].isStale || self.isRefilling(node)
+        else { return [] }
         return self.groups.filter { group in
             let voting = group.replica.strategy.isAppointed ? self.system : group
             // With a majority of all nodes, only a space on some of them can lack its own.

@@ -131,7 +131,13 @@ extension NodeCore {
 
     /// The leader of the system group books each node whose disk is not the one that the groups count.
     func bookLostDisks() {
-        guard let system = self.wake(.system), system.isLeader, system.replica.hasCommittedInTerm else { return }
+        guard let system = self.wake(.system) else { return }
+        let leads = system.isLeader && system.replica.hasCommittedInTerm
+        // If too many disks are lost there will be no leader, so each survivor keeps its own account.
+        guard
+            leads
+                || self.identity.isProven && !Quorum.decides(system.replica.membership, { !self.isRefilling($0.node) })
+        else { return }
         for peer in self.peers where peer.isConnected && (peer.isStale || self.isDisplacing(peer.member)) {
             // The last run of the disk that is gone.
             var run: Run = 0
@@ -141,7 +147,7 @@ extension NodeCore {
             self.incidents.diskLost(
                 peer.member.node, run: run, lastGood: peer.goodBefore, now: self.now, wall: self.wall)
         }
-        self.adoptLostDisks(system)
+        if leads { self.adoptLostDisks(system) }
     }
 
     /// Incidents whose teller may be gone: this leader follows them to their end. Not one that this run has told of

@@ -32,7 +32,9 @@ extension NodeCore {
             return
         }
         let use = entrance.memoryUse
-        if let quota = use.quota, entrance.paged?.occupiedBytes(after: command) ?? use.pinned + growth > quota {
+        // A value that fits only without its overhead would evict all other keys, and then itself.
+        let needed = use.policy == .noEviction ? growth : growth + growth / 4
+        if let quota = use.quota, entrance.paged?.occupiedBytes(after: command) ?? use.pinned + needed > quota {
             throw .outOfMemory
         }
         guard growth <= self.share(of: entrance, pinned: use.pinned) - use.pinned else { throw .outOfMemory }
@@ -88,6 +90,12 @@ extension NodeCore {
         var use = guest.memoryUse
         use.used = guest.size?.bytes ?? 0
         return use
+    }
+
+    /// What counts against the space's quota.
+    package func quotaUsed(by id: GroupID) -> Int? {
+        self.groups[id]?.paged?.occupiedBytes(after: UnsafeRawBufferPointer(start: nil, count: 0))
+            ?? self.memoryUse(of: id)?.used
     }
 
     // MARK: Each tick
