@@ -110,10 +110,6 @@ class Cluster:
             return False
         return all(states.get(node) == "up" for node in self._processes)
 
-    def kill(self, node: int) -> None:
-        self._processes[node].kill()
-        self._processes.pop(node).wait()
-
     def stop(self, *nodes: int) -> None:
         """Gracefully."""
         for node in nodes:

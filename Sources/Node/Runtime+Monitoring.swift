@@ -88,6 +88,8 @@ extension Runtime {
             spaces: admin.knownSpaces, scrub: admin.scrub(now: false))
         report.has_majority = self.core.reachesMajority && !self.core.outage.isCutOff
         report.new_disks = self.core.nodes.map(\.node).filter { self.core.isRefilling($0) }.map(\.number)
+        // A new disk knows only the founders, and cannot judge the others.
+        if report.new_disks.contains(report.status.id) { report.new_disks = [report.status.id] }
         report.not_ready = self.whyNotReady(hasMajority: report.has_majority)
         for (node, time) in self.heardAt { report.silence_ms[node.number] = Int((now - min(now, time)) / 1_000_000) }
         report.resources.memory_bytes = self.core.usedMemory(with: .system)

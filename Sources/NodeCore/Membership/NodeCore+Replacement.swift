@@ -133,11 +133,7 @@ extension NodeCore {
     func bookLostDisks() {
         guard let system = self.wake(.system) else { return }
         let leads = system.isLeader && system.replica.hasCommittedInTerm
-        // If too many disks are lost there will be no leader, so each survivor keeps its own account.
-        guard
-            leads
-                || self.identity.isProven && !Quorum.decides(system.replica.membership, { !self.isRefilling($0.node) })
-        else { return }
+        guard leads || self.hasOutlivedMostDisks else { return }
         for peer in self.peers where peer.isConnected && (peer.isStale || self.isDisplacing(peer.member)) {
             // The last run of the disk that is gone.
             var run: Run = 0
@@ -148,6 +144,15 @@ extension NodeCore {
                 peer.member.node, run: run, lastGood: peer.goodBefore, now: self.now, wall: self.wall)
         }
         if leads { self.adoptLostDisks(system) }
+    }
+
+    /// Then there will be no leader to record it. A node that has just started may know only an outdated membership.
+    private var hasOutlivedMostDisks: Bool {
+        guard self.system.replica.leader == nil, self.identity.isProven, self.now - self.startedAt > .seconds(3) else {
+            return false
+        }
+        let members = self.system.replica.membership
+        return members.voters.contains(self.configuration.me) && !Quorum.decides(members) { !self.isRefilling($0.node) }
     }
 
     /// Incidents whose teller may be gone: this leader follows them to their end. Not one that this run has told of
