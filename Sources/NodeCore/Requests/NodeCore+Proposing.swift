@@ -72,13 +72,15 @@ extension NodeCore {
                 group.persistedIndex >= group.proposedIndex || group.replica.commitIndex >= group.proposedIndex
             guard isIdle || group.queuedBytes >= 256 << 10 else { return }
             guard let room = self.makeRoom(in: group) else { return group.awaitsRoom = true }
+            // The last entry may exceed the log's limit, so it must be small beside that.
+            let maxBytes = min(OriginStream.maxBlockBytes, self.configuration.maxLogBytes / 2)
             var memory = 0
             var size = 0
             var count = 0
             for block in group.queue {
                 let bytes = block.commands.count + CommandsPayload.blockHeaderBytes
                 // A large one has an entry to itself.
-                guard count == 0 || size + bytes <= OriginStream.maxBlockBytes else { break }
+                guard count == 0 || size + bytes <= maxBytes else { break }
                 guard count == 0 || memory + block.expectedMemory <= room.bytes else { break }
                 memory += block.expectedMemory
                 size += bytes
