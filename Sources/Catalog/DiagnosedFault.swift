@@ -65,7 +65,7 @@ package struct DiagnosedFault: Sendable {
         let slowest = symptoms.filter { $0.cause == .slowLink }.map(\.span.length).max() ?? 0
         let breaks = symptoms.filter { $0.cause != .slowLink }
         let records = breaks.contains { $0.span.length >= slowest } ? breaks : symptoms
-        self.links = Set(records.flatMap(\.links)).sorted { $0.ends.lexicographicallyPrecedes($1.ends) }
+        self.links = Self.lastingLinks(of: records).sorted { $0.ends.lexicographicallyPrecedes($1.ends) }
         let counts = Dictionary(self.links.flatMap(\.ends).map { ($0, 1) }, uniquingKeysWith: +)
         if let most = counts.values.max() { self.nodes = counts.filter { $0.value == most }.keys.sorted() }
 
@@ -87,6 +87,17 @@ package struct DiagnosedFault: Sendable {
             kind: .network, cause: longest.cause, node: node, run: run, isPlanned: false, count: longest.incident.count,
             accounts: timed.flatMap(\.incident.accounts))
         self.isUnfinished = timed.contains { !$0.span.hasEnded }
+    }
+
+    /// A moment's silence between two healthy nodes would otherwise turn one isolated node into a partition of all.
+    private static func lastingLinks(of records: [LedgerRecord]) -> Set<Link> {
+        let seen: [(link: Link, length: Nanoseconds?)] = records.flatMap { record in
+            record.incident.accounts.filter { $0.observer != record.node }.map {
+                (Link($0.observer, record.node), $0.back ?? $0.closed)
+            }
+        }
+        let brief = min((seen.compactMap(\.length).max() ?? 0) / 4, .seconds(1))
+        return Set(seen.filter { $0.length ?? .max >= brief }.map(\.link))
     }
 
     // MARK: Its figures

@@ -31,6 +31,18 @@ import Testing
         #expect(catalog.faults().map(\.cause) == ["stopped", "killed"])
     }
 
+    @Test func aBriefSilenceElsewhereDoesNotHideWhoWasIsolated() {
+        let catalog = CatalogMachine(hashKey: Self.key)
+        for (observer, node): (UInt32, UInt32) in [(1, 3), (2, 3), (3, 1), (3, 2), (2, 1)] {
+            let isBrief = observer != 3 && node != 3
+            let account = self.account(observer, episode: 7 << 20 + UInt64(node), at: isBrief ? 5900 : 1000) {
+                $0.closed = .milliseconds(isBrief ? 70 : 5000)
+            }
+            self.apply(self.report(account, node: node, cause: .silent), to: catalog)
+        }
+        #expect(catalog.faults().map(\.nodes) == [[NodeID(3)]])
+    }
+
     /// Nodes with the program of before read a snapshot as long as one of them may be there.
     @Test func theVersionOfEntriesGoesUpAlone() throws {
         let catalog = CatalogMachine(hashKey: Self.key)
