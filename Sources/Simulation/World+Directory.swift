@@ -84,7 +84,8 @@ extension World {
             case .beingPutAside(let plan):
                 guard self.goOnPuttingAside(node, for: plan, mayBeCut: false) else { return nil }
             case .lost(let before, let reason):
-                guard self.hasLostIdentity(node) else {
+                let lostOnlySegment = reason == .journalGone && node.hasJournalRot && node.lostMember == node.member
+                guard lostOnlySegment || self.hasLostIdentity(node) else {
                     throw Violation(.runsGrow, "node \(node.number): the disk counts as lost: \(reason)")
                 }
                 if node.lostMember == nil { node.lostMember = node.member }

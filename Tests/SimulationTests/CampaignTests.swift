@@ -49,6 +49,7 @@ struct CampaignTests {
         "990000566+nodes=5+strategy=primary-backup+workload=pipelined",
         "990000474+nodes=4+ticks=200+workload=placed+faults=rollbacks",
         "771200327+strategy=primary-backup+workload=quiet+faults=full-logs",
+        "882302806+workload=locks+faults=deletions",
     ]) func runsThatOnceFailed(token: String) throws {
         _ = try World.run(SimulationOptions(token: token))
     }
