@@ -27,6 +27,8 @@ package struct DiagnosedFault: Sendable {
     private var isUnfinished = false
     private var isTotal = false
     private var isDiskLost = false
+    /// A lost disk that the ledger cannot record, because too few disks are left.
+    private var lacksMajority = false
     private let accounts: [Incident.Account]
 
     // MARK: What it was
@@ -49,6 +51,7 @@ package struct DiagnosedFault: Sendable {
                 (witnessed.first { self.isDiskLost && $0.node == disk.node && $0.span.hasEnded == disk.span.hasEnded }
                 ?? disk).incident
             self.isUnfinished = disk.incident.closed == nil
+            self.lacksMajority = self.isDiskLost && disk.number == 0
         } else if let shortest = unwitnessed.min(by: { $0.span.length < $1.span.length }) {
             (self.cause, self.timing, self.isTotal) = (shortest.cause.text, shortest.incident, true)
             self.nodes = Set(records.map(\.node)).sorted()
@@ -112,6 +115,7 @@ package struct DiagnosedFault: Sendable {
 
     /// The lower bound of R: from the detection until all groups served again. Nil if none was out, or one still is.
     package var outage: Nanoseconds? {
+        guard !self.lacksMajority else { return nil }
         // In a network fault, a space that one observer could serve was not out. Otherwise an observer that saw no outage
         // was down itself.
         let seen = self.timing.accounts.map { $0.outage ?? 0 }

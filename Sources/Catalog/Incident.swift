@@ -226,10 +226,14 @@ package struct Incident: Sendable, Equatable {
         return true
     }
 
-    /// Whether a report that would join this silence, or replace its accounts, is of another fault.
+    /// Whether a report that would join this record, or replace its accounts, is of another fault.
     private func isDistinct(from report: Incident) -> Bool {
-        guard self.cause == .silent else { return false }
         let detected = report.accounts[0].detected.nanoseconds
+        // A link may have been back for long while its record still waits for a change of leader.
+        if self.kind == .network {
+            return self.accounts.allSatisfy { saturating($0.detected.nanoseconds, $0.back ?? .max) < detected }
+        }
+        guard self.cause == .silent else { return false }
         // A node behind a broken link can still be killed.
         guard report.cause == .silent else {
             return detected > saturating(self.accounts[0].detected.nanoseconds, .seconds(3))

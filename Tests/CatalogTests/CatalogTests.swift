@@ -43,6 +43,20 @@ import Testing
         #expect(catalog.faults().map(\.nodes) == [[NodeID(3)]])
     }
 
+    @Test func aLinkThatFailsAgainIsAnotherFault() {
+        let catalog = CatalogMachine(hashKey: Self.key)
+        for observer: UInt32 in 1...2 {
+            let account = self.account(observer, at: UInt64(observer) * 10_000) {
+                ($0.isDetailed, $0.back) = (true, .seconds(1))
+            }
+            self.apply(
+                Incident(
+                    kind: .network, cause: .noAnswer, node: NodeID(3), run: 1, isPlanned: false, accounts: [account]),
+                to: catalog)
+        }
+        #expect(catalog.faults().count == 2)
+    }
+
     /// Nodes with the program of before read a snapshot as long as one of them may be there.
     @Test func theVersionOfEntriesGoesUpAlone() throws {
         let catalog = CatalogMachine(hashKey: Self.key)
