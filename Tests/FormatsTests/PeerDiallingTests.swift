@@ -29,6 +29,18 @@ import Testing
         #expect(!dialling.dialEnded(.refused, chance: 0).isGone)
     }
 
+    @Test func probesAreRepeatedUntilThePeerDials() {
+        var dialling = PeerDialling(dials: false)
+        dialling.linked()
+        _ = dialling.linkEnded()
+        for outcome: PeerDialling.Outcome in [.answered, .unanswered, .answered] {
+            #expect(dialling.dialEnded(outcome, chance: 0).pause != nil)
+            #expect(dialling.pauseOver() == .probe)
+        }
+        dialling.linked()
+        #expect(dialling.pauseOver() == nil)
+    }
+
     @Test func pausesGrowAndEnd() {
         var dialling = PeerDialling(dials: true)
         var pauses: [Nanoseconds] = []

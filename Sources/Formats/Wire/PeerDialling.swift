@@ -37,6 +37,7 @@ public struct PeerDialling: Sendable {
     public static let silence = Nanoseconds.milliseconds(200)
     /// Between two tries of a process that is not let in.
     static let pauseWhenDeclined = Nanoseconds.seconds(1)
+    private static let pauseBetweenProbes = Nanoseconds.milliseconds(500)
     /// Between a dial beside a connection that stands still and the next one; twice as long each time.
     static let pausesBeside = Nanoseconds.milliseconds(300)...Nanoseconds.seconds(5)
 
@@ -47,12 +48,20 @@ public struct PeerDialling: Sendable {
     private var isTesting = false
     /// It was not let in, and tries again, whoever of the two dials.
     private var isDeclined = false
+    /// A probe was answered, and is repeated until the peer dials:
+    ///
+    /// 1. Large packets are lost. A's kernel gives up the connection without telling B.
+    /// 2. A probes. B has just replaced a connection, so it does not dial yet.
+    /// 3. B waits for an answer and sends nothing, so it never learns that the connection is gone.
+    private var awaitsDial = false
     private var pause: Nanoseconds = 0
     private var besidePause: Nanoseconds = 0
     private var besideNotBefore = Instant(nanoseconds: 0)
 
     /// - Parameter dials: the data connection is this side's to dial.
     public init(dials: Bool) { self.dials = dials }
+
+    private var keepsTrying: Bool { self.dials || self.isTesting || self.isDeclined || self.awaitsDial }
 
     /// To be dialled now, where there is nothing under way: at the start, after an end, after a pause.
     private mutating func begin() -> Purpose? {
@@ -75,6 +84,7 @@ public struct PeerDialling: Sendable {
         self.isDialling = false
         self.isTesting = false
         self.isDeclined = false
+        self.awaitsDial = false
         self.pause = 0
     }
 
@@ -93,6 +103,8 @@ public struct PeerDialling: Sendable {
         case .answered:
             self.isTesting = false
             self.isDeclined = false
+            self.awaitsDial = !self.isLinked
+            if self.awaitsDial { step.pause = Self.pauseBetweenProbes }
             return step
         case .declined:
             // Somebody is there.
@@ -100,6 +112,7 @@ public struct PeerDialling: Sendable {
             self.isDeclined = true
         case .refused:
             step.isGone = self.isTesting
+            self.awaitsDial = false
             self.isTesting = false
         case .unanswered:
             break
@@ -107,7 +120,7 @@ public struct PeerDialling: Sendable {
         guard !self.isLinked else { return step }
         // While testing whether a peer is gone both sides dial. A time-out proves nothing, so dial again; otherwise only
         // missing heartbeats would show the death.
-        guard self.dials || self.isTesting || self.isDeclined else { return step }
+        guard self.keepsTrying else { return step }
         let longest = self.isDeclined ? Self.pauseWhenDeclined : self.pauses.upperBound
         self.pause = max(self.pauses.lowerBound, min(longest, self.pause * 2))
         step.pause = self.pause + chance % (self.pause + 1)
@@ -115,7 +128,7 @@ public struct PeerDialling: Sendable {
     }
 
     public mutating func pauseOver() -> Purpose? {
-        guard !self.isLinked, self.dials || self.isTesting || self.isDeclined else { return nil }
+        guard !self.isLinked, self.keepsTrying else { return nil }
         return self.begin()
     }
 
