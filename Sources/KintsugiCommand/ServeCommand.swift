@@ -101,21 +101,7 @@ struct ServeCommand: AsyncParsableCommand {
         guard settings[.node] != nil else { throw .usage("Specify the node's number: --node N.") }
         guard let directory = settings.text(.dir) else { throw .usage("Specify the data directory: --dir DIR.") }
         let node = UInt32(settings.number(.node))
-        var seed: ClusterSeed?
-        if let path = settings.text(.seed) {
-            guard let text = LocalCluster.read(path) else {
-                throw .configuration("The cluster seed \(path) cannot be read: \(String(cString: strerror(errno))).")
-            }
-            var status = stat()
-            if stat(path, &status) == 0, status.st_mode & 0o077 != 0 {
-                note(
-                    "\(path) holds the cluster's key, and others on this machine may read it: chmod 600 \(path.shellQuoted)"
-                )
-            }
-            do { seed = try ClusterSeed(text: text) } catch {
-                throw .configuration("The cluster seed \(path) is not usable: \(error).")
-            }
-        }
+        let seed = try settings.text(.seed).map(ClusterSeed.read)
         var password: String?
         if let path = settings.text(.passwordFile), path != "none" {
             guard let text = LocalCluster.read(path) else {

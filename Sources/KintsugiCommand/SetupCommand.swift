@@ -27,13 +27,13 @@ struct SetupCommand: ParsableCommand {
     var into: String?
 
     func run() throws {
-        let seed = try Self.read(self.seed)
+        let seed = try ClusterSeed.read(self.seed)
         let me = try self.find(in: seed)
         let directory = self.into.map(KeptSettings.anchored) ?? "/etc/kintsugi"
         let owner = self.into == nil ? try Self.serviceUser() : nil
         guard !directory.hasControlCharacters else { throw CommandFailure.usage("--into has a control character.") }
         if access(directory + "/cluster.seed", F_OK) == 0,
-            try Self.read(directory + "/cluster.seed").cluster != seed.cluster
+            try ClusterSeed.read(directory + "/cluster.seed").cluster != seed.cluster
         {
             throw CommandFailure(code: 73, message: "\(directory) belongs to another cluster. Nothing was changed.")
         }
@@ -46,15 +46,6 @@ struct SetupCommand: ParsableCommand {
         print("This machine is node \(me.node), \(me.host).")
         for (name, text) in files { try Self.install(text, at: "\(directory)/\(name)", for: owner) }
         if self.into == nil { try Self.startService() }
-    }
-
-    private static func read(_ path: String) throws(CommandFailure) -> ClusterSeed {
-        guard let text = LocalCluster.read(path) else {
-            throw .configuration("The cluster seed \(path) cannot be read: \(String(cString: strerror(errno))).")
-        }
-        do { return try ClusterSeed(text: text) } catch {
-            throw .configuration("The cluster seed \(path) is not usable: \(error).")
-        }
     }
 
     // MARK: Which node
@@ -96,8 +87,8 @@ struct SetupCommand: ParsableCommand {
                 "The peer port \(node.port) collides with a port for clients. Create a seed with another, such as 7101."
             )
         }
-        let numbers = settings.lines.compactMap { $0.removing(prefix: "node:").flatMap { UInt32($0.trimmed) } }
-        if let other = numbers.first(where: { $0 != node.node.rawValue }) {
+        let number = try Settings.values(inFile: settings, path: directory + "/node.yaml")[.node]
+        if let other = number, UInt32(other) != node.node.rawValue {
             throw CommandFailure(
                 code: 73, message: "\(directory)/node.yaml is for node \(other). Delete it to set up node \(node.node)."
             )

@@ -21,6 +21,8 @@ struct SetupTests {
         #expect(try Program.kintsugi("setup", "--seed", seed, "--into", there, "--node", "3").code == 0)
         #expect(FileManager.default.contentsEqual(atPath: here + "/password", andPath: there + "/password"))
         #expect(try Program.kintsugi("setup", "--seed", seed, "--into", there).errors.contains("is for node 3"))
+        try "node: 4 # edited\n".write(toFile: there + "/node.yaml", atomically: true, encoding: .utf8)
+        #expect(try Program.kintsugi("setup", "--seed", seed, "--into", there).errors.contains("is for node 4"))
         let shown = try Program.kintsugi("config", "show", "--config", here + "/node.yaml", "--dir", there, "--json")
         #expect(shown.output.contains("0.0.0.0:7101") && shown.output.contains("it's #here"), "\(shown)")
     }
