@@ -25,7 +25,7 @@ final class NetworkCluster {
     init(before: String? = nil, options: [String] = []) throws {
         self.options = options
         self.directory = try TemporaryDirectory()
-        self.prefix = "kt\(getpid())\(UInt8.random(in: 0...99))"
+        self.prefix = "kt\(getpid())-\(UInt32.random(in: 0 ... .max))-"
         let peers = Self.nodes.map { "\($0)=\(Self.address($0)):7100" }.joined(separator: ",")
         let made = try Program.run(
             "bash",
@@ -68,6 +68,9 @@ final class NetworkCluster {
     static func address(_ node: Int) -> String { "10.77.0.\(node)" }
 
     func data(_ node: Int) -> String { "\(self.directory.path)/\(node)" }
+
+    /// The words that run the rest of a command line on a node's machine.
+    func enter(_ node: Int) -> String { "ip netns exec \(self.prefix)\(node)" }
 
     /// Runs a program on a node's machine.
     func run(at node: Int, _ command: [String]) throws -> Outcome {
@@ -147,20 +150,23 @@ final class NetworkCluster {
 
     func awaitReply(_ reply: String, _ node: Int, _ command: String...) throws {
         var last = ""
-        for _ in 0..<200 {
-            last = try self.ask(node, command)
-            if last == reply { return }
-            usleep(50_000)
+        do {
+            try until("the reply") {
+                last = try self.ask(node, command)
+                return last == reply
+            }
+        } catch {
+            throw Failure("node \(node) answers \(command) with '\(last)': \(try self.log(node).suffix(2000))")
         }
-        throw Failure("node \(node) answers \(command) with '\(last)': \(try self.log(node).suffix(2000))")
     }
 
     func leader() throws -> Int {
-        for _ in 0..<200 {
-            for node in Self.nodes where try self.ask(node, "role").hasPrefix("master") { return node }
-            usleep(50_000)
+        var leader: Int?
+        try until("a leader") {
+            leader = try Self.nodes.first { try self.ask($0, "role").hasPrefix("master") }
+            return leader != nil
         }
-        throw Failure("nobody leads")
+        return leader!
     }
 
     /// A chain of `nft` at a node, as `input { type filter hook input priority 0; ... }`.

@@ -33,8 +33,7 @@ struct NetworkTests {
         let cluster = try NetworkCluster(before: "i { type filter hook input priority 0; meta l4proto udp drop; }")
         let leader = try cluster.leader()
         let other = leader % 3 + 1
-        for _ in 0..<200 where try !cluster.log(other).contains("no datagrams (UDP) arrive") { usleep(50_000) }
-        #expect(try cluster.log(other).contains("no datagrams (UDP) arrive"))
+        try until("the warning") { try cluster.log(other).contains("no datagrams (UDP) arrive") }
         #expect(try cluster.leader() == leader)
         cluster.signal(leader, SIGSTOP)
         #expect(try cluster.ask(other, "set", "k", "v") == "OK")
@@ -50,7 +49,8 @@ struct NetworkTests {
         try cluster.rule(node, "i { type filter hook input priority 0; iif eth0 drop; }")
         try cluster.rule(node, "o { type filter hook output priority 0; oif eth0 drop; }")
         let reply = try cluster.ask(node, "set", "k", "OLD")
-        #expect(reply.hasPrefix("UNKNOWN") || reply.hasPrefix("NOQUORUM"))
+        // Which of them depends on whether the node noticed the cut before the request came.
+        #expect(["UNKNOWN", "NOQUORUM", "LOADING NOQUORUM"].contains(where: reply.hasPrefix), "\(reply)")
         #expect(try cluster.ask(other, "set", "k", "NEW") == "OK")
         try cluster.heal(node)
         try cluster.awaitReply("NEW", node, "get", "k")

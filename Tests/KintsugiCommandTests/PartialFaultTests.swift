@@ -16,10 +16,15 @@ struct PartialFaultTests {
             try cluster.lead("system", at: 1)
             for (_, name) in spaces { try cluster.lead(name, at: 3) }
             try cluster.rule(3, "i { type filter hook input priority 0; \(match) drop; }")
-            for (number, _) in spaces {
+            for (number, name) in spaces {
                 for node in [2, 1] {
-                    try cluster.awaitReply("OK", node, "-n", number, "set", "k", match)
-                    #expect(try cluster.ask(node, "-n", number, "get", "k") == match)
+                    // Under primary-backup the old primary may acknowledge the write, and be replaced without it.
+                    try until("node \(node) to write to \(name) and read") {
+                        guard try cluster.ask(node, "-n", number, "set", "k", match) == "OK" else { return false }
+                        let read = try cluster.ask(node, "-n", number, "get", "k")
+                        #expect(read == match || name == "primary-backup", "\(read)")
+                        return read == match
+                    }
                 }
             }
             try cluster.heal(3)
@@ -33,7 +38,7 @@ struct PartialFaultTests {
         #expect(try cluster.kintsugi(at: 1, "space", "create", "shop", "--kind", "database").code == 0)
         #expect(try cluster.kintsugi(at: 1, "space", "create", "photos", "--kind", "files").code == 0)
         #expect(try cluster.psql([1], "shop", "create table t(n int)").code == 0)
-        #expect(try cluster.kintsugi(at: 1, "status", "--check").code == 0)
+        try until("leaders of the new spaces") { try cluster.kintsugi(at: 1, "status", "--check").code == 0 }
         func s3Status() throws -> String {
             let address = "http://\(NetworkCluster.address(1)):7300/photos"
             return try cluster.run(at: 1, ["curl", "-so", "/dev/null", "-w", "%{http_code}", address]).output
@@ -45,13 +50,13 @@ struct PartialFaultTests {
         #expect(try cluster.psql([1, 2, 3], "shop", "insert into t values (1)").code == 0, "libpq moves on")
         #expect(try s3Status() == "503")
         #expect(try cluster.kintsugi(at: 1, "status", "--check").code == 1)
-        #expect(try cluster.kintsugi(at: 2, "status", "--check").code == 0)
+        try until("the majority to serve") { try cluster.kintsugi(at: 2, "status", "--check").code == 0 }
         #expect(try cluster.kintsugi(at: 1, "status").code == 0, "administration works")
 
         try cluster.heal(1)
         try cluster.awaitReply("PONG", 1, "ping")
         try until("the row") { try cluster.psql([1], "shop", "select n from t").output == "1\n" }
-        #expect(try s3Status() == "403")
+        try until("S3 to check signatures again") { try s3Status() == "403" }
     }
 
     @Test("a node without its majority disconnects subscribers and listeners, who would miss messages")

@@ -69,19 +69,43 @@ struct QuarantineTests {
         #expect(try cluster.ask(3, "-n", "16", "get", "b") == Self.large)
     }
 
+    /// Node 1 acknowledges a row that no other node gets. Once its network has failed, the same session runs the statement.
+    /// The network heals when the next primary serves. Returns when all nodes have the lost row in their quarantine.
+    private func loseRow(in cluster: NetworkCluster, then statement: String?) throws -> Outcome {
+        let table = try cluster.psql([1], "shop", "create table orders(id serial primary key, what text, note text)")
+        try #require(table.code == 0, "\(table)")
+        for node in [2, 3] {
+            try until("the table") { try cluster.psql([node], "shop", "select from orders").code == 0 }
+        }
+        try self.armFailure(of: cluster)
+        func wait(for command: String) -> String { "timeout 30 sh -c 'until \(command); do sleep 0.02; done'" }
+        let hasFailed = "nft list set inet t off | grep -q elements"
+        let isReplaced = "\(cluster.enter(2)) psql -h \(NetworkCluster.address(2)) -p 7200 shop me -c \"table orders\""
+        let outcome = try cluster.psql(
+            [1], "shop", "insert into orders(what, note) values ('first', '\(Self.large)')",
+            "\\! \(wait(for: hasFailed)); (\(wait(for: isReplaced)) > /dev/null 2>&1; nft flush ruleset) &",
+            statement ?? "\\echo")
+        try until("the lost write") { try self.holders(in: cluster) == [1, 2, 3] }
+        return outcome
+    }
+
+    /// The command asks node 1 first, whose database has not been used since its state was rolled back.
+    @Test("a former primary replays its lost transaction at the first attempt")
+    func replayAtFormerPrimary() throws {
+        let cluster = try self.cluster(kind: "database")
+        _ = try self.loseRow(in: cluster, then: nil)
+        let replay = try cluster.kintsugi(at: 1, "quarantine", "replay", "q-1")
+        #expect(replay.code == 0, "\(replay)")
+        #expect(try cluster.psql([2], "shop", "select what from orders").output == "first\n")
+    }
+
     @Test("a transaction that went through the next primary is not replayed")
     func retriedTransaction() throws {
         let cluster = try self.cluster(kind: "database")
-        #expect(
-            try cluster.psql([1], "shop", "create table orders(id serial primary key, what text, note text)").code == 0)
-        try until("the table") { try cluster.psql([2], "shop", "select from orders").code == 0 }
-        try self.armFailure(of: cluster)
-        let outcome = try cluster.psql(
-            [1], "shop", "insert into orders(what, note) values ('first', '\(Self.large)')",
-            "\\! (sleep 1.5; nft flush ruleset) &", "insert into orders(what) values ('second')")
-        try until("the lost write") { try self.holders(in: cluster) == [1, 2, 3] }
-        #expect(try cluster.kintsugi(at: 2, "quarantine", "replay", "q-1").code == 0)
-        let count = try cluster.psql([2], "shop", "select count(*) from orders where what = 'second'").output
-        #expect(count == "1\n" || outcome.code != 0 && count == "0\n", "\(outcome)")
+        let outcome = try self.loseRow(in: cluster, then: "insert into orders(what) values ('second')")
+        let replay = try cluster.kintsugi(at: 2, "quarantine", "replay", "q-1")
+        #expect(replay.code == 0, "\(replay)")
+        let count = try cluster.psql([2], "shop", "select count(*) from orders where what = 'second'")
+        #expect(count.output == "1\n" || outcome.code != 0 && count.output == "0\n", "\(outcome) \(count)")
     }
 }
