@@ -98,8 +98,13 @@ extension NodeCore {
         if guest.channel?.unsentBytes ?? 0 == 0 { self.sendOrQueue(guest) } else { guest.origin.seal(now: self.now) }
     }
 
+    /// No visit begins before a majority has recorded this run, since a report names a stream only by the run's number:
+    ///
+    /// 1. In its run 2, a node writes through a host. The session keeps the replies.
+    /// 2. Its disk is replaced by a copy of run 1. It starts as run 2 again, and a client writes.
+    /// 3. The first report would answer that write with the earlier run's reply, although it never left the node.
     private func keepVisiting(_ guest: Guest) {
-        if let host = guest.host, guest.channel == nil {
+        if let host = guest.host, guest.channel == nil, self.identity.isProven {
             self.lastReadTicket += 1
             guest.channel = VisitChannel(number: self.lastReadTicket)
             let mark = guest.bookmark
