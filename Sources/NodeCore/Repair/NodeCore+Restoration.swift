@@ -42,13 +42,15 @@ extension NodeCore {
     }
 
     /// A placed group that votes elects nobody if its most advanced log is at a replica that may not stand, such as a learner.
-    /// That replica begins a new era, as `space recover` would.
+    /// That replica begins a new era, as `space recover` would. A learner that stayed up may still name its former leader,
+    /// since only an election would tell it otherwise.
     private func takeOverUnelectableGroups(after restoration: Restoration) {
         let me = self.configuration.me
         for log in restoration.logs where log.holder == me {
             let record = self.catalog.records[log.group] ?? .ofVotingGroup
             guard self.system.origin.isEmpty, !record.strategy.isAppointed, record.term.era <= log.era,
-                let group = self.groups[log.group], group.isSound, group.replica.leader == nil,
+                let group = self.groups[log.group], group.isSound,
+                group.replica.leader.map(restoration.restored.contains) ?? true,
                 group.durableEnd == log.position, self.isUnelectable(group, after: restoration)
             else { continue }
             let end = GroupRecord.LogEnd(index: log.position.index, term: log.position.term)
