@@ -368,7 +368,7 @@ package final class NodeCore {
             || self.now - self.stopBegan >= Self.patienceForAccount
         let isQuiet =
             self.groups.allSatisfy { $0.id == .system || $0.origin.isEmpty } && self.guests.allSatisfy(\.origin.isEmpty)
-            && (self.journal.isIdle || !self.disk.isWell)
+            && (self.journal.isIdle || !self.disk.isWell) && !self.owesStreamEnds
         if (!leads && isQuiet && isAccountKept) || self.now - self.stopBegan >= Self.patienceForRequests {
             self.isStopped = true
         }

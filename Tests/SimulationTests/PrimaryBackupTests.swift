@@ -24,6 +24,31 @@ import Testing
         #expect(sum.cut > 10 && sum.lost > 10, "the faults are there: \(sum)")
     }
 
+    /// 1. A backup's write is in the primary's log alone, unanswered. The backup is asked to stop, and the primary dies.
+    /// 2. The write goes through the next primary, and is answered.
+    /// 3. If the backup stopped now, the former primary's copy of the write would be listed as lost.
+    @Test func aStoppingNodeFirstTellsWhatItResent() throws {
+        let cluster = CoreCluster(5)
+        cluster.strategy = .primaryBackup
+        cluster.start(1, 2, 3, 4, 5)
+        #expect(cluster.run(.seconds(20)) { cluster.isReady(1, 2, 3, 4, 5) && cluster.leaders().count == 1 })
+        cluster.run(.seconds(1))
+        let primary = cluster.leaders()[0]
+        let origin: UInt32 = primary == 5 ? 4 : 5
+        cluster.onTheWay = { from, message in
+            if from == primary, case .replica(let said) = message, said.group == .default { return nil }
+            return message
+        }
+        cluster.submit(origin, set: "k", "v", client: 1)
+        cluster.run(.milliseconds(20))
+        let core = try #require(cluster.cores[origin])
+        core.stop()
+        cluster.stop(primary)
+        #expect(cluster.run(.seconds(4)) { core.isStopped })
+        #expect(cluster.replies[1] == ["+OK\r\n"])
+        #expect(core.untoldTails == 0)
+    }
+
     /// 1. Two snapshots of the primary wait for the others' word. It applies a write that nobody else gets, and is cut off.
     /// 2. It goes back, and passes those checkpoints again.
     /// 3. The others' word on the first comes: it counts, and has its file.

@@ -77,6 +77,12 @@ extension NodeCore {
         }
     }
 
+    /// Whether the catalog can still be told where this run's answers ended. A stop waits for that, because otherwise a write
+    /// that went through the next primary during the stop would be listed as lost.
+    var owesStreamEnds: Bool {
+        !self.tails.ends.isEmpty && self.agreedVersion >= WireCodec.recoveryVersion && self.system.replica.leader != nil
+    }
+
     private func forgetToldEnds() {
         guard !self.tails.ends.isEmpty, self.system.hasState else { return }
         let ledger = self.catalog.tails
