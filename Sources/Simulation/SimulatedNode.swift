@@ -61,6 +61,8 @@ final class SimulatedNode {
 
     /// Of its program.
     var version = WireCodec.highestVersion
+    /// The cluster's version when its last process ended.
+    var lastAgreedVersion: UInt16?
 
     // The clocks: what is added to the simulated time.
     var bootOffset: Nanoseconds = 0

@@ -195,6 +195,7 @@ extension World {
         node.power = .down
         node.isPaused = false
         node.deferred.removeAll()
+        node.lastAgreedVersion = node.core?.agreedVersion
         node.core = nil
         node.wrongStates = [:]
         node.heldLog = nil

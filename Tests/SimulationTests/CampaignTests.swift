@@ -50,6 +50,11 @@ struct CampaignTests {
         "990000474+nodes=4+ticks=200+workload=placed+faults=rollbacks",
         "771200327+strategy=primary-backup+workload=quiet+faults=full-logs",
         "882302806+workload=locks+faults=deletions",
+        "553100943+nodes=5+strategy=primary-backup+ticks=400+workload=pipelined+faults=nodes",
+        "553101036+nodes=5+ticks=200+workload=placed+faults=rollbacks",
+        "553102215+nodes=4+strategy=in-sync+ticks=200+workload=placed+faults=rollbacks",
+        "553101762+nodes=5+strategy=primary-backup+workload=database+faults=deletions",
+        "661300528+nodes=4+ticks=200+workload=placed+faults=rollbacks",
     ]) func runsThatOnceFailed(token: String) throws {
         _ = try World.run(SimulationOptions(token: token))
     }

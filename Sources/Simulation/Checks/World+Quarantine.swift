@@ -33,14 +33,20 @@ extension World {
                     .lostWritesListed,
                     "append \(missing) was acknowledged and lost, and node \(node.number) does not show it")
             }
-            // A node that died before it could tell may have sent a command again that the quarantine shows.
             for (operation, command) in shown.sorted(by: { $0.key < $1.key })
-            where applied.contains(operation) && self.nodes[Int(command.origin.rawValue) - 1].run.run == command.nodeRun
-            {
+            where applied.contains(operation) && self.originCouldTell(of: command) {
                 throw Violation(
                     .lostWritesListed, "append \(operation) took effect, and node \(node.number) shows it as lost")
             }
         }
+    }
+
+    /// Only its origin knows that a command was resent. It may have died before it could tell the catalog, or have left the
+    /// cluster during an upgrade, while the catalog had no command for that.
+    private func originCouldTell(of command: CommandList.Command) -> Bool {
+        let origin = self.nodes[Int(command.origin.rawValue) - 1]
+        return origin.run.run == command.nodeRun
+            && origin.core?.agreedVersion ?? origin.lastAgreedVersion ?? .max >= WireCodec.recoveryVersion
     }
 
     /// By their numbers among the clients' operations, from the node's own files.

@@ -74,7 +74,11 @@ extension World {
                 for record in try Quarantine.decode(bytes).entries {
                     self.tails.kept[group, default: [:]][Tails.Place(index: record.index, term: record.term)] = record
                 }
-            } catch { throw Violation(.noAcknowledgedWriteLost, "node \(node.number): \(name): \(error)") }
+            } catch {
+                // An older file that a fault has corrupted is the scrubber's to find, and `isClean` requires its repair.
+                if node.rottenTails.contains(String(name.dropFirst("quarantine/".count))) { continue }
+                throw Violation(.noAcknowledgedWriteLost, "node \(node.number): \(name): \(error)")
+            }
         }
     }
 
