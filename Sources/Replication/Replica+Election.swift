@@ -66,7 +66,7 @@ extension Replica {
     /// 1. A and B are to become B alone. The joint membership is committed; the final one is on A only.
     /// 2. A restarts. B, by its log, needs A's vote as well, and A denies it: A's log is the better one.
     /// 3. If A, no voter by its own log, did not stand, nobody would ever lead again.
-    var mayStand: Bool {
+    package var mayStand: Bool {
         if self.isMembershipHidden || self.strategy.authority != .vote || !self.knowsEra(of: self.term) { return false }
         if self.end < self.configuration.floor { return false }
         if self.isVoter { return true }

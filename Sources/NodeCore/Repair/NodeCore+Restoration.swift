@@ -66,10 +66,12 @@ extension NodeCore {
     private func isUnelectable(_ group: Group, after restoration: Restoration) -> Bool {
         guard let placement = group.placement else { return false }
         let floor = max(group.durableEnd, placement.floor)
+        // The catalog may still list this replica as a voter, although its own log has taken the vote away.
+        let hasLostVote = group.replica.role == .learner && !group.replica.mayStand
         return [placement.members, group.replica.membership].allSatisfy { members in
             !Quorum.decides(members) { !restoration.restored.contains($0) }
                 && (members.voters + members.outgoing).allSatisfy { voter in
-                    if voter == self.configuration.me { return group.durableEnd < floor }
+                    if voter == self.configuration.me { return group.durableEnd < floor || hasLostVote }
                     let report = self.peers.first { $0.member == voter && $0.isConnected }?.logReport
                     return report?.logs.contains { $0.group == group.id && $0.position >= floor } == false
                 }
