@@ -40,7 +40,8 @@ extension Replica {
     /// A membership is under way whose entry is not known to be committed, or that is joint.
     public var isMembershipChanging: Bool {
         let current = self.memberships[self.memberships.count - 1]
-        return current.index > self.commitIndex || !current.membership.outgoing.isEmpty
+        // A recovery can appoint a primary whose log ends in a joint membership. The catalog's members supersede it.
+        return current.index > self.commitIndex || !self.membership.outgoing.isEmpty
     }
 
     /// Index of the entry that the membership came with.

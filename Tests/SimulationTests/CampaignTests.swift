@@ -55,6 +55,7 @@ struct CampaignTests {
         "553102215+nodes=4+strategy=in-sync+ticks=200+workload=placed+faults=rollbacks",
         "553101762+nodes=5+strategy=primary-backup+workload=database+faults=deletions",
         "663000001+nodes=4+ticks=200+workload=placed+faults=rollbacks",
+        "663000020+nodes=4+ticks=200+workload=placed+faults=rollbacks",
         "661300528+nodes=4+ticks=200+workload=placed+faults=rollbacks",
     ]) func runsThatOnceFailed(token: String) throws {
         _ = try World.run(SimulationOptions(token: token))
