@@ -101,15 +101,19 @@ extension NodeCore {
     func lacksContents(of id: GroupID) -> Bool {
         guard self.catalog.spaces[id]?.kind == .files else { return false }
         guard let round = self.contents.returnRound else { return true }
-        return !self.hasCompleted(round, in: id) || self.contents.progress[id]?.missing ?? 0 > 0
+        if self.contents.progress[id]?.missing ?? 0 > 0 { return true }
+        // A primary that is still appointed may serve the others, and be out of this node's reach alone.
+        return self.groups[id]?.servedBy == nil ? !self.hasCompleted(round, in: id) : self.owes(round, in: id)
     }
 
     var lacksContents: Bool { self.contents.groups.contains { self.lacksContents(of: $0) } }
 
     /// A space that waits for an absent primary cannot be checked, and does not hold up the others.
     private func hasCompleted(_ round: UInt64, in id: GroupID) -> Bool {
-        self.contents.owed[id] ?? .max > round || self.groups[id].map { self.isStranded($0) } ?? false
+        !self.owes(round, in: id) || self.groups[id].map { self.isStranded($0) } ?? false
     }
+
+    private func owes(_ round: UInt64, in id: GroupID) -> Bool { self.contents.owed[id] ?? .max <= round }
 
     /// Whether a peer has said since its return that it holds the chunks. One that is too old to be asked is believed.
     package func hasContents(_ node: NodeID) -> Bool {
