@@ -43,6 +43,12 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} is close to max-memory, where it refuses writes that add data."
+      - alert: KintsugiQuotaAlmostFull
+        expr: max by (job, space) (kintsugi_quota_used_bytes{policy="noeviction"} / kintsugi_quota_bytes) > 0.9
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.space }} is close to its quota, where it refuses writes that add data."
       - alert: KintsugiCorruptionNotRepaired
         expr: kintsugi_corruptions_open > 0
         for: 15m

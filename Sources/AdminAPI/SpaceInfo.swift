@@ -69,6 +69,19 @@ package struct SpaceInfo: Codable, Equatable, Sendable {
     }
 }
 
+extension SpaceInfo {
+    /// Databases and buckets never evict.
+    package var evictionPolicy: String { self.maxmemory_policy ?? "noeviction" }
+
+    /// Set if the space does not evict and has used 95% of its quota, so that it refuses writes or soon will.
+    package var exhaustedQuota: (used: Int, limit: Int)? {
+        guard self.evictionPolicy == "noeviction", let limit = self.maxmemory, let used = self.maxmemory_used,
+            used >= limit - limit / 20
+        else { return nil }
+        return (used, limit)
+    }
+}
+
 /// How far one node's copy of a space has come.
 package struct SpaceCopy: Codable, Equatable, Sendable {
     package var leads: Bool

@@ -13,6 +13,7 @@ extension PrometheusText {
         guard let snapshot = monitor.snapshot else { return }
         self.addReplication(snapshot)
         self.addStorage(snapshot, uptimeSeconds: uptimeSeconds)
+        self.addQuotas(of: snapshot.report.spaces)
         self.gauge(
             "certificate_expiry_timestamp_seconds", snapshot.certificateExpiry,
             "When the certificate for clients expires.")
@@ -57,6 +58,16 @@ extension PrometheusText {
         self.family("apply_lag_entries", .gauge, "Committed entries that this node has yet to apply.")
         for group in report.status.groups {
             self.sample(group.commit - min(group.commit, group.applied), ["space": group.group])
+        }
+    }
+
+    private mutating func addQuotas(of spaces: [SpaceInfo]) {
+        let limited = spaces.compactMap { space in space.maxmemory.map { (space: space, quota: $0) } }
+        self.family("quota_bytes", .gauge, "The maxmemory of a space that has one.")
+        for (space, quota) in limited { self.sample(quota, ["space": space.name, "policy": space.evictionPolicy]) }
+        self.family("quota_used_bytes", .gauge, "What counts against a space's maxmemory.")
+        for (space, _) in limited {
+            self.sample(space.maxmemory_used ?? 0, ["space": space.name, "policy": space.evictionPolicy])
         }
     }
 

@@ -4,10 +4,8 @@ extension Situation {
     /// What the operator should do, most urgent first.
     var steps: [Answer] {
         var steps = self.stepsForAbsentNodes + self.reports.flatMap { Self.steps(for: $0.status) }
-        for space in self.own.spaces where space.maxmemory_policy ?? "noeviction" == "noeviction" {
-            guard let quota = space.maxmemory, let used = space.maxmemory_used, used >= quota - quota / 20 else {
-                continue
-            }
+        for space in self.own.spaces {
+            guard let (used, quota) = space.exhaustedQuota else { continue }
             steps.append(
                 Answer(
                     title: "Make room in \(space.name)",

@@ -52,7 +52,7 @@ struct StatusCommand: ParsableCommand {
                             waiting: Self.rollbacks(statuses))))
             } else {
                 if self.watch, isatty(1) != 0 { print("\u{1b}[H\u{1b}[2J", terminator: "") }
-                print(Self.table(statuses))
+                print(Self.table(statuses, spaces: Self.spaces(in: view, statuses)))
             }
             if self.watch { sleep(1) } else if self.check { try Self.check(statuses, at: named, view.access) }
         } while self.watch
@@ -84,10 +84,17 @@ struct StatusCommand: ParsableCommand {
         }
     }
 
-    static func table(_ statuses: [NodeStatus]) -> String {
+    /// From a report, which needs no majority. Earlier releases have neither reports nor quotas.
+    private static func spaces(in view: ClusterView, _ statuses: [NodeStatus]) -> [SpaceInfo] {
+        let up = statuses.first { $0.state == "up" }?.id
+        guard let address = view.addresses.first(where: { $0.id == up })?.address else { return [] }
+        return ClusterView.ask(address, .report, as: view.access)?.decoded(NodeReport.self)?.spaces ?? []
+    }
+
+    static func table(_ statuses: [NodeStatus], spaces: [SpaceInfo] = []) -> String {
         let width = (statuses.flatMap(\.groups).map(\.group.count).max() ?? 0) + 2
         var lines = [
-            Self.headline(statuses),
+            Self.headline(statuses, spaces: spaces),
             "node  state       " + "group".padded(to: width) + "role       term        commit       applied",
         ]
         for status in statuses {
@@ -101,10 +108,10 @@ struct StatusCommand: ParsableCommand {
                         + "\(group.applied)".leftPadded(to: 14))
             }
         }
-        return (lines + Self.warnings(statuses)).joined(separator: "\n")
+        return (lines + Self.warnings(statuses, spaces)).joined(separator: "\n")
     }
 
-    static func headline(_ statuses: [NodeStatus]) -> String {
+    static func headline(_ statuses: [NodeStatus], spaces: [SpaceInfo] = []) -> String {
         let unwell = statuses.filter { $0.state != "up" }.map { "node \($0.id) is \($0.state)" }.joined(separator: ", ")
         guard statuses.contains(where: { !$0.groups.isEmpty }) else { return "Unavailable: \(unwell)." }
         let unserved = Set(Self.unserved(by: statuses) + Self.withoutLeader(statuses)).sorted()
@@ -114,11 +121,11 @@ struct StatusCommand: ParsableCommand {
             guard let spaces = status.unserved, !spaces.isEmpty else { continue }
             return "Degraded: node \(status.id) cannot serve \(spaces.joined(separator: ", "))."
         }
-        guard Self.warnings(statuses).isEmpty else { return "Degraded: see the warnings below." }
+        guard Self.warnings(statuses, spaces).isEmpty else { return "Degraded: see the warnings below." }
         return "Healthy: every node is up, and every space is served."
     }
 
-    private static func warnings(_ statuses: [NodeStatus]) -> [String] {
+    private static func warnings(_ statuses: [NodeStatus], _ spaces: [SpaceInfo]) -> [String] {
         var lines: [String] = []
         for status in statuses {
             guard let certificate = status.certificate, certificate.is_due else { continue }
@@ -134,6 +141,10 @@ struct StatusCommand: ParsableCommand {
             lines.append(
                 "Node \(status.id) has reached max-memory: its largest space cannot grow. Delete data, or raise the limit."
             )
+        }
+        for space in spaces {
+            guard let (used, quota) = space.exhaustedQuota else { continue }
+            lines.append("\(space.name) uses \(size(used)) of its quota of \(size(quota)). Delete data, or raise it.")
         }
         lines += statuses.flatMap(Self.missingChunks)
         let refusing = statuses.filter { $0.state == "refused" }.map { "\($0.id)" }

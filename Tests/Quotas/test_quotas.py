@@ -5,6 +5,7 @@ import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from urllib.request import urlopen
 
 import psycopg
 import pytest
@@ -148,6 +149,26 @@ def test_a_full_bucket_takes_deletions(cluster):
         put(bucket, 3)
     space(cluster, "alter media --maxmemory 0")
     put(bucket, 3)
+
+
+def test_status_and_metrics_show_a_full_quota(cluster):
+    cache = connect(cluster, 1, space(cluster, "create brim --maxmemory 200000")["number"])
+    fill(lambda key: cache.set(key, b"x" * 2000), redis.OutOfMemoryError)
+
+    def status():
+        command = [BINARY, "status", "--connect", cluster.address(1, "redis")]
+        return subprocess.run(command, check=False, capture_output=True, text=True, timeout=TIMEOUT).stdout
+
+    def metrics():
+        with urlopen(f"http://{HOST}:{cluster.port(1, 'redis') + 400}/metrics", timeout=TIMEOUT) as response:
+            return dict(line.rsplit(" ", 1) for line in response.read().decode().splitlines())
+
+    labels = '{space="brim",policy="noeviction"}'
+    eventually("a warning", lambda: "brim uses" in status())
+    eventually("the usage", lambda: int(metrics().get("kintsugi_quota_used_bytes" + labels, 0)) >= 190_000)
+    assert metrics()["kintsugi_quota_bytes" + labels] == "200000"
+    cache.flushall()
+    eventually("the warning to end", lambda: "brim" in (text := status()) and "brim uses" not in text)
 
 
 def test_a_full_queue_stops_no_other_space(cluster):
