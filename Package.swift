@@ -58,7 +58,8 @@ let package = Package(
                 .product(name: "HeapModule", package: "swift-collections"),
             ]
                 + collections),
-        layer("Catalog", ["Replication"]),
+        layer("Accounts", ["Digests"]),
+        layer("Catalog", ["Accounts", "Replication"]),
         layer("Files", ["Replication", "Formats"]),
         layer("PageStore", ["Replication", "Formats"]),
         layer("NodeCore", ["Replication", "Formats", "Catalog", "PageStore"] + collections),
@@ -84,6 +85,7 @@ let package = Package(
         layer("TLS", ["COpenSSL"]),
         layer("Listening", ["TLS"] + nio),
         layer("Platform", ["CKintsugi", "Replication"]),
+        layer("Authentication", ["Accounts", "Platform"]),
         layer("Telemetry", ["AdminAPI", "Platform"]),
         layer("Client", ["AdminAPI", "ByteText", "Digests", "Platform", "TLS"]),
         layer("Journal", ["Formats", "PageStore", "Platform", "Replication", "CKintsugi"]),
@@ -95,7 +97,8 @@ let package = Package(
         layer(
             "Node",
             [
-                "AdminAPI", "ByteText", "CKintsugi", "Catalog", "Formats", "Journal", "Listening", "NodeCore",
+                "Accounts", "AdminAPI", "Authentication", "ByteText", "CKintsugi", "Catalog", "Digests", "Formats",
+                "Journal", "Listening", "NodeCore",
                 "PageStore", "Platform", "Replication", "Telemetry", "TLS", "Transport", logging,
             ] + nio),
 
@@ -103,7 +106,9 @@ let package = Package(
         layer(
             "RedisServer",
             [
-                "AdminAPI", "Cache", "CKintsugi", "Formats", "Journal", "Listening", "Node", "NodeCore", "Platform",
+                "Accounts", "Authentication",
+                "AdminAPI", "Cache", "CKintsugi", "Digests", "Formats", "Journal", "Listening", "Node", "NodeCore",
+                "Platform",
                 "Replication", "Telemetry", "TLS", logging,
             ] + nio + collections),
         layer(
@@ -113,6 +118,7 @@ let package = Package(
         layer(
             "S3Server",
             [
+                "Accounts", "Authentication",
                 "ByteText", "Chunks", "Files", "Digests", "Formats", "Journal", "Listening", "Node", "Replication",
                 "AdminAPI", "Platform", "Telemetry", "TLS", logging,
                 .product(name: "NIOHTTP1", package: "swift-nio"),
@@ -122,6 +128,7 @@ let package = Package(
         layer(
             "PostgresServer",
             [
+                "Accounts", "Authentication",
                 "CKintsugi", "CPCRE", "CUTF8Proc", "Database", "Journal", "Pages", "PostgresLanguage", "Replication",
                 "AdminAPI", "Digests", "Formats", "Node", "Platform", "SQLText", "Telemetry", "TLS", logging,
             ] + nio),
@@ -135,6 +142,7 @@ let package = Package(
         layer(
             "Console",
             [
+                "Accounts", "Authentication",
                 "AdminAPI", "ByteText", "Client", "ConsoleAssets", "Digests", "Listening", "Platform", "Telemetry",
                 "Terminal", "TLS", logging,
                 .product(name: "NIOHTTP1", package: "swift-nio"),
@@ -172,7 +180,8 @@ let package = Package(
         tests(of: "Replication", ["Catalog"]),
         tests(of: "Formats", ["Replication"]),
         tests(of: "Cache", ["Fuzzing", "Replication"]),
-        tests(of: "Catalog", ["Replication"]),
+        tests(of: "Accounts"),
+        tests(of: "Catalog", ["Accounts", "Replication"]),
         tests(of: "Files", ["Replication", "Formats"]),
         tests(of: "Chunks", ["Files", "Listening", "Replication", logging] + nio),
         tests(

@@ -6,6 +6,8 @@ package struct AdminError: Error, Codable, Equatable, Sendable {
         /// It may still take effect.
         case timedOut = "TIMEOUT"
         case noQuorum = "NOQUORUM"
+        /// The user lacks a right.
+        case denied = "NOPERM"
         /// Another node may be able to answer.
         case elsewhere = "ELSEWHERE"
     }

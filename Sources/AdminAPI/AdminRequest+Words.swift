@@ -18,9 +18,12 @@ extension AdminRequest {
         case ("NODE", _): self = .node(try NodeRequest(words: rest))
         case ("QUARANTINE", _): self = .quarantine(try QuarantineRequest(words: rest))
         case ("FILES", _): self = .files(try FilesRequest(words: rest))
+        case ("USER", _): self = .user(try UserRequest(words: rest))
+        case ("KEY", 1) where rest[0].uppercased() == "ROTATE": self = .rotateKey
+        case ("AUDIT", 0): self = .audit
         default:
             throw .refused(
-                "usage: KINTSUGI STATUS | INCIDENTS [LATEST] | FILES … | NODE … | QUARANTINE … | REPORT | RESUME | SCRUB [NOW] | SPACE … | TRANSFER group [node]"
+                "usage: KINTSUGI STATUS | INCIDENTS [LATEST] | FILES … | NODE … | QUARANTINE … | REPORT | RESUME | SCRUB [NOW] | SPACE … | TRANSFER group [node] | USER … | KEY ROTATE | AUDIT"
             )
         }
     }
@@ -39,6 +42,9 @@ extension AdminRequest {
         case .node(let request): ["NODE"] + request.words
         case .quarantine(let request): ["QUARANTINE"] + request.words
         case .files(let request): ["FILES"] + request.words
+        case .user(let request): ["USER"] + request.words
+        case .rotateKey: ["KEY", "ROTATE"]
+        case .audit: ["AUDIT"]
         }
     }
 }

@@ -15,6 +15,10 @@ package enum AdminRequest: Codable, Equatable, Sendable {
     case node(NodeRequest)
     case quarantine(QuarantineRequest)
     case files(FilesRequest)
+    case user(UserRequest)
+    /// Replaces the key by which nodes know each other.
+    case rotateKey
+    case audit
 }
 
 package enum SpaceRequest: Codable, Equatable, Sendable {

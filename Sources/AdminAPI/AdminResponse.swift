@@ -26,6 +26,11 @@ package enum AdminResponse: Equatable, Sendable {
     case accessKey(AccessKeyInfo)
     case snapshots(FilesSnapshotList)
     case snapshot(FilesSnapshotInfo)
+    case users(UserList)
+    case userSecrets(UserSecrets)
+    case userExport(UserExport)
+    case keyRotation(KeyRotation)
+    case audit(AuditList)
 
     /// What a client receives.
     package var body: [UInt8] {
@@ -52,6 +57,11 @@ package enum AdminResponse: Equatable, Sendable {
         case .accessKey(let value): AdminJSON.encode(value)
         case .snapshots(let value): AdminJSON.encode(value)
         case .snapshot(let value): AdminJSON.encode(value)
+        case .users(let value): AdminJSON.encode(value)
+        case .userSecrets(let value): AdminJSON.encode(value)
+        case .userExport(let value): AdminJSON.encode(value)
+        case .keyRotation(let value): AdminJSON.encode(value)
+        case .audit(let value): AdminJSON.encode(value)
         }
     }
 
@@ -61,6 +71,9 @@ package enum AdminResponse: Equatable, Sendable {
         case .status(let status): status.groups.count + (status.spaces?.count ?? 0) > Self.maxQuickRows
         case .spaces(let list): list.spaces.count > Self.maxQuickRows
         case .nodes(let list): list.nodes.count > Self.maxQuickRows
+        case .users(let list): list.users.count > Self.maxQuickRows
+        case .userExport, .audit: true
+        case .userSecrets, .keyRotation: false
         case .report, .quarantineContents, .filesUsage, .fileCopies, .accessKeys, .snapshots: true
         case .scrub, .resumed, .transfer, .spaceCopy, .spaceRecovered, .nodePlan, .joinFile, .incidents, .quarantine,
             .replayed, .quarantineDropped, .filesEnvironment, .accessKey, .snapshot:

@@ -38,6 +38,8 @@ package final class CacheMachine {
     var expiries: ExpiryIndex
     /// Of the command under way: its arguments, without the name.
     var arguments: [UnsafeRawBufferPointer] = []
+    /// Of the user whose script was loaded last; nil if nothing restricts it.
+    var callerRules: CommandRules?
     /// Of the read under way: this node's clock, and whether a key was alive by the state's time and not by it.
     var readClock = WallTime(nanoseconds: 0)
     var needsTime = false
@@ -239,7 +241,12 @@ package final class CacheMachine {
     func load(_ reader: inout CommandReader, _ spec: CommandSpec, reply: inout ReplyBuffer) -> Bool {
         self.arguments.removeAll(keepingCapacity: true)
         while let argument = reader.next() { self.arguments.append(argument) }
-        guard reader.isComplete, spec.accepts(argumentCount: self.arguments.count) else {
+        var isComplete = reader.isComplete
+        if spec.id.isScript {
+            self.callerRules = isComplete ? nil : reader.trailer.flatMap(CommandRules.init(encoded:))
+            isComplete = isComplete || self.callerRules != nil
+        }
+        guard isComplete, spec.accepts(argumentCount: self.arguments.count) else {
             reply.error("ERR wrong number of arguments for '\(spec.name)' command")
             return false
         }

@@ -219,9 +219,12 @@ extension CommandTable {
         sub(.latency, "latest", "latency|latest", 2),
         sub(.latency, "reset", "latency|reset", -2),
         sub(.acl, "cat", "acl|cat", -2),
+        sub(.acl, "deluser", "acl|deluser", -3),
         sub(.acl, "getuser", "acl|getuser", 3),
         sub(.acl, "help", "acl|help", 2),
         sub(.acl, "list", "acl|list", 2),
+        sub(.acl, "log", "acl|log", -2),
+        sub(.acl, "setuser", "acl|setuser", -3),
         sub(.acl, "users", "acl|users", 2),
         sub(.acl, "whoami", "acl|whoami", 2),
     ]
@@ -333,6 +336,11 @@ package struct CommandReader {
             self.remaining -= 1
         }
         return UnsafeRawBufferPointer(rebasing: self.bytes[self.offset..<self.offset + length])
+    }
+
+    /// What follows the last argument; nil if not all were read.
+    var trailer: UnsafeRawBufferPointer? {
+        self.remaining == 0 ? UnsafeRawBufferPointer(rebasing: self.bytes[self.offset...]) : nil
     }
 
     /// Every argument was read, and nothing is left.

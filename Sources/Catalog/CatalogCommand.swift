@@ -25,6 +25,8 @@ package enum CatalogCommand: Sendable {
     case raise(to: UInt16)
     /// Which nodes keep spaces that are not on all.
     case place([PlacementChange])
+    /// From version 7 on. Answered with u8 1, or u8 0 and why not.
+    case accounts(AccountRecords.Command)
 
     /// Told by the first byte.
     static func drops(_ command: UnsafeRawBufferPointer) -> Bool { command.first == 3 }
@@ -86,6 +88,11 @@ package enum CatalogCommand: Sendable {
             var out = FieldWriter()
             out.put(UInt8(11))
             for change in changes { change.encode(into: &out) }
+            return out.bytes
+        case .accounts(let command):
+            var out = FieldWriter()
+            out.put(UInt8(13))
+            command.encode(into: &out)
             return out.bytes
         case .raise(let version):
             var out = FieldWriter()

@@ -23,6 +23,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
     package private(set) var records = GroupRecords()
     /// What changes of primary have cut off.
     package private(set) var tails = TailLedger()
+    package internal(set) var accounts = AccountRecords()
     /// The checkpoint under way, and how much of it has been handed on.
     private var checkpoint: (bytes: [UInt8], offset: Int) = ([], 0)
     /// What came of a checkpoint that is read back.
@@ -63,6 +64,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
             self.version = max(self.version, reader.take(UInt16.self) ?? 0)
         case 11: self.place(command)
         case 12 where self.version >= 7: call.reply.append(contentsOf: self.changeSpaces(command))
+        case 13 where self.version >= 7: call.reply.append(contentsOf: self.changeAccounts(command))
         default: break
         }
         return .done
@@ -102,7 +104,24 @@ package final class CatalogMachine: StateMachine, DigestedState {
             var register = self.register
             try register.apply(change, madeOf: version)
             self.register = register
+            self.accounts.follow(register.nodes.map(\.member.node))
             if case .forget(let member) = change, !self.retired.contains(member) { self.retired.append(member) }
+            reply.put(UInt8(1))
+        } catch {
+            reply.put(UInt8(0))
+            reply.put(error.description)
+        }
+        return reply.bytes
+    }
+
+    private func changeAccounts(_ command: UnsafeRawBufferPointer) -> [UInt8] {
+        var reader = FieldReader(UnsafeRawBufferPointer(rebasing: command[1...]))
+        var reply = FieldWriter()
+        do throws(CatalogRefusal) {
+            guard let change = AccountRecords.Command(&reader), reader.isAtEnd else {
+                throw CatalogRefusal("the command does not read")
+            }
+            try self.accounts.apply(change, nodes: self.register.nodes.map(\.member.node))
             reply.put(UInt8(1))
         } catch {
             reply.put(UInt8(0))
@@ -318,7 +337,8 @@ package final class CatalogMachine: StateMachine, DigestedState {
 
     /// u32 "KCT1", u64 first number, u32 incidents, each as in a report; then, unless all is as at the cluster's birth, the
     /// spaces, the retired incarnations, the records of groups that do not vote, where there are any or nodes follow, and the
-    /// nodes, where these were changed or something was cut off; and that; and u16 version, where nodes have agreed on one.
+    /// nodes, where these were changed or something was cut off; and that; and u16 version, where nodes have agreed on one;
+    /// then the stream ends, and the tagged sections (`CatalogMachine+Sections`).
     package func snapshot() -> [UInt8] {
         var out: [UInt8] = Array("KCT1".utf8)
         withUnsafeBytes(of: self.firstNumber.littleEndian) { out.append(contentsOf: $0) }
@@ -336,8 +356,11 @@ package final class CatalogMachine: StateMachine, DigestedState {
             if hasRegister { self.register.encode(into: &fields) }
             if hasTails { self.tails.encode(into: &fields) }
             if hasVersion { fields.put(self.version) }
+            let (sections, length) = (self.encodedSections, fields.bytes.count)
             self.tails.encodeStreamEnds(into: &fields)
-            out.append(contentsOf: fields.bytes)
+            // An empty list of stream ends is left out, unless sections follow it.
+            if !sections.isEmpty, fields.bytes.count == length { fields.put(UInt16(0)) }
+            out += fields.bytes + sections
         }
         return out
     }
@@ -373,9 +396,9 @@ package final class CatalogMachine: StateMachine, DigestedState {
             self.tails = tails
         }
         if !reader.isAtEnd {
-            guard let version = reader.take(UInt16.self), self.tails.readStreamEnds(&reader), reader.isAtEnd
-            else { throw Malformed() }
+            guard let version = reader.take(UInt16.self), self.tails.readStreamEnds(&reader) else { throw Malformed() }
             self.version = version
+            try self.restoreSections(&reader)
         }
     }
 

@@ -14,6 +14,22 @@ struct FieldWriter {
         self.bytes.append(contentsOf: text.utf8)
     }
 
+    mutating func put(bytes: [UInt8]) {
+        self.put(UInt16(bytes.count))
+        self.bytes += bytes
+    }
+
+    mutating func list<Element>(_ elements: [Element], _ put: (inout FieldWriter, Element) -> Void) {
+        self.put(UInt16(elements.count))
+        for element in elements { put(&self, element) }
+    }
+
+    mutating func put(section tag: UInt8, _ body: [UInt8]) {
+        self.put(tag)
+        self.put(UInt32(body.count))
+        self.bytes += body
+    }
+
     mutating func put(_ member: MemberID) {
         self.put(member.node.rawValue)
         self.put(member.incarnation.high)
@@ -101,6 +117,27 @@ struct FieldReader {
     mutating func text() -> String? {
         guard let count = self.take(UInt16.self), let bytes = self.bytes(Int(count)) else { return nil }
         return String(decoding: bytes, as: UTF8.self)
+    }
+
+    mutating func bytes() -> [UInt8]? {
+        guard let count = self.take(UInt16.self), let bytes = self.bytes(Int(count)) else { return nil }
+        return Array(bytes)
+    }
+
+    mutating func list<Element>(_ take: (inout FieldReader) -> Element?) -> [Element]? {
+        guard let count = self.take(UInt16.self) else { return nil }
+        var elements: [Element] = []
+        for _ in 0..<count {
+            guard let element = take(&self) else { return nil }
+            elements.append(element)
+        }
+        return elements
+    }
+
+    /// After its tag.
+    mutating func section() -> FieldReader? {
+        guard let count = self.take(UInt32.self), let bytes = self.bytes(Int(count)) else { return nil }
+        return FieldReader(bytes)
     }
 
     mutating func member() -> MemberID? {

@@ -12,7 +12,7 @@ final class ChunkListener: Sendable {
     private let loop: any EventLoop
     let disk: ChunkDisk
     let own: ChunkAddressee
-    let key: [UInt8]
+    let keys: PeerKeys
     let encryption: PeerEncryption
     let readers: NIOThreadPool
     /// Bytes of a connection's questions, and of the contents that they ask for, until the answers are out; beyond it nothing more
@@ -25,7 +25,7 @@ final class ChunkListener: Sendable {
     private static let maxConnections = 256
 
     init(
-        loop: any EventLoop, disk: ChunkDisk, own: ChunkAddressee, key: [UInt8], encryption: PeerEncryption,
+        loop: any EventLoop, disk: ChunkDisk, own: ChunkAddressee, keys: PeerKeys, encryption: PeerEncryption,
         readers: NIOThreadPool,
         maxUnderWay: Int,
         damaged: @escaping @Sendable (Chunk, GroupID, String) -> Void
@@ -33,7 +33,7 @@ final class ChunkListener: Sendable {
         self.loop = loop
         self.disk = disk
         self.own = own
-        self.key = key
+        self.keys = keys
         self.encryption = encryption
         self.readers = readers
         self.maxUnderWay = maxUnderWay
@@ -111,7 +111,7 @@ private final class ChunkAnswerer: ChannelInboundHandler {
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
 
     private func take(_ frame: ChunkFrame, _ context: ChannelHandlerContext) throws(MalformedBytes) {
-        let (own, key) = (self.listener.own, self.listener.key)
+        let (own, key) = (self.listener.own, self.listener.keys.own)
         switch (self.state, frame.kind) {
         case (.awaitingHello, .hello):
             let bytes = Array(frame.body.readableBytesView)

@@ -14,7 +14,7 @@ final class ChunkPeer: Sendable {
     let holder: ChunkHolder
     private let loop: any EventLoop
     private let addressee: ChunkAddressee
-    private let key: [UInt8]
+    private let keys: PeerKeys
     private let encryption: PeerEncryption
     private let state: NIOLoopBoundBox<State>
     /// Bytes on their way there without an answer.
@@ -32,14 +32,14 @@ final class ChunkPeer: Sendable {
     }
 
     init(
-        _ holder: ChunkHolder, cluster: ClusterID, key: [UInt8], encryption: PeerEncryption, loop: any EventLoop,
+        _ holder: ChunkHolder, cluster: ClusterID, keys: PeerKeys, encryption: PeerEncryption, loop: any EventLoop,
         maxUnderWay: Int
     ) {
         self.maxUnderWay = maxUnderWay
         self.holder = holder
         self.loop = loop
         self.addressee = ChunkAddressee(cluster: cluster, member: holder.member, run: holder.run)
-        self.key = key
+        self.keys = keys
         self.encryption = encryption
         self.state = .makeBoxSendingValue(State(), eventLoop: loop)
     }
@@ -103,7 +103,7 @@ final class ChunkPeer: Sendable {
             return self.loop.makeFailedFuture(
                 Unreachable(description: "node \(self.holder.member) was not there just now"))
         }
-        let (addressee, key, encryption) = (self.addressee, self.key, self.encryption)
+        let (addressee, keys, encryption) = (self.addressee, self.keys, self.encryption)
         let ready = self.loop.makePromise(of: ChunkAsker.self)
         self.state.value.link = ready.futureResult
         guard let (host, port) = self.address else {
@@ -119,7 +119,7 @@ final class ChunkPeer: Sendable {
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandlers(
                         ByteToMessageHandler(ChunkFrameDecoder(), maximumBufferSize: 2 * ChunkFrame.maxBytes),
-                        ChunkAsker(channel, addressee, key: key, encryption, ready))
+                        ChunkAsker(channel, addressee, keys: keys, encryption, ready))
                 }
             }
             .connect(host: host, port: port)
@@ -146,7 +146,7 @@ final class ChunkAsker: ChannelInboundHandler, @unchecked Sendable {
 
     private let channel: any Channel
     private let addressee: ChunkAddressee
-    private let key: [UInt8]
+    private let keys: PeerKeys
     private let encryption: PeerEncryption
     private var nonce: [UInt8] = []
     private let ready: EventLoopPromise<ChunkAsker>
@@ -155,12 +155,12 @@ final class ChunkAsker: ChannelInboundHandler, @unchecked Sendable {
     private var waiting: [UInt64: EventLoopPromise<ChunkFrame>] = [:]
 
     init(
-        _ channel: any Channel, _ addressee: ChunkAddressee, key: [UInt8], _ encryption: PeerEncryption,
+        _ channel: any Channel, _ addressee: ChunkAddressee, keys: PeerKeys, _ encryption: PeerEncryption,
         _ ready: EventLoopPromise<ChunkAsker>
     ) {
         self.channel = channel
         self.addressee = addressee
-        self.key = key
+        self.keys = keys
         self.encryption = encryption
         self.ready = ready
     }
@@ -186,15 +186,16 @@ final class ChunkAsker: ChannelInboundHandler, @unchecked Sendable {
             return self.close()
         }
         let other = Array(bytes.prefix(ChunkAddressee.nonceBytes))
-        guard
-            areEqualInConstantTime(
-                bytes.dropFirst(other.count), self.addressee.proof(1, key: self.key, self.nonce, other))
-        else { return self.close() }
+        // During a rotation this end answers with the key that the other has chosen.
+        let key = self.keys.accepted.first {
+            areEqualInConstantTime(bytes.dropFirst(other.count), self.addressee.proof(1, key: $0, self.nonce, other))
+        }
+        guard let key else { return self.close() }
         if ChunkAddressee.areToEncrypt(self.nonce, other) {
-            let secret = self.addressee.proof(3, key: self.key, self.nonce, other)
+            let secret = self.addressee.proof(3, key: key, self.nonce, other)
             do { try self.channel.encrypt(secret: secret, isDialler: true) } catch { return self.close() }
         }
-        self.channel.write(.proof, 0, self.addressee.proof(2, key: self.key, self.nonce, other))
+        self.channel.write(.proof, 0, self.addressee.proof(2, key: key, self.nonce, other))
         self.isReady = true
         self.ready.succeed(self)
     }

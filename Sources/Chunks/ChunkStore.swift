@@ -12,8 +12,7 @@ package struct ChunkStoreOptions: Sendable {
     /// This node, with its disk, in its present run.
     package var member: MemberID
     package var run: Run
-    /// The cluster's secret.
-    package var key: [UInt8]
+    package var keys: PeerKeys
     /// Under which the other nodes reach this one.
     package var host: String
     /// Bytes that contents may take on their way, all transfers together.
@@ -26,7 +25,7 @@ package struct ChunkStoreOptions: Sendable {
         self.cluster = cluster
         self.member = member
         self.run = run
-        self.key = key
+        self.keys = PeerKeys([key])
         self.host = host
         self.memory = memory
     }
@@ -124,7 +123,7 @@ package final class ChunkStore: SpaceServer, Sendable {
         let client = FilesClient(gateway, spaces, loop: self.loop, serverLoop: self.chunkLoop)
         let own = ChunkAddressee(cluster: self.options.cluster, member: self.options.member, run: self.options.run)
         let listener = ChunkListener(
-            loop: self.chunkLoop, disk: self.disk, own: own, key: self.options.key,
+            loop: self.chunkLoop, disk: self.disk, own: own, keys: self.options.keys,
             encryption: self.options.encryption, readers: self.readers, maxUnderWay: self.options.memory / 8
         ) { [weak self] in self?.foundDamage(to: $0.name, in: $1, at: $2) }
         let bound = NIOLoopBound(done, eventLoop: self.loop)
@@ -220,7 +219,7 @@ package final class ChunkStore: SpaceServer, Sendable {
                     return peer
                 }
                 let peer = ChunkPeer(
-                    holder, cluster: self.options.cluster, key: self.options.key,
+                    holder, cluster: self.options.cluster, keys: self.options.keys,
                     encryption: self.options.encryption, loop: self.chunkLoop,
                     maxUnderWay: self.options.memory / 8)
                 state.peers.updateValue(peer, forKey: holder.member.node)?.close()

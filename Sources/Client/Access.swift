@@ -3,6 +3,8 @@ package import TLS
 
 /// What clients need to get in: a password, and how they know the nodes.
 package struct Access: Sendable {
+    /// Nil for the user `default`.
+    package var user: String?
     package var password: String?
     /// Nil: plain text.
     package var tls: ClientTLS?
@@ -11,6 +13,9 @@ package struct Access: Sendable {
         self.password = password
         self.tls = tls
     }
+
+    /// The Redis command that logs in; nil without a password.
+    package var login: [String]? { self.password.map { ["AUTH"] + (self.user.map { [$0] } ?? []) + [$0] } }
 
     /// The first line that has anything, without blanks at its end.
     package static func password(inFile text: String) -> String? {

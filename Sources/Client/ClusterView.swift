@@ -24,7 +24,10 @@ package struct ClusterView: Sendable {
         do {
             let client = try RedisClient(
                 host: address.host, port: address.port, tls: access.tls, timeoutMilliseconds: patience)
-            if let password = access.password { _ = try client.command("AUTH", password) }
+            // A node without a password would otherwise serve a user's refused login as the administrator.
+            if let login = access.login, case .error(let text) = try client.command(login), access.user != nil {
+                return .error(text.hasPrefix("WRONGPASS") ? "NOAUTH \(text)" : text)
+            }
             return try client.command(words)
         } catch {
             return error.code == ClientError.tls ? .error("\(Self.distrustful)\(error)") : nil

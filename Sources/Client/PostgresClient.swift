@@ -18,7 +18,7 @@ package final class PostgresClient {
             try self.socket.encrypt(tls, host: host)
         }
         var start: [UInt8] = [0, 3, 0, 0]
-        for word in ["user", "kintsugi", "database", database, ""] { start += Array(word.utf8) + [0] }
+        for word in ["user", access.user ?? "kintsugi", "database", database, ""] { start += Array(word.utf8) + [0] }
         try self.socket.send(Self.length(of: start) + start)
         while true {
             let (kind, body) = try self.read()

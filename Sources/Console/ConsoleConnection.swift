@@ -32,7 +32,7 @@ final class ConsoleConnection: ChannelInboundHandler {
         case .body: break
         case .end:
             guard let head, channel.isActive else { return }
-            self.server.respond(to: head) { self.send($0, to: head, on: channel) }
+            self.server.respond(to: head, on: channel) { self.send($0, to: head, on: channel) }
         }
     }
 

@@ -1,3 +1,5 @@
+import Accounts
+package import Authentication
 import ByteText
 import Digests
 import Listening
@@ -18,6 +20,7 @@ package struct ConsoleOptions: Sendable {
     package var isLoopback = false
     /// The clients' password.
     package var password: String?
+    package var authenticator = Authenticator()
     package var tls: ServerTLS?
 
     package init(host: String, port: Int, advertisedHost: String, version: String) {
@@ -36,21 +39,26 @@ package struct ConsoleOptions: Sendable {
         host == "localhost" || (try? SocketAddress(ipAddress: host, port: 0))?.isLoopback == true
     }
 
-    /// Nil if the request may read the console.
-    func refusal(of headers: HTTPHeaders) -> Response? {
+    /// Whether a request may read the console, and how long its answer waits. Every user may: it shows no data.
+    func admission(of headers: HTTPHeaders, from address: String) -> (refusal: Response?, login: Login?, delay: Int) {
         guard !self.isLoopback else {
             // Otherwise a web site could point its own name at 127.0.0.1, and read the console through a browser.
             let isOwn = headers["host"].count == 1 && self.isOwn(authority: headers["host"][0].lowercased())
-            return isOwn ? nil : .error(.forbidden, "The Host header must be localhost or a loopback address.")
+            return (
+                isOwn ? nil : .error(.forbidden, "The Host header must be localhost or a loopback address."), nil, 0
+            )
         }
-        if let password, let offered = headers.first(name: "authorization").flatMap(Self.password(inAuthorization:)),
-            areEqualInConstantTime(SHA256.digest(of: offered), SHA256.digest(of: Array(password.utf8)))
-        {
-            return nil
+        var refusal = Response.error(.unauthorized, "Log in as a user, or with any name and the cluster's password.")
+        refusal.headers.add(name: "www-authenticate", value: "Basic realm=\"Kintsugi\", charset=\"UTF-8\"")
+        guard let (user, offered) = headers.first(name: "authorization").flatMap(Self.credentials(inAuthorization:))
+        else { return (refusal, nil, 0) }
+        let login = self.authenticator.table.login(user, password: offered).flatMap(self.authenticator.renewed)
+        let isShared = self.password.map {
+            areEqualInConstantTime(SHA256.digest(of: offered), SHA256.digest(of: Array($0.utf8)))
         }
-        var response = Response.error(.unauthorized, "Log in with any user name and the cluster's password.")
-        response.headers.add(name: "www-authenticate", value: "Basic realm=\"Kintsugi\", charset=\"UTF-8\"")
-        return response
+        let hasFailed = login == nil && isShared != true
+        let delay = self.authenticator.delay(ofLogin: user, from: address, over: "console", hasFailed: hasFailed)
+        return (hasFailed ? refusal : nil, login, delay)
     }
 
     /// Any port will do, for SSH tunnels.
@@ -61,10 +69,10 @@ package struct ConsoleOptions: Sendable {
         return Self.namesLoopback(host) || host == self.host.lowercased()
     }
 
-    private static func password(inAuthorization value: String) -> [UInt8]? {
+    private static func credentials(inAuthorization value: String) -> (user: String, password: [UInt8])? {
         guard let (scheme, text) = value.cut(at: " "), scheme.lowercased() == "basic", let pair = Base64.decode(text),
             let colon = pair.firstIndex(of: UInt8(ascii: ":"))
         else { return nil }
-        return Array(pair[(colon + 1)...])
+        return (String(decoding: pair[..<colon], as: UTF8.self), Array(pair[(colon + 1)...]))
     }
 }

@@ -1,3 +1,5 @@
+import Accounts
+import Authentication
 import ByteText
 import NIOCore
 import NIOHTTP1
@@ -9,7 +11,7 @@ extension ConsoleServer {
     }
     private static var starting: Response { .error(.serviceUnavailable, "The node is starting or stopping.") }
 
-    func respond(to request: HTTPRequestHead, _ send: @escaping (Response) -> Void) {
+    func respond(to request: HTTPRequestHead, on channel: any Channel, _ send: @escaping (Response) -> Void) {
         guard request.method == .GET || request.method == .HEAD else {
             var response = Response.error(.methodNotAllowed, "The console is read-only.")
             response.headers.add(name: "allow", value: "GET, HEAD")
@@ -20,7 +22,26 @@ extension ConsoleServer {
             let probe = path == "/livez" ? self.monitor.liveness : self.monitor.readiness
             return send(.json(probe, probe.ok ? .ok : .serviceUnavailable))
         }
-        if let refusal = self.options.refusal(of: request.headers) { return send(refusal) }
+        let admission = self.options.admission(of: request.headers, from: channel.remoteAddress?.ipAddress ?? "")
+        func proceed() {
+            if let refusal = admission.refusal { return send(refusal) }
+            if let login = admission.login { self.close(channel, whenRevoked: login) }
+            self.serve(path, send)
+        }
+        guard admission.delay > 0 else { return proceed() }
+        channel.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(Int64(admission.delay))) { proceed() }
+    }
+
+    /// A stream of events outlasts its login's check.
+    private func close(_ channel: any Channel, whenRevoked login: Login) {
+        channel.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(100)) {
+            guard channel.isActive else { return }
+            guard self.options.authenticator.renewed(login) != nil else { return channel.close(promise: nil) }
+            self.close(channel, whenRevoked: login)
+        }
+    }
+
+    private func serve(_ path: String, _ send: @escaping (Response) -> Void) {
         if path == "/metrics" {
             return send(Response(type: "text/plain; version=0.0.4; charset=utf-8", self.metrics()))
         }

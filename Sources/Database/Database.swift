@@ -11,6 +11,8 @@ package final class Database: @unchecked Sendable {
     // @unchecked: every variable is read and written under the monitor's lock.
     let monitor: Monitor
     let log: any DatabaseLog
+    /// False for a database that stays empty.
+    package var takesWrites: Bool { self.log.takesWrites }
     private let views: DatabaseViews
     private let query: [UInt8]
     let me: Lane.Writer

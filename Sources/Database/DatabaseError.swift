@@ -27,4 +27,6 @@ package enum DatabaseError: Error, Equatable {
     case unreadable
     /// Nothing is ever written to this database.
     case readOnly
+    /// The session's user may only read.
+    case denied
 }

@@ -36,6 +36,8 @@ package final class DatabaseSession {
     package var isPinned = false
     /// Reads may see an older state, and need no other node.
     package var readsStale = false
+    /// If false the session never gets a turn, without which no page is writable.
+    package var mayWrite = true
     /// When to give up waiting for a turn.
     package var lockDeadline: () -> Deadline = { .never }
     package var isCancelled: () -> Bool = { false }
@@ -127,6 +129,7 @@ package final class DatabaseSession {
     /// Waits for this transaction's turn to write, if it does not have it. The same holds as for `beginReading`.
     /// - Parameter deadline: an earlier one than `lockDeadline`.
     package func beginWriting(until deadline: Deadline = .never) throws {
+        guard self.mayWrite else { throw DatabaseError.denied }
         if let turn = self.turn {
             guard self.database.stands(turn) else { throw DatabaseError.undone }
             return

@@ -34,6 +34,10 @@ public struct ClusterSeed: Sendable, Equatable {
     public var version: UInt64 = 0
     /// 32 bytes. Never sent; proved by HMAC in the handshake.
     public var key: [UInt8]
+    /// Also accepted while the key is rotated; otherwise empty.
+    package var otherKey: [UInt8] = []
+    /// Counts the steps of all rotations.
+    package var keyVersion: UInt64 = 0
     /// Of the default space.
     public var strategy = Strategy.consensus
 
@@ -61,6 +65,8 @@ public struct ClusterSeed: Sendable, Equatable {
 
     public var text: String {
         var body = "kintsugi-cluster-seed 1\ncluster \(self.cluster)\nkey \(Self.hexadecimal(self.key))\n"
+        if self.keyVersion > 0 { body += "key-version \(self.keyVersion)\n" }
+        if !self.otherKey.isEmpty { body += "other-key \(Self.hexadecimal(self.otherKey))\n" }
         for peer in self.peers {
             body += "node \(peer.node) \(peer.member.incarnation) \(peer.host):\(peer.port)\n"
         }
@@ -83,7 +89,7 @@ public struct ClusterSeed: Sendable, Equatable {
             throw MalformedBytes("the cluster seed's checksum does not match: it was changed or cut short")
         }
         var cluster: ClusterID?
-        var key: [UInt8] = []
+        var (key, otherKey, keyVersion) = ([UInt8](), [UInt8](), UInt64(0))
         var peers: [Node] = []
         var members: [Node] = []
         var version: UInt64 = 0
@@ -100,15 +106,13 @@ public struct ClusterSeed: Sendable, Equatable {
                     throw MalformedBytes("the cluster seed's id does not parse")
                 }
                 cluster = ClusterID(high: bits.0, low: bits.1)
-            case ("key", 2):
-                guard let high = Self.bits(String(words[1].prefix(32))),
-                    let low = Self.bits(String(words[1].dropFirst(32)))
-                else { throw MalformedBytes("the cluster seed's key does not parse") }
-                for word in [high.0, high.1, low.0, low.1] {
-                    for shift in stride(from: 56, through: 0, by: -8) {
-                        key.append(UInt8(truncatingIfNeeded: word >> UInt64(shift)))
-                    }
+            case ("key", 2): key += try Self.key(words[1])
+            case ("other-key", 2): otherKey = try Self.key(words[1])
+            case ("key-version", 2):
+                guard let steps = UInt32(words[1]) else {
+                    throw MalformedBytes("the cluster seed's line '\(line)' does not parse")
                 }
+                keyVersion = UInt64(steps)
             case ("strategy", 2):
                 guard let named = Strategy(name: words[1]) else {
                     throw MalformedBytes("the cluster seed's strategy '\(words[1])' is not known")
@@ -135,10 +139,19 @@ public struct ClusterSeed: Sendable, Equatable {
         }
         self.cluster = cluster
         self.key = key
+        self.otherKey = otherKey
+        self.keyVersion = keyVersion
         self.peers = peers
         self.strategy = strategy
         self.members = members
         self.version = version
+    }
+
+    private static func key(_ text: String) throws(MalformedBytes) -> [UInt8] {
+        guard let high = Self.bits(String(text.prefix(32))), let low = Self.bits(String(text.dropFirst(32))) else {
+            throw MalformedBytes("the cluster seed's key does not parse")
+        }
+        return [high.0, high.1, low.0, low.1].flatMap { word in withUnsafeBytes(of: word.bigEndian) { Array($0) } }
     }
 
     /// `words`: what it is, number, incarnation, HOST:PORT.

@@ -2,7 +2,7 @@ package import Formats
 import Platform
 import Replication
 
-/// `cluster.nodes.a` and `.b`: the cluster's nodes as this one last knew them, in the form of a seed. A node has to reach the
+/// `cluster.nodes.a` and `.b`: the cluster's nodes and key as this one last knew them, in the form of a seed. A node has to reach the
 /// others before it can read the catalog. What is older than the seed does not count, nor what cannot be read: the others tell.
 extension DataDirectory {
     static let nodeFiles = ["cluster.nodes.a", "cluster.nodes.b"]
@@ -21,7 +21,11 @@ extension DataDirectory {
             (try? Files.read(path + "/" + name)).flatMap { try? ClusterSeed(text: String(decoding: $0, as: UTF8.self)) }
         }
         for other in kept + [given] {
-            guard let other, other.cluster == seed.cluster, other.version > present.version else { continue }
+            guard let other, other.cluster == seed.cluster else { continue }
+            if other.keyVersion > present.keyVersion {
+                (present.key, present.otherKey, present.keyVersion) = (other.key, other.otherKey, other.keyVersion)
+            }
+            guard other.version > present.version else { continue }
             present.members = other.members
             present.version = other.version
         }

@@ -197,7 +197,9 @@ private struct DatabaseServer {
             setenv("PGSSLMODE", tls.checksHost ? "verify-full" : "verify-ca", 1)
             setenv("PGSSLROOTCERT", tls.authority, 1)
         }
-        let words = [program, "-h", self.address.host, "-p", "\(self.address.port)", "-U", "kintsugi"] + arguments
+        let words =
+            [program, "-h", self.address.host, "-p", "\(self.address.port)", "-U", self.access.user ?? "kintsugi"]
+            + arguments
         execvp(program, words.map { strdup($0) } + [nil])
         CommandFailure(
             code: 1, message: "\(program) does not run: it comes with PostgreSQL's clients (postgresql-client)."

@@ -163,7 +163,8 @@ struct FilesCommand: ParsableCommand {
 
         struct Drop: ParsableCommand {
             static let configuration = CommandConfiguration(
-                abstract: "Revoke a key. Takes effect within 5 s.")
+                abstract: "Revoke a key. Takes effect within 5 s.",
+                discussion: "The master key is replaced with a new one, which `kintsugi files env` shows.")
             @Argument(help: "The access key.") var key: String
             @OptionGroup var target: Target
 

@@ -24,7 +24,7 @@ public struct KintsugiCommand: ParsableCommand {
             InitCommand.self, SetupCommand.self, ServeCommand.self, ClusterCommand.self, DemoCommand.self,
             StatusCommand.self,
             TopCommand.self, IncidentsCommand.self, SpaceCommand.self, QuarantineCommand.self, NodeCommand.self,
-            FilesCommand.self,
+            UserCommand.self, KeyCommand.self, AuditCommand.self, FilesCommand.self,
             MountCommand.self,
             DatabaseCommand.self, ScrubCommand.self, TransferCommand.self, JournalCommand.self, RecoverCommand.self,
             ResumeCommand.self, DoctorCommand.self, DrillCommand.self, BenchCommand.self, CompareCommand.self,

@@ -13,6 +13,7 @@ extension ServerConfiguration {
             host: address.host, port: address.port, advertisedHost: self.redisAdvertised.host, version: self.version)
         options.isLoopback = Server.isLoopback(address.host)
         options.password = self.password
+        options.authenticator = self.authenticator
         options.tls = self.tls
         // The default is on the Redis host, which the node checks.
         if isRequired, !options.isLoopback, self.password == nil {

@@ -146,7 +146,7 @@ struct CacheAddresses {
     func connect(to address: HostPort, number: Int) throws(ClientError) -> RedisClient {
         let client = try RedisClient(
             host: address.host, port: address.port, tls: self.access.tls, timeoutMilliseconds: 20_000)
-        for words in [self.access.password.map { ["AUTH", $0] }, ["SELECT", "\(number)"]] {
+        for words in [self.access.login, ["SELECT", "\(number)"]] {
             guard let words else { continue }
             if case .error(let text) = try client.command(words) { throw ClientError(description: text) }
         }

@@ -12,6 +12,8 @@ struct Target: ParsableArguments {
         String?
     @Option(help: ArgumentHelp("Redis address of any node.", valueName: "host:port")) var connect: String?
     @Option(help: ArgumentHelp("A file that holds the clients' password.", valueName: "file")) var passwordFile: String?
+    @Option(help: ArgumentHelp("Log in as this user, whose password is in --password-file.", valueName: "name"))
+    var user: String?
     @OptionGroup var trust: TrustOptions
     @Flag(help: "Print one JSON object.") var json = false
 
@@ -24,6 +26,8 @@ struct Target: ParsableArguments {
             }
             view.access.password = Access.password(inFile: text)
         }
+        guard self.user == nil || named != nil else { throw CommandFailure.usage("--user needs --password-file.") }
+        view.access.user = self.user
         if let tls = try self.trust.chosen() { view.access.tls = tls }
         return view
     }

@@ -31,6 +31,11 @@ final class Inbox: Sendable {
         self.loop.execute { runtime.value.peerRunsWritten(version, error) }
     }
 
+    func keysSaved(_ version: UInt64, failure: String?) {
+        guard let runtime = self.runtime.withLock({ $0 }) else { return }
+        self.loop.execute { runtime.value.keysSaved(version, failure: failure) }
+    }
+
     func rot(_ rot: Rot) {
         guard let runtime = self.runtime.withLock({ $0 }) else { return }
         self.loop.execute { runtime.value.found(rot) }

@@ -1,6 +1,8 @@
+import Authentication
 import Catalog
 import Formats
 import Journal
+import Listening
 import Logging
 import NIOCore
 import NodeCore
@@ -61,6 +63,8 @@ final class Runtime {
     var outage = Outage()
     var metrics = NodeMetrics()
     var monitoring = Monitoring()
+    var accounts = AccountFollowing()
+    let peerKeys: PeerKeys
 
     private var isTurnScheduled = false
     private var isAnotherTurnScheduled = false
@@ -91,6 +95,7 @@ final class Runtime {
         self.configuration = parts.configuration
         self.identity = parts.identity
         self.nodes = parts.nodes
+        self.peerKeys = parts.local.keys
         self.journal = parts.journal
         self.snapshots = parts.snapshots
         self.heartbeats = parts.heartbeats
@@ -170,6 +175,7 @@ final class Runtime {
 
     func close() {
         self.configuration.monitor?.publish(nil)
+        self.authenticator.withdraw()
         self.detachServices()
         self.transport.stop()
     }
@@ -226,6 +232,7 @@ final class Runtime {
         self.armDeadline()
         if !self.hasServed, self.core.mayServe {
             self.hasServed = true
+            self.publishAccounts()
             self.tellServices(.beganServing)
             self.publish()
             self.onReady?()
@@ -257,10 +264,12 @@ final class Runtime {
             self.secondBegan = Clock.now
             self.considerTrimming()
             self.checkDirectory()
+            self.flushAudit()
             self.tellServices(.second)
         }
         self.logIncidents()
         self.considerAddress()
+        self.followAccounts()
         self.tellServices(.tick)
         self.publishIfDue()
         // Where turns outlast ticks one would be due after each, and the loop would never look at its sockets.

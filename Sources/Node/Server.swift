@@ -1,6 +1,8 @@
+import Accounts
 import CKintsugi
 import Formats
 import Journal
+import Listening
 import Logging
 import NIOCore
 import NIOPosix
@@ -159,16 +161,17 @@ package final class Server: Sendable {
     ) async throws -> ServerEnd {
         let configuration = self.configuration
         let identity = directory.identity
+        let nodes = directory.present
         var local = LocalPeer(
             cluster: identity.cluster, member: identity.member,
-            history: identity.history, key: directory.seed.key,
+            history: identity.history, key: nodes.key,
             listenHost: configuration.peerHost, listenPort: configuration.peerPort,
             redisHost: configuration.redisAdvertised.host,
             redisPort: configuration.redisAdvertised.port)
         local.address = configuration.peerAdvertised ?? ""
         local.encryption = configuration.peerEncryption
         local.ports = configuration.announcedPorts
-        let nodes = directory.present
+        local.keys.replace(with: nodes.keyRing.accepted)
         let peers = nodes.nodes.filter { $0.node != identity.node }.map {
             PeerAddress(member: $0.member, host: $0.host, port: $0.port)
         }
@@ -210,7 +213,7 @@ package final class Server: Sendable {
         let context = ServiceContext(
             configuration: configuration, directory: directory,
             advertisedHost: Self.advertisedHost(configuration, identity, nodes), loop: loop, serverLoop: servers,
-            logger: logger, oldestSync: { journal.oldestUnfinishedSync.load(ordering: .relaxed) },
+            logger: logger, peerKeys: local.keys, oldestSync: { journal.oldestUnfinishedSync.load(ordering: .relaxed) },
             report: { inbox.contents($0) })
         var services: [(kind: SpaceKind, service: OpenService)] = []
         defer { for (_, service) in services { service.contents?.close() } }

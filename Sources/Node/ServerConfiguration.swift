@@ -1,3 +1,4 @@
+package import Authentication
 package import Formats
 package import Listening
 package import Logging
@@ -20,6 +21,8 @@ package struct ServerConfiguration: Sendable {
     package var ports: [ServicePort] { self.services.flatMap(\.ports) }
     /// Of the default user; nil: clients on loopback only.
     package var password: String?
+    /// Knows the other users.
+    package let authenticator = Authenticator(isLoaded: false)
     /// Nil: clients speak plain text.
     package var tls: ServerTLS?
     /// Bytes of state past which growing writes are refused.

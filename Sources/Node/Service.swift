@@ -1,5 +1,6 @@
 package import AdminAPI
 package import Journal
+package import Listening
 package import Logging
 package import NIOCore
 package import NodeCore
@@ -56,6 +57,7 @@ package struct ServiceContext: Sendable {
     /// any thread or task that it starts might share.
     package var serverLoop: any EventLoop
     package var logger: Logger
+    package var peerKeys: PeerKeys
     /// When the journal's oldest unfinished sync began, or 0.
     package var oldestSync: @Sendable () -> UInt64
     /// May be called on any thread.
@@ -121,6 +123,8 @@ package enum ServiceEvent: Sendable {
     case tick
     /// Once a second.
     case second
+    /// Logins may have to end: see `Authenticator.renewed`.
+    case accountsChanged
     case spaceOpened(GroupID)
     case spaceDropped(GroupID)
     /// The space has another state machine now. `hasSkipped`: it never applied some of the commands.

@@ -29,6 +29,18 @@ final class ClientStream: @unchecked Sendable {
         self.sealed?.deallocate()
     }
 
+    /// Empty if the client is gone.
+    var remoteHost: String {
+        var (address, length) = (sockaddr_storage(), socklen_t(MemoryLayout<sockaddr_storage>.size))
+        var host = [CChar](repeating: 0, count: 128)
+        withUnsafeMutableBytes(of: &address) { bytes in
+            let address = bytes.baseAddress!.assumingMemoryBound(to: sockaddr.self)
+            guard getpeername(self.socket, address, &length) == 0 else { return }
+            getnameinfo(address, length, &host, socklen_t(128), nil, 0, NI_NUMERICHOST)
+        }
+        return String(decoding: host.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
+    }
+
     /// The connection has ended.
     struct Closed: Error {}
 

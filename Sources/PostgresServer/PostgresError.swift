@@ -90,6 +90,7 @@ struct PostgresError: Error {
         case .cancelled: self.init("57014", "canceling statement due to user request")
         case .stopped: self.init("57P01", "terminating connection due to administrator command")
         case .dropped: self.init("57P01", "terminating connection: the database was dropped")
+        case .denied: self.init("42501", "permission denied: this user may only read this database")
         case .readOnly:
             self.init(
                 "25006", "the database \"postgres\" holds nothing of its own",

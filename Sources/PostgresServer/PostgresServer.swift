@@ -1,3 +1,5 @@
+import Accounts
+package import Authentication
 import Database
 import Glibc
 package import Logging
@@ -15,8 +17,9 @@ package final class PostgresServer: Sendable {
     package struct Options: Sendable {
         package var host: String
         package var port: Int
-        /// Nil: none is asked for.
+        /// Of the user `default`. Nil: none is asked for.
         package var password: String?
+        package var authenticator = Authenticator()
         /// Nil: clients speak plain text.
         package var tls: ServerTLS?
         package var monitor: NodeMonitor?
@@ -54,6 +57,12 @@ package final class PostgresServer: Sendable {
         var stream: ClientStream
         let activity = Activity()
         let idleness = Idleness()
+        let login = SessionLogin()
+
+        /// Only administrators see and end the sessions of other users. Nil is the user `default`.
+        func isVisible(to account: Account?) -> Bool {
+            account.map { $0.isAdministrator || $0.name == self.login.value?.account.name } ?? true
+        }
     }
 
     /// - Parameter loop: where threads are begun. Sockets mean something there and in those threads only, as the core's thread has
@@ -112,11 +121,20 @@ package final class PostgresServer: Sendable {
 
     /// Ends a client's statement, or its connection.
     /// - Returns: false where there is no such client.
-    func end(_ id: Int32, _ reason: Cancellation.Reason) -> Bool {
-        guard let client = self.state.withLock({ $0.clients[id] }) else { return false }
+    func end(_ id: Int32, _ reason: Cancellation.Reason, by account: Account?) -> Bool {
+        guard let client = self.state.withLock({ $0.clients[id] }), client.isVisible(to: account) else { return false }
         client.cancellation.cancel(reason)
         if reason == .gone { client.stream.shutDown() }
         return true
+    }
+
+    /// Ends the sessions of users who lost a right or their password. On the core loop.
+    func followAccounts() {
+        for client in self.state.withLock({ Array($0.clients.values) }) {
+            guard let login = client.login.value, self.options.authenticator.renewed(login) == nil else { continue }
+            client.cancellation.cancel(.gone)
+            self.loop.execute { client.stream.shutDown() }
+        }
     }
 
     func cannotServe(_ database: String) -> Bool { self.outage.withLock { $0.affects(database) } }
@@ -131,9 +149,9 @@ package final class PostgresServer: Sendable {
         }
     }
 
-    /// All clients, as JSON.
-    var sessions: String {
-        let clients = self.state.withLock { $0.clients }
+    /// The clients, as JSON.
+    func sessions(visibleTo account: Account?) -> String {
+        let clients = self.state.withLock { $0.clients }.filter { $0.value.isVisible(to: account) }
         return "[" + clients.sorted { $0.key < $1.key }.map { $1.activity.json($0) }.joined(separator: ",") + "]"
     }
 

@@ -24,7 +24,8 @@ package struct PostgresService: Service {
                 RunningDatabases(
                     PostgresSpaces(
                         loop: context.loop, serverLoop: context.serverLoop, views: Self.views, node: identity.node,
-                        instance: identity.run, password: configuration.password, tls: configuration.tls,
+                        instance: identity.run, password: configuration.password,
+                        authenticator: configuration.authenticator, tls: configuration.tls,
                         maxMemory: configuration.maxMemory, monitor: configuration.monitor, logger: context.logger))
             })
     }
@@ -36,6 +37,8 @@ private final class RunningDatabases: RunningService {
     init(_ spaces: PostgresSpaces) { self.spaces = spaces }
 
     var servers: [any SpaceServer] { [self.spaces] }
+
+    func handle(_ event: ServiceEvent) { if case .accountsChanged = event { self.spaces.followAccounts() } }
 
     func describe(_ command: [UInt8]) -> [[String]] { PostgresSpaces.transactions(in: command) }
 

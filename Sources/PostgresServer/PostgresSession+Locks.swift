@@ -23,6 +23,7 @@ extension PostgresSession {
         let database = self.sql.database
         switch call {
         case .lock(let isOfTransaction, let waits):
+            try self.requireWriter()
             var held = self.locks[hold]
             if held == nil {
                 let limit = waits ? self.settings.advisoryDeadline : .now

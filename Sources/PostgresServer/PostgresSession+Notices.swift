@@ -116,6 +116,7 @@ extension PostgresSession {
 
     /// Goes out when the transaction is committed.
     func notify(_ channel: String, _ payload: String) throws {
+        try self.requireWriter()
         guard !channel.isEmpty, channel.utf8.count < 64 else {
             throw PostgresError("22023", channel.isEmpty ? "channel name cannot be empty" : "channel name too long")
         }

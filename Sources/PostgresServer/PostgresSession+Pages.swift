@@ -18,6 +18,7 @@ extension PostgresSession {
 
     /// In one transaction, into a database without tables.
     func copyPagesIn() throws {
+        try self.requireWriter()
         guard self.block == .idle else {
             throw PostgresError("25001", "COPY kintsugi.pages cannot run inside a transaction block")
         }

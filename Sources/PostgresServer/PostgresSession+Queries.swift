@@ -1,3 +1,5 @@
+import Accounts
+import Authentication
 import Database
 import PostgresLanguage
 import SQLText
@@ -214,14 +216,17 @@ extension PostgresSession {
             guard self.block == .idle else {
                 throw PostgresError("25001", "\(statement.tag) cannot run inside a transaction block")
             }
+            let action = "\(statement.tag) \(name)"
+            try self.requireAdministrator(action)
             let isCreated = statement.tag == "CREATE DATABASE"
             let databases = self.server.databases
             if case .dropDatabase(_, ifExists: true) = statement.action, try databases.database(named: name) == nil {
                 return self.complete(statement.tag)
             }
-            if let reason = isCreated ? databases.create(name) : databases.drop(name) {
-                throw PostgresError(isCreated ? "42P04" : "3D000", reason)
-            }
+            let reason = isCreated ? databases.create(name) : databases.drop(name)
+            self.server.options.authenticator.note(
+                action, reason == nil ? .done : .failed, by: self.login.value, from: self.stream.remoteHost)
+            if let reason { throw PostgresError(isCreated ? "42P04" : "3D000", reason) }
             self.complete(statement.tag)
         case .explain(let format): try self.explain(prepared, values, format, formats, describes: describes)
         case .vacuum:
@@ -296,7 +301,9 @@ extension PostgresSession {
             try self.fetch(name, count, isMove: isMove, formats, describes: describes)
         case .close(let name): try self.close(name)
         case .nothing:
-            if statement.tag == "GRANT" { self.notice("01007", "GRANT has no effect: the password grants everything") }
+            if statement.tag == "GRANT" {
+                self.notice("01007", "GRANT has no effect: rights are per database, and set with `kintsugi user`")
+            }
             self.complete(statement.tag)
         case .native(let error): throw error
         }

@@ -1,3 +1,4 @@
+import Accounts
 import Database
 import Pages
 import Platform
@@ -13,6 +14,7 @@ final class PostgresSession {
     let cancellation: Cancellation
     let activity: Activity
     let idleness: Idleness
+    let login: SessionLogin
     let id: Int32
     let key: Int32
     /// There from the end of `startUp` on.
@@ -115,6 +117,7 @@ final class PostgresSession {
         self.cancellation = client.cancellation
         self.activity = client.activity
         self.idleness = client.idleness
+        self.login = client.login
         self.id = id
         self.key = client.key
     }
@@ -127,13 +130,15 @@ final class PostgresSession {
         facts.unlockAll = { [unowned self] in self.unlockAll() }
         facts.notify = { [unowned self] in try self.notify($0, $1) }
         facts.id = self.id
-        facts.sessions = { [server] in server.sessions }
-        facts.end = { [server] in server.end($0, $1) }
+        let account = self.login.value?.account
+        facts.sessions = { [server] in server.sessions(visibleTo: account) }
+        facts.end = { [server] in server.end($0, $1, by: account) }
         self.activity.change { $0 = .init(database: facts.database, user: facts.user, began: Functions.clock()) }
         let databases = self.server.databases
         self.sql = DatabaseSession(database) { connection in
             try Functions(facts: facts, databases: { databases.names }).add(to: connection)
         }
+        self.sql.mayWrite = account?.has(.write, in: facts.database) ?? true
         self.sql.isGone = { [cancellation] in cancellation.isGone }
         self.sql.isCancelled = { [unowned self] in self.cancellation.isCancelled || .now >= self.statementEnd }
         self.sql.lockDeadline = { [unowned self] in self.settings.lockDeadline }
@@ -147,6 +152,7 @@ final class PostgresSession {
                 let message = try self.read()
                 guard message.kind != UInt8(ascii: "X") else { break }
                 if self.request == nil { self.request = (monotonicNow(), false) }
+                try self.checkLogin()
                 try self.handle(message)
             }
         } catch let error as ProtocolViolation {
@@ -374,7 +380,7 @@ final class PostgresSession {
                 for name in unknown { buffer.string(name) }
             }
         }
-        if let password = self.server.options.password { try self.authenticate(password) }
+        try self.authenticate()
         self.stream.allowance = nil
         let name = parameters["database"] ?? user
         let found: Database?
@@ -388,6 +394,7 @@ final class PostgresSession {
                     "`kintsugi space list` shows what there is; `kintsugi space create NAME --kind database` makes one."
             )
         }
+        try self.checkAccess(to: database, named: name)
         self.facts.database = name
         self.open(database)
         try self.takeSettings(parameters)

@@ -1,3 +1,4 @@
+package import Authentication
 import Database
 package import Logging
 package import NIOCore
@@ -14,6 +15,7 @@ package final class PostgresSpaces: SpaceServer {
     private let views: DatabaseViews
     private let me: Lane.Writer
     private let password: String?
+    private let authenticator: Authenticator
     private let tls: ServerTLS?
     private let monitor: NodeMonitor?
     private let logger: Logger
@@ -26,7 +28,8 @@ package final class PostgresSpaces: SpaceServer {
     ///   - maxMemory: the node's, in bytes.
     package init(
         loop: any EventLoop, serverLoop: any EventLoop, views: DatabaseViews, node: NodeID, instance: UInt64,
-        password: String?, tls: ServerTLS?, maxMemory: Int, monitor: NodeMonitor? = nil, logger: Logger
+        password: String?, authenticator: Authenticator, tls: ServerTLS?, maxMemory: Int, monitor: NodeMonitor? = nil,
+        logger: Logger
     ) {
         SQLiteConnection.limitMemory(to: max(maxMemory / 2, 256 << 20))
         self.loop = loop
@@ -34,6 +37,7 @@ package final class PostgresSpaces: SpaceServer {
         self.views = views
         self.me = Lane.Writer(node: node, instance: instance)
         self.password = password
+        self.authenticator = authenticator
         self.tls = tls
         self.monitor = monitor
         self.logger = logger
@@ -45,6 +49,7 @@ package final class PostgresSpaces: SpaceServer {
     ) {
         let databases = SpaceDatabases(gateway, spaces, loop: self.loop, views: self.views, me: self.me)
         var options = PostgresServer.Options(host: host, port: port, password: self.password)
+        options.authenticator = self.authenticator
         options.tls = self.tls
         options.monitor = self.monitor
         let server = PostgresServer(databases, on: self.serverLoop, options: options, logger: self.logger)
@@ -60,6 +65,7 @@ package final class PostgresSpaces: SpaceServer {
     }
 
     package func misses(_ node: NodeID) { self.running?.databases.misses(node) }
+    func followAccounts() { self.running?.server.followAccounts() }
     package func spacesChanged() { self.running?.databases.followCatalog() }
 
     package func outageChanged(_ outage: Outage) {

@@ -21,6 +21,8 @@ package protocol RedisBackend: AnyObject {
     /// The cache that SELECT names by a number from 16 on; nil where nobody has made it.
     func space(numbered number: UInt32) -> GroupID?
 
+    func name(ofSpace space: GroupID) -> String?
+
     /// The connection is gone: its outstanding replies are not wanted. Submitted writes still take effect.
     func closed(_ connection: ConnectionID)
 
@@ -138,4 +140,5 @@ package struct RedisNodeDescription: Sendable {
 
 extension RedisBackend {
     package func describeSpaces() -> [(space: SpaceInfo, expiring: Int)] { [] }
+    package func name(ofSpace space: GroupID) -> String? { nil }
 }

@@ -33,6 +33,7 @@ extension RedisConnection {
             let text = "NOAUTH Authentication required."
             return spec.id == .exec ? self.abort(text) : self.fail(text)
         }
+        if let user = self.user, !self.permits(user, spec, arguments) { return }
         if self.version == 2, !self.subscriptions.isEmpty, !Self.isForSubscribers(spec.id) {
             self.server.statistics.rejected(spec.id)
             return self.fail(
@@ -89,7 +90,7 @@ extension RedisConnection {
         self.server.statistics.note(spec.id, first, time, hasFailed: hasFailed)
         self.server.waits.note(spec.id, first, time, hasFailed: hasFailed)
         // Passwords are nobody's to read.
-        if let slow = self.server.statistics.slowFrom, time >= slow, spec.id != .auth, spec.id != .hello {
+        if let slow = self.server.statistics.slowFrom, time >= slow, !arguments.mayHoldPassword {
             let words = CommandStatistics.shown((0..<arguments.count).map { arguments[$0] })
             self.server.slowLog.add(words, microseconds: time / 1000, of: self)
         }
@@ -102,8 +103,8 @@ extension RedisConnection {
         case .unwatch: self.unwatch()
         case .ping: self.ping(arguments)
         case .echo: self.answer { $0.bulk(arguments[1]) }
-        case .hello: self.hello(arguments)
-        case .auth: self.auth(arguments)
+        case .hello: self.throttle(spec, arguments, then: self.hello)
+        case .auth: self.throttle(spec, arguments, then: self.auth)
         case .select: self.select(arguments)
         case .reset:
             self.reset()
@@ -243,7 +244,7 @@ extension RedisConnection {
             self.transaction!.commands.append(.local(spec, words))
         } else {
             var command: [UInt8] = []
-            arguments.encode(spec.id, database: self.transaction!.database, into: &command)
+            self.encode(spec.id, arguments, database: self.transaction!.database, into: &command)
             size = command.count + 4
             self.transaction!.commands.append(.operation(command))
         }
@@ -303,29 +304,6 @@ extension RedisConnection {
         if arguments.count == 2 { self.answer { $0.bulk(arguments[1]) } } else { self.answer { $0.simple("PONG") } }
     }
 
-    /// Whether the credentials are the default user's. On the Cluster port the user name selects a space.
-    private func authenticate(_ user: UnsafeRawBufferPointer?, _ password: UnsafeRawBufferPointer) -> Bool {
-        guard self.isPassword(password) else { return false }
-        if self.port == .cluster { return self.enterSpace(named: user.map { Array($0) } ?? []) }
-        return user?.elementsEqual("default".utf8) ?? true
-    }
-
-    func isPassword(_ password: UnsafeRawBufferPointer) -> Bool {
-        guard let expected = self.server.options.password else { return true }
-        let bytes = Array(expected.utf8)
-        // In a time that does not tell where they differ.
-        var difference: UInt8 = bytes.count == password.count ? 0 : 1
-        for at in 0..<min(bytes.count, password.count) { difference |= bytes[at] ^ password[at] }
-        return difference == 0
-    }
-
-    private func refuseLogin() {
-        self.server.note(.login, of: self.remoteAddress)
-        self.fail(Self.wrongPassword)
-    }
-
-    private static let wrongPassword = "WRONGPASS invalid username-password pair or user is disabled."
-
     private func auth(_ arguments: RedisArguments) {
         guard arguments.count <= 3 else { return self.fail("ERR syntax error") }
         if arguments.count == 2, self.server.options.password == nil {
@@ -333,10 +311,7 @@ extension RedisConnection {
                 "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"
             )
         }
-        guard self.authenticate(arguments.count == 3 ? arguments[1] : nil, arguments[arguments.count - 1]) else {
-            return self.refuseLogin()
-        }
-        self.isAuthenticated = true
+        guard self.logIn(arguments.count == 3 ? arguments[1] : nil, arguments[arguments.count - 1]) else { return }
         self.answer { $0.ok() }
     }
 
@@ -354,10 +329,7 @@ extension RedisConnection {
         var at = 2
         while at < arguments.count {
             if arguments.isWord(at, "auth"), at + 2 < arguments.count {
-                guard self.authenticate(arguments[at + 1], arguments[at + 2]) else {
-                    return self.refuseLogin()
-                }
-                self.isAuthenticated = true
+                guard self.logIn(arguments[at + 1], arguments[at + 2]) else { return }
                 at += 3
             } else if arguments.isWord(at, "setname"), at + 1 < arguments.count {
                 let name = Array(arguments[at + 1])
@@ -415,6 +387,7 @@ extension RedisConnection {
         guard space == self.space || self.watched.isEmpty else {
             return self.fail("ERR keys of another space are watched: UNWATCH first, a transaction is of one space")
         }
+        guard self.permitsSelecting(space) else { return }
         self.space = space
         self.selected = Int(index)
         self.database = Self.databases.contains(index) ? Int(index) : 0

@@ -1,3 +1,4 @@
+import Accounts
 import Cache
 import NodeCore
 import Replication
@@ -16,7 +17,7 @@ extension RedisConnection {
             ("databases", "\(Self.databases.count)"), ("hz", "10"), ("io-threads", "1"),
             ("maxclients", "\(options.maxClients)"), ("maxmemory-clients", "0"),
             ("port", "\(self.server.port)"), ("proto-max-bulk-len", "\(RESPParser.maxBulk)"), ("protected-mode", "no"),
-            ("replica-read-only", "no"), ("requirepass", options.password ?? ""), ("save", ""),
+            ("replica-read-only", "no"), ("requirepass", self.user == nil ? options.password ?? "" : ""), ("save", ""),
             ("slave-read-only", "no"), ("tcp-backlog", "4096"), ("tcp-keepalive", "300"), ("timeout", "0"),
         ]
         let slow = [
@@ -88,6 +89,10 @@ extension RedisConnection {
             }
             func refuse(_ reason: String) {
                 self.fail("ERR CONFIG SET failed (possibly related to argument '\(name)') - \(reason)")
+            }
+            // The other settings belong to the node, and not to the selected space.
+            guard CacheSetting(rawValue: name) != nil || self.user?.login.account.isAdministrator ?? true else {
+                return self.refuse(.config, .command)
             }
             if let setting = CacheSetting(rawValue: name) {
                 if let reason = setting.refusal(of: arguments[at + 1]) { return refuse(reason) }

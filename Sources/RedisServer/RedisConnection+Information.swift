@@ -1,3 +1,5 @@
+import Accounts
+import Authentication
 import Cache
 import NIOCore
 
@@ -52,7 +54,7 @@ extension RedisConnection {
     }
 
     /// A line of CLIENT LIST: Redis's fields in its order; what has no meaning here is 0.
-    private var description: String {
+    var description: String {
         let now = NIODeadline.now()
         func seconds(_ since: NIODeadline) -> Int64 { (now - since).nanoseconds / 1_000_000_000 }
         let name = String(decoding: self.name, as: UTF8.self)
@@ -64,7 +66,7 @@ extension RedisConnection {
             + "db=\(self.selected) sub=\(self.subscriptionCount(.channel)) "
             + "psub=\(self.subscriptionCount(.pattern)) ssub=\(self.subscriptionCount(.shard)) multi=\(queued ?? -1) qbuf=0 qbuf-free=0 argv-mem=0 "
             + "multi-mem=\(self.transaction?.bytes ?? 0) rbs=0 rbp=0 obl=0 oll=0 omem=\(unsent) tot-mem=\(unsent) "
-            + "events=r cmd=\(self.lastCommand) user=default redir=-1 resp=\(self.version)"
+            + "events=r cmd=\(self.lastCommand) user=\(self.userName) redir=-1 resp=\(self.version)"
     }
 
     /// Whether a TYPE of CLIENT LIST or KILL stands for ordinary clients, as all here are; nil, with an error, for
@@ -120,9 +122,10 @@ extension RedisConnection {
             } else if arguments.isWord(at, "laddr") {
                 filters.append { $0.localAddress == value }
             } else if arguments.isWord(at, "user") {
-                guard arguments[at + 1].elementsEqual("default".utf8) else {
+                guard value == Account.defaultName || self.server.options.authenticator.table[value] != nil else {
                     return self.fail("ERR No such user '", arguments[at + 1], "'")
                 }
+                filters.append { $0.userName == value }
             } else if arguments.isWord(at, "type") {
                 guard let isNormal = self.isNormalType(arguments[at + 1]) else { return }
                 if !isNormal { filters.append { _ in false } }

@@ -1,7 +1,7 @@
 import Cache
 import Glibc
 
-/// MONITOR, LATENCY, LASTSAVE and ACL, as far as they mean something here: clients and tools ask for them at their start.
+/// MONITOR, LATENCY and LASTSAVE, as far as they mean something here: clients and tools ask for them at their start.
 extension RedisConnection {
     // MARK: MONITOR
 
@@ -33,81 +33,6 @@ extension RedisConnection {
     /// Each write is on the disks of a majority before it is acknowledged.
     func lastSave() { self.answer { $0.integer(Int64(Glibc.time(nil))) } }
 
-    // MARK: ACL
-
-    /// There is one user, who may do everything.
-    func accessControl(_ arguments: RedisArguments) {
-        if arguments.isWord(1, "whoami") {
-            self.answer { $0.bulk("default") }
-        } else if arguments.isWord(1, "users") {
-            self.answer { reply in
-                reply.array(1)
-                reply.bulk("default")
-            }
-        } else if arguments.isWord(1, "list") {
-            let secret = self.server.options.password == nil ? "nopass" : "#(hidden)"
-            self.answer { reply in
-                reply.array(1)
-                reply.bulk(Array("user default on \(secret) ~* &* +@all".utf8))
-            }
-        } else if arguments.isWord(1, "getuser") {
-            self.accessOf(arguments[2])
-        } else if arguments.isWord(1, "cat") {
-            self.categories(arguments)
-        } else {
-            self.help(Self.accessHelp)
-        }
-    }
-
-    private func accessOf(_ user: UnsafeRawBufferPointer) {
-        guard user.elementsEqual("default".utf8) else { return self.answer { $0.null() } }
-        let hasPassword = self.server.options.password != nil
-        self.answer { reply in
-            reply.map(6)
-            reply.bulk("flags")
-            reply.set(hasPassword ? 1 : 2)
-            reply.simple("on")
-            if !hasPassword { reply.simple("nopass") }
-            reply.bulk("passwords")
-            reply.array(0)
-            for (name, value) in [("commands", "+@all"), ("keys", "~*"), ("channels", "&*")]
-                as [(StaticString, StaticString)]
-            {
-                reply.bulk(name)
-                reply.bulk(value)
-            }
-            reply.bulk("selectors")
-            reply.array(0)
-        }
-    }
-
-    private func categories(_ arguments: RedisArguments) {
-        guard arguments.count <= 3 else { return self.fail("ERR syntax error") }
-        guard arguments.count == 3 else {
-            return self.answer { reply in
-                reply.array(Self.categoryNames.count)
-                for name in Self.categoryNames { reply.bulk(name) }
-            }
-        }
-        guard Self.categoryNames.contains(where: { arguments.isWord(2, $0) }) else {
-            return self.fail("ERR Unknown category '", arguments[2], "'")
-        }
-        let category = Array("@\(arguments.text(2).lowercased())".utf8)
-        let names = CommandTexts.all.information.filter { _, text in
-            text.elements[6].elements.contains { $0.bytes == category }
-        }.keys.sorted { $0.lexicographicallyPrecedes($1) }
-        self.answer { reply in
-            reply.array(names.count)
-            for name in names { reply.bulk(name) }
-        }
-    }
-
-    private static let categoryNames: [StaticString] = [
-        "keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap", "hyperloglog", "geo",
-        "stream",
-        "pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection", "transaction", "scripting",
-    ]
-
     private static let latencyHelp: [StaticString] = [
         "LATENCY <subcommand> [<arg> [value] [opt] ...]. Subcommands are:", "DOCTOR",
         "    Return a human readable latency analysis report.", "HISTORY <event>",
@@ -118,20 +43,12 @@ extension RedisConnection {
         "    Return a cumulative distribution of latencies in the format of a histogram for the specified command names.",
         "    If no commands are specified then all histograms are replied.", "HELP", "    Prints this help.",
     ]
-
-    private static let accessHelp: [StaticString] = [
-        "ACL <subcommand> [<arg> [value] [opt] ...]. Subcommands are:", "CAT [<category>]",
-        "    List all commands that belong to <category>, or all command categories",
-        "    when no category is specified.", "GETUSER <username>", "    Get the user's details.", "LIST",
-        "    Show users details in config file format.", "USERS", "    List all the registered usernames.", "WHOAMI",
-        "    Return the current connection username.", "HELP", "    Prints this help.",
-    ]
 }
 
 extension RedisServer {
     /// Shows a request to the clients of MONITOR, before it is carried out. Never one with a password in it.
     func show(_ arguments: RedisArguments, of connection: RedisConnection) {
-        guard !["auth", "hello"].contains(where: { arguments.isWord(0, $0) }) else { return }
+        guard !arguments.mayHoldPassword else { return }
         var now = timespec()
         clock_gettime(CLOCK_REALTIME, &now)
         let microseconds = "\(1_000_000 + now.tv_nsec / 1000)".dropFirst()

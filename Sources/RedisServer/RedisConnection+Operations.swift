@@ -10,7 +10,7 @@ extension RedisConnection {
     /// Sends a command to the node, in canonical form.
     func submit(_ spec: CommandSpec, _ arguments: RedisArguments, purpose: Purpose = .command) {
         self.scratch.removeAll(keepingCapacity: true)
-        arguments.encode(spec.id, database: self.database, into: &self.scratch)
+        self.encode(spec.id, arguments, database: self.database, into: &self.scratch)
         #if PLANT_EARLY_REPLY
             if spec.id == .append {
                 // The planted bug: a write is acknowledged before it is replicated.

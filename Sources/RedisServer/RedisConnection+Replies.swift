@@ -262,6 +262,7 @@ extension RedisConnection {
         self.server.unsubscribe(self)
         self.transaction = nil
         self.watched.removeAll()
+        self.become(nil)
         self.space = .default
         self.selected = 0
         self.database = 0

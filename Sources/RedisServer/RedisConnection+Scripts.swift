@@ -21,7 +21,7 @@ extension RedisConnection {
             return self.submit(spec, arguments)
         }
         self.onTrial = []
-        arguments.encode(spec.id, database: self.database, into: &self.onTrial)
+        self.encode(spec.id, arguments, database: self.database, into: &self.onTrial)
         self.submit(.read, CommandCoding.encode(.trial, [self.onTrial]), .trial(script))
     }
 

@@ -99,13 +99,17 @@ final class RedisConnection: ChannelInboundHandler {
     var isAuthenticated: Bool {
         didSet { if self.isAuthenticated != oldValue { self.limitLogin() } }
     }
+    /// Nil for the user `default`, and before the login.
+    var user: RedisUser?
     /// While it has yet to authenticate: what ends the connection, and the bytes of its requests so far.
     private var loginDeadline: Scheduled<Void>?
     private var bytesBeforeLogin = 0
     var replyMode = ReplyMode.on
     var noEvict = false
     /// That SELECT named: its group.
-    var space = GroupID.default
+    var space = GroupID.default {
+        didSet { self.user = self.user.map { self.server.user($0.login, in: self.space) } }
+    }
     /// Of its last request to the node; and when it is closed at the latest, as the node cannot serve that space.
     var usedSpace: GroupID?
     var turnedAwayBy: NIODeadline?

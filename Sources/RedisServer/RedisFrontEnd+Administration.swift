@@ -10,7 +10,15 @@ extension RedisFrontEnd {
         do { request = try AdminRequest(words: arguments.map { String(decoding: $0, as: UTF8.self) }) } catch {
             return self.send(.failure(error), to: connection)
         }
-        self.node.admin.handle(request, as: .defaultUser) { outcome in
+        // Without its connection nobody can tell whose request it is.
+        guard let client = self.server.connections[connection] else { return }
+        let isACL = "\(client.lastCommand)".hasPrefix("acl|")
+        self.node.admin.handle(request, as: AdminCaller(client.user?.login, address: client.remoteHost)) { outcome in
+            if isACL, case .success(.users(let list)) = outcome {
+                return self.send(to: connection) { reply in
+                    if case .user(.remove) = request { reply.integer(Int64(list.users.count)) } else { reply.ok() }
+                }
+            }
             guard case .success(let response) = outcome, response.isSlowToEncode else {
                 return self.send(outcome.map(\.body), to: connection)
             }
@@ -20,11 +28,17 @@ extension RedisFrontEnd {
     }
 
     private func send(_ outcome: Result<[UInt8], AdminError>, to connection: ConnectionID) {
-        var reply = ReplyBuffer()
-        switch outcome {
-        case .success(let body): reply.bulk(body)
-        case .failure(let error): reply.error("\(error.kind.rawValue) \(error.message)")
+        self.send(to: connection) { reply in
+            switch outcome {
+            case .success(let body): reply.bulk(body)
+            case .failure(let error): reply.error("\(error.kind.rawValue) \(error.message)")
+            }
         }
+    }
+
+    private func send(to connection: ConnectionID, _ body: (inout ReplyBuffer) -> Void) {
+        var reply = ReplyBuffer()
+        body(&reply)
         reply.bytes.withUnsafeBytes { self.server.deliver($0, to: connection) }
         self.node.scheduleTurn()
     }

@@ -22,6 +22,8 @@ extension RedisFrontEnd: RedisBackend {
 
     func space(numbered number: UInt32) -> GroupID? { self.node.space(numbered: number) }
 
+    func name(ofSpace space: GroupID) -> String? { self.node.spaces.contains(space) ? self.node.name(of: space) : nil }
+
     func wait(replicas: Int, timeoutMilliseconds: UInt64, from connection: ConnectionID, in space: GroupID) {
         do {
             try self.node.wait(

@@ -34,6 +34,7 @@ final class RedisFrontEnd {
             maxMemory: configuration.maxMemory, clientsLimit: min(max(configuration.maxMemory / 2, 64 << 20), 1 << 30))
         options.requestTimeout = .milliseconds(Int64(configuration.requestTimeoutMilliseconds))
         (options.maxRequests, options.maxRequestBytes) = node.maxOutstanding
+        options.authenticator = configuration.authenticator
         options.tls = configuration.tls
         options.provingLoop = context.serverLoop
         self.node = node
@@ -80,6 +81,7 @@ extension RedisFrontEnd: RunningService {
             self.server.supervise()
             self.publishRequests()
         case .second: self.forgetDepartedSubscribers()
+        case .accountsChanged: self.server.followAccounts()
         case .spaceOpened(let group): self.measure(group)
         case .spaceDropped(let group): self.server.spaceDropped(group)
         case .stateReplaced(let group, let hasSkipped):

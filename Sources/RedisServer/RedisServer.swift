@@ -1,3 +1,4 @@
+package import Authentication
 package import Cache
 import Glibc
 import Listening
@@ -12,7 +13,9 @@ import Telemetry
 package struct RedisServerOptions: Sendable {
     package var host: String
     package var port: Int
+    /// Of the user `default`.
     package var password: String?
+    package var authenticator = Authenticator()
     package var maxClients: Int
     package var maxMemory: Int
     /// Bytes of replies that wait for a client to read them, beyond which it is cut off.
@@ -98,6 +101,8 @@ package final class RedisServer {
     /// Set while a turn's replies are delivered, so that they share one reading of the clock.
     var repliesAt: NIODeadline?
     var slowLog = SlowLog()
+    var denials = DenialLog()
+    var users: [UserKey: RedisUser] = [:]
     /// Clients of MONITOR.
     var monitors: Set<ConnectionID> = []
     /// What CONFIG SET has said and nothing here follows: see `RedisConnection.hints`.

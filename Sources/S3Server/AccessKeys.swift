@@ -1,3 +1,5 @@
+import Accounts
+import Authentication
 import Chunks
 import Files
 import NIOCore
@@ -10,6 +12,8 @@ struct AccessKey: Sendable {
     var mayWrite: Bool
     /// The only bucket that it opens; nil for all.
     var bucket: String?
+    /// Of a user's key, whose rights decide which buckets it opens.
+    var login: Login?
 
     init(secret: String, mayWrite: Bool, bucket: String?) {
         self.secret = secret
@@ -30,26 +34,43 @@ struct AccessKey: Sendable {
     }
 }
 
-/// Keys by their ids: the cluster's own, and those of each space, which are looked up and then known for a while. So one
+/// Keys by their ids: the master key, the users' keys, and those of each space, which are looked up and then known for a while. So one
 /// that was dropped is refused `lifetime` later at most.
 final class AccessKeys: Sendable {
-    private let rootID: String
-    private let root: AccessKey
+    private let firstMasterKey: S3Key
+    let authenticator: Authenticator
     private let known = Mutex<[String: (key: AccessKey, until: NIODeadline)]>([:])
 
     private static let lifetime = TimeAmount.seconds(5)
     private static let maxKnown = 1000
 
-    init(rootID: String, rootSecret: String) {
-        self.rootID = rootID
-        self.root = AccessKey(secret: rootSecret, mayWrite: true, bucket: nil)
+    init(_ firstMasterKey: S3Key, _ authenticator: Authenticator) {
+        self.firstMasterKey = firstMasterKey
+        self.authenticator = authenticator
     }
 
+    static let undecided = S3Error(
+        .serviceUnavailable, "ServiceUnavailable",
+        "This node cannot check keys just now: try again, or use another one.")
     private static let unknown = S3Error(
         .forbidden, "InvalidAccessKeyId", "The AWS Access Key Id you provided does not exist in our records.")
 
     func key(_ id: String, for bucket: Bucket?, of buckets: [Bucket], _ node: FilesClient) async throws -> AccessKey {
-        if id == self.rootID { return self.root }
+        // A node that is starting may not know yet that a key was revoked.
+        let deadline = NIODeadline.now() + Self.lifetime
+        while !self.authenticator.isLoaded {
+            guard .now() < deadline else { throw Self.undecided }
+            try await Task.sleep(for: .milliseconds(20))
+        }
+        let table = self.authenticator.table
+        let master = table.masterKey ?? self.firstMasterKey
+        if id == master.id { return AccessKey(secret: master.secret, mayWrite: true, bucket: nil) }
+        if let login = table.login(accessKey: id) {
+            let mayWrite = login.account.has(.write, in: bucket?.name ?? Grant.allSpaces)
+            var key = AccessKey(secret: login.credential.s3.secret, mayWrite: mayWrite, bucket: nil)
+            key.login = login
+            return key
+        }
         if let known = self.known.withLock({ $0[id] }), known.until > .now(),
             bucket == nil || known.key.bucket == bucket?.name
         {

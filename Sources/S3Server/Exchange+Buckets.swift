@@ -87,6 +87,7 @@ extension Exchange {
             throw S3Error(.conflict, "BucketNotEmpty", "The bucket you tried to delete has snapshots.")
         }
         try await self.change { $0.drop(bucket.name, .files, $1) }
+        self.audit("DeleteBucket \(bucket.name)")
         try await self.answer(.noContent)
     }
 
@@ -132,6 +133,7 @@ extension Exchange {
                 if case .failure(let refusal) = outcome { answer(refusal) } else { answer(nil) }
             }
         }
+        self.audit("CreateBucket \(name)")
         try await self.answer(.ok, [("location", "/\(name)")])
     }
 

@@ -1,3 +1,5 @@
+import Accounts
+import Authentication
 import ByteText
 import Chunks
 import Files
@@ -22,6 +24,9 @@ final class Exchange {
     private var isAwaited: Bool
     private(set) var payload: Payload?
     private var key: AccessKey?
+    var client: SocketAddress?
+    /// Called when a user's signature has been verified.
+    var onLogin: (Login) -> Void = { _ in }
     /// Of any answer, whatever comes of the request.
     private var commonHeaders: [(String, String)] = []
     var node: FilesClient { self.server.node }
@@ -71,10 +76,25 @@ final class Exchange {
         }
         try self.request.adoptQueryHeaders()
         guard let signature = try Signature(self.request, now: .now) else { throw S3Error.accessDenied }
-        let key = try await self.server.keys.key(signature.accessKey, for: bucket, of: buckets, self.node)
+        let key: AccessKey
+        let signatures: ChunkSignatures
+        do {
+            key = try await self.server.keys.key(signature.accessKey, for: bucket, of: buckets, self.node)
+            signatures = try signature.verify(self.request, secret: key.secret)
+        } catch let error as S3Error where error.status == .forbidden {
+            let authenticator = self.server.keys.authenticator
+            let user = authenticator.table.login(accessKey: signature.accessKey)?.account.name ?? ""
+            authenticator.noteDenial(of: "s3 login", user: user, from: self.client?.ipAddress ?? "")
+            throw error
+        }
         self.key = key
-        let signatures = try signature.verify(self.request, secret: key.secret)
         self.parts.logIn()
+        if let login = key.login {
+            // In this order, so that a revocation either finds this request or has come before the check.
+            self.onLogin(login)
+            guard self.server.keys.authenticator.renewed(login) != nil else { throw AccessKeys.undecided }
+            guard bucket.map(self.mayRead) ?? true else { throw S3Error.accessDenied }
+        }
         guard key.mayWrite || self.request.method == .GET || self.request.method == .HEAD || self.isMount else {
             throw S3Error.accessDenied
         }
@@ -157,10 +177,20 @@ final class Exchange {
         return bucket
     }
 
-    func mayRead(_ bucket: Bucket) -> Bool { self.key.map { $0.bucket == nil || $0.bucket == bucket.name } ?? false }
+    func mayRead(_ bucket: Bucket) -> Bool {
+        guard let key = self.key else { return false }
+        return key.login?.account.has(.read, in: bucket.name) ?? (key.bucket == nil || key.bucket == bucket.name)
+    }
+
     var mayWrite: Bool { self.key?.mayWrite ?? false }
     /// A key of one space neither makes others nor drops its own.
-    var mayManageBuckets: Bool { self.key.map { $0.bucket == nil && $0.mayWrite } ?? false }
+    var mayManageBuckets: Bool {
+        self.key.map { $0.login?.account.isAdministrator ?? ($0.bucket == nil && $0.mayWrite) } ?? false
+    }
+
+    func audit(_ action: String) {
+        self.server.keys.authenticator.note(action, .done, by: self.key?.login, from: self.client?.ipAddress ?? "")
+    }
 
     /// `Expect: 100-continue` is answered once nothing speaks against the request: clients wait for it for a second.
     private func proceed() async throws {

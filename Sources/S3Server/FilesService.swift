@@ -29,6 +29,7 @@ package struct FilesService: Service {
         let chunks = try self.openChunks(context)
         var options = S3ServerOptions(
             node: identity.node.rawValue, run: identity.run, clusterSecret: context.directory.seed.key)
+        options.authenticator = context.configuration.authenticator
         options.tls = context.configuration.tls
         options.monitor = context.configuration.monitor
         options.domain = self.domain
@@ -53,6 +54,7 @@ package struct FilesService: Service {
             cluster: identity.cluster, member: identity.member, run: identity.run, key: context.directory.seed.key,
             host: context.advertisedHost,
             memory: self.memory ?? min(max(configuration.maxMemory / 8, 32 << 20), 512 << 20))
+        options.keys = context.peerKeys
         options.encryption = configuration.peerEncryption
         return ChunkStore(
             options, disk: disk, loop: context.loop, chunkLoop: context.serverLoop, logger: context.logger
@@ -73,6 +75,8 @@ private final class RunningFiles: RunningService {
     init(_ s3: S3Server) { self.s3 = s3 }
 
     var servers: [any SpaceServer] { [self.s3.chunks, self.s3] }
+
+    func handle(_ event: ServiceEvent) { if case .accountsChanged = event { self.s3.followAccounts() } }
 
     func administer(_ request: FilesRequest, completion: @escaping (Result<AdminResponse, SpaceRefusal>) -> Void) {
         self.s3.administer(request, completion)

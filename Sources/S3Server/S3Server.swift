@@ -1,5 +1,6 @@
+import Accounts
+package import Authentication
 package import Chunks
-import Digests
 import Listening
 package import Logging
 package import NIOCore
@@ -16,9 +17,10 @@ package struct S3ServerOptions: Sendable {
     /// Of the node, and of its process: what an earlier run had begun to receive is given up.
     package var node: UInt32
     package var run: UInt64
-    /// The cluster's own key, which opens all buckets.
+    /// The master key, which opens all buckets, until the catalog has another.
     package var accessKey: String
     package var secretKey: String
+    package var authenticator = Authenticator()
     /// Nil: clients speak plain text.
     package var tls: ServerTLS?
     /// In lower case. Hosts under it name a bucket.
@@ -37,12 +39,8 @@ package struct S3ServerOptions: Sendable {
 
     /// All nodes of a cluster come to the same key by the secret that they share.
     package init(node: UInt32, run: UInt64, clusterSecret: [UInt8]) {
-        func derived(_ purpose: String, _ length: Int) -> String {
-            String(Hexadecimal.encode(HMACSHA256.code(of: Array(purpose.utf8), key: clusterSecret)).prefix(length))
-        }
-        self.init(
-            node: node, run: run, accessKey: "KINTSUGI" + derived("s3 access key", 12).uppercased(),
-            secretKey: derived("s3 secret key", 40))
+        let key = S3Key(clusterKey: clusterSecret)
+        self.init(node: node, run: run, accessKey: key.id, secretKey: key.secret)
     }
 }
 
@@ -108,6 +106,8 @@ package final class S3Server: SpaceServer {
         self.listener?.isCutOff.store(outage.isCutOff, ordering: .relaxed)
     }
 
+    func followAccounts() { self.listener?.followAccounts() }
+
     /// Runs `body` as a task, and answers on the core loop.
     func run<Value: Sendable>(
         _ body: @escaping @Sendable () async throws -> Value, _ done: @escaping (Result<Value, any Error>) -> Void
@@ -127,6 +127,9 @@ final class S3Listener: Sendable {
     private let options: S3ServerOptions
     /// The port's, and those of the connections.
     private let channels = Mutex<[ObjectIdentifier: any Channel]>([:])
+
+    /// The users whose requests are under way, by connection.
+    private let logins = Mutex<[ObjectIdentifier: Login]>([:])
 
     /// The node has lost its majority: each request is answered with 503, and ends its connection.
     let isCutOff = Atomic(false)
@@ -187,6 +190,13 @@ final class S3Listener: Sendable {
         for channel in self.channels.withLock({ Array($0.values) }) { channel.close(promise: nil) }
     }
 
+    /// Ends the transfers of users who lost a right or their key. On any thread.
+    func followAccounts() {
+        for (id, login) in self.logins.withLock({ $0 }) where self.options.authenticator.renewed(login) == nil {
+            self.channels.withLock { $0[id] }?.close(promise: nil)
+        }
+    }
+
     /// Whatever ends a connection ends it alone.
     private func serve(_ connection: Connection, _ watch: ClientWatch) async {
         do {
@@ -195,6 +205,10 @@ final class S3Listener: Sendable {
                 while let head = try await parts.head() {
                     let answer = AnswerParts(outbound, connection.channel, watch)
                     let exchange = Exchange(self.service, head, parts, answer)
+                    let id = ObjectIdentifier(connection.channel)
+                    exchange.client = connection.channel.remoteAddress
+                    exchange.onLogin = { login in self.logins.withLock { $0[id] = login } }
+                    defer { self.logins.withLock { $0[id] = nil } }
                     if let monitor = self.options.monitor, try await exchange.answerProbe(monitor) { break }
                     let arrival = monotonicNow()
                     defer {

@@ -1,3 +1,4 @@
+import Accounts
 import Chunks
 import Files
 import Logging
@@ -26,7 +27,7 @@ final class S3Service: Sendable {
     init(_ options: S3ServerOptions, node: FilesClient, chunks: ChunkStore, logger: Logger) {
         self.node = node
         self.chunks = chunks
-        self.keys = AccessKeys(rootID: options.accessKey, rootSecret: options.secretKey)
+        self.keys = AccessKeys(S3Key(id: options.accessKey, secret: options.secretKey), options.authenticator)
         self.logger = logger
         self.domain = options.domain
         self.id = options.node

@@ -2,6 +2,7 @@ import CKintsugi
 import Digests
 package import Formats
 import Glibc
+import Listening
 package import NIOCore
 import Platform
 package import Replication
@@ -151,7 +152,8 @@ package final class Heartbeats: Sendable {
     private func run() {
         // Granted or not: a beat matters more than a client's request.
         _ = kintsugi_raise_priority(-10)
-        let seal = HMACSHA256(key: self.local.key)
+        var keys = self.local.keys.accepted
+        var seals = keys.map { HMACSHA256(key: $0) }
         var slots = self.slots.withLock { $0 }
         var told: [Told] = slots.map { _ in (nil, nil, nil) }
         var nextSend = bootTime.nanoseconds
@@ -162,6 +164,9 @@ package final class Heartbeats: Sendable {
             let now = bootTime.nanoseconds
             if now >= nextSend {
                 number += 1
+                if let new = self.local.keys.acceptedIfAvailable, new != keys {
+                    (keys, seals) = (new, new.map { HMACSHA256(key: $0) })
+                }
                 let turn = self.lastTurn.load(ordering: .relaxed)
                 // By beats, as a process that was stopped has not stalled.
                 if turn != lastTurn.at { lastTurn = (turn, number) }
@@ -173,7 +178,7 @@ package final class Heartbeats: Sendable {
                 for at in slots.indices {
                     if let new = slots[at].told.withLockIfAvailable({ $0 }) { told[at] = new }
                     let challenges = slots[at].freshness.withLock { $0.challenges }
-                    self.send(told[at], number, challenges, to: slots[at].node, seal)
+                    self.send(told[at], number, challenges, to: slots[at].node, seals[0])
                 }
                 nextSend = max(nextSend + self.interval, now)
             }
@@ -190,12 +195,13 @@ package final class Heartbeats: Sendable {
                 }
                 guard count > 0 else { break }
                 let unproved = buffer.withUnsafeBytes {
-                    self.receive(UnsafeRawBufferPointer(rebasing: $0[..<count]), from: source, slots, seal)
+                    self.receive(UnsafeRawBufferPointer(rebasing: $0[..<count]), from: source, slots, seals)
                 }
                 guard let (at, challenges) = unproved else { continue }
                 // Also to where it came from: the sender may have moved.
                 let from = Self.address(source)
-                self.send((told[at].beat, told[at].address ?? from, from), number, challenges, to: slots[at].node, seal)
+                self.send(
+                    (told[at].beat, told[at].address ?? from, from), number, challenges, to: slots[at].node, seals[0])
             }
         }
     }
@@ -244,11 +250,12 @@ package final class Heartbeats: Sendable {
 
     /// - Returns: for a beat that does not prove that it is new, its sender's slot and what to answer with.
     private func receive(
-        _ bytes: UnsafeRawBufferPointer, from source: sockaddr_storage, _ slots: [Slot], _ seal: HMACSHA256
+        _ bytes: UnsafeRawBufferPointer, from source: sockaddr_storage, _ slots: [Slot], _ seals: [HMACSHA256]
     ) -> (slot: Int, answer: BeatFreshness.Challenges)? {
         guard bytes.count > Self.proofBytes else { return nil }
         let body = UnsafeRawBufferPointer(rebasing: bytes.dropLast(Self.proofBytes))
-        guard areEqualInConstantTime(seal.code(of: body)[..<Self.proofBytes], bytes.suffix(Self.proofBytes)) else {
+        let proof = bytes.suffix(Self.proofBytes)
+        guard seals.contains(where: { areEqualInConstantTime($0.code(of: body)[..<Self.proofBytes], proof) }) else {
             return nil
         }
         var reader = ByteReader(body)

@@ -30,6 +30,8 @@ final class PeerLink: ChannelInboundHandler {
     private var state = State.awaitingHello
     private var context: ChannelHandlerContext?
     private var ownHello: [UInt8] = []
+    /// What this end has proved itself with. A rotation may change the node's key during the handshake.
+    private var ownKey: [UInt8] = []
     private var peerHello: Hello?
     private var peerHelloBytes: [UInt8] = []
     private var input = ByteBuffer()
@@ -190,7 +192,7 @@ final class PeerLink: ChannelInboundHandler {
         do { hello = try bytes.withUnsafeBytes { try Hello($0) } } catch { return self.refuse(.malformed, context) }
         if let refusal = self.transport.judge(hello) {
             self.transport.refused(hello.member.node, refusal, byPeer: false)
-            let proved = Proof.proved(refusal, key: self.transport.local.key, hello: bytes)
+            let proved = Proof.proved(refusal, key: self.transport.local.keys.own, hello: bytes)
             // Another process answers where the peer did: that one is as gone from there as if nobody listened.
             return self.refuse(
                 refusal, context, outcome: refusal == .inUse ? .refused : .declined,
@@ -199,6 +201,7 @@ final class PeerLink: ChannelInboundHandler {
         if let dialled = self.dialled, hello.member.node != dialled.node { return self.refuse(.misdirected, context) }
         self.peerHello = hello
         self.peerHelloBytes = bytes
+        self.ownKey = self.transport.local.keys.own
         self.state = .awaitingProof
         if let dialled = self.dialled {
             if self.purpose == .probe {
@@ -208,12 +211,12 @@ final class PeerLink: ChannelInboundHandler {
                 return context.close(promise: nil)
             }
             self.say(
-                Proof.make(1, key: self.transport.local.key, dialer: self.ownHello, acceptor: bytes), context)
+                Proof.make(1, key: self.ownKey, dialer: self.ownHello, acceptor: bytes), context)
         } else {
             self.ownHello = self.hello(to: hello.member.node, .data, context)
             self.say(self.ownHello, context)
             self.say(
-                Proof.make(2, key: self.transport.local.key, dialer: bytes, acceptor: self.ownHello), context)
+                Proof.make(2, key: self.ownKey, dialer: bytes, acceptor: self.ownHello), context)
             if hello.purpose == .probe {
                 self.peerHello = nil
                 self.transport.wasProbed(by: hello.member.node)
@@ -224,8 +227,9 @@ final class PeerLink: ChannelInboundHandler {
     /// False where the bytes are no refusal of this end's hello by a node with the cluster's key.
     private func takeProvedRefusal(_ bytes: [UInt8], by node: NodeID, _ context: ChannelHandlerContext) -> Bool {
         guard let refusal = bytes.first.flatMap(HandshakeRefusal.init),
-            let expected = Proof.proved(refusal, key: self.transport.local.key, hello: self.ownHello),
-            areEqualInConstantTime(bytes, expected)
+            self.transport.local.keys.accepted.contains(where: { key in
+                Proof.proved(refusal, key: key, hello: self.ownHello).map { areEqualInConstantTime(bytes, $0) } ?? false
+            })
         else { return false }
         self.outcome = .declined
         context.close(promise: nil)
@@ -242,13 +246,12 @@ final class PeerLink: ChannelInboundHandler {
             return context.close(promise: nil)
         }
         if self.takeProvedRefusal(bytes, by: hello.member.node, context) { return }
-        let isValid =
-            self.isDialler
-            ? Proof.isValid(
-                bytes, 2, key: self.transport.local.key, dialer: self.ownHello, acceptor: self.peerHelloBytes)
-            : Proof.isValid(
-                bytes, 1, key: self.transport.local.key, dialer: self.peerHelloBytes, acceptor: self.ownHello)
-        guard isValid else {
+        let (dialer, acceptor) =
+            self.isDialler ? (self.ownHello, self.peerHelloBytes) : (self.peerHelloBytes, self.ownHello)
+        let peerKey = self.transport.local.keys.accepted.first {
+            Proof.isValid(bytes, self.isDialler ? 2 : 1, key: $0, dialer: dialer, acceptor: acceptor)
+        }
+        guard let peerKey else {
             self.transport.refused(hello.member.node, .wrongKey, byPeer: false)
             self.peerHello = self.isDialler ? self.peerHello : nil
             return self.refuse(.wrongKey, context)
@@ -256,9 +259,8 @@ final class PeerLink: ChannelInboundHandler {
         self.isEncrypted =
             (self.isEncrypted || hello.wantsEncryption) && hello.highestVersion >= WireCodec.encryptingVersion
         if self.isEncrypted {
-            let (dialer, acceptor) =
-                self.isDialler ? (self.ownHello, self.peerHelloBytes) : (self.peerHelloBytes, self.ownHello)
-            let secret = Proof.secret(key: self.transport.local.key, dialer: dialer, acceptor: acceptor)
+            // The acceptor's key, since the two differ during a rotation.
+            let secret = Proof.secret(key: self.isDialler ? peerKey : self.ownKey, dialer: dialer, acceptor: acceptor)
             // The other end may have begun to encrypt in the same packet.
             let received = self.input
             self.input = ByteBuffer()

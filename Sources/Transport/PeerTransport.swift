@@ -11,8 +11,7 @@ package struct LocalPeer: Sendable {
     package var cluster: ClusterID
     package var member: MemberID
     package var history: RunHistory
-    /// The cluster's secret, 32 bytes.
-    package var key: [UInt8]
+    package let keys: PeerKeys
     package var listenHost: String
     package var listenPort: Int
     package var redisHost: String
@@ -29,7 +28,7 @@ package struct LocalPeer: Sendable {
         self.cluster = cluster
         self.member = member
         self.history = history
-        self.key = key
+        self.keys = PeerKeys([key])
         self.listenHost = listenHost
         self.listenPort = listenPort
         self.redisHost = redisHost

@@ -82,7 +82,7 @@ import Testing
         let readers = NIOThreadPool(numberOfThreads: 1)
         readers.start()
         let listener = ChunkListener(
-            loop: threads.next(), disk: disk, own: Self.own, key: Self.secret, encryption: encryption,
+            loop: threads.next(), disk: disk, own: Self.own, keys: PeerKeys([Self.secret]), encryption: encryption,
             readers: readers, maxUnderWay: 1 << 20
         ) { _, _, _ in }
         let port = try await threads.next().flatSubmit { listener.listen(host: "127.0.0.1", port: 0) }.get()
@@ -93,7 +93,7 @@ import Testing
         let head = ChunkQuestion.head(group, chunk)
         let holder = ChunkHolder(member: Self.own.member, run: 1, writer: 1, settled: 0, address: "127.0.0.1:\(port)")
         let peer = ChunkPeer(
-            holder, cluster: Self.own.cluster, key: Self.secret, encryption: .off, loop: threads.next(),
+            holder, cluster: Self.own.cluster, keys: PeerKeys([Self.secret]), encryption: .off, loop: threads.next(),
             maxUnderWay: 1 << 20)
         #expect(try await peer.ask(.bring, head, ByteBuffer(bytes: bytes), patience: .seconds(10)).kind == .done)
         var random = Random(seed: getenv("KINTSUGI_FUZZ") == nil ? 1 : .random(in: 0...UInt64.max))

@@ -7,6 +7,7 @@ import Testing
 
     /// The pure targets, with what each may import besides the others. Glibc is for memory, arithmetic and error codes.
     private static let pure: [String: Set<String>] = [
+        "Accounts": ["Digests"],
         "AdminAPI": ["FoundationEssentials"],
         "ByteText": [],
         "Cache": ["CArithmetic", "CKintsugi", "CScripts", "Digests", "Glibc"],

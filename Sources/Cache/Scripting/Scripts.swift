@@ -16,12 +16,16 @@ extension CommandTable {
 extension CommandID {
     /// A script that may write.
     package var runsScript: Bool { self == .eval || self == .evalsha || self == .fcall }
+
+    /// Its command may end with the caller's `CommandRules`.
+    package var isScript: Bool { self.runsScript || self == .evalRO || self == .evalshaRO || self == .fcallRO }
 }
 
 /// A script under way: see `kintsugi_scripts.h`.
 final class ScriptRun {
     let pointer: OpaquePointer
     fileprivate let mayWrite: Bool
+    fileprivate let callerRules: CommandRules?
     fileprivate(set) var hasWritten = false
     /// Where the whole command's reply begins.
     fileprivate let start: Int
@@ -47,6 +51,7 @@ final class ScriptRun {
         self.pointer = pointer
         self.kind = kind
         self.mayWrite = mayWrite
+        self.callerRules = if case .library = kind { nil } else { machine.callerRules }
         self.start = machine.long.start
         self.database = machine.database
         let rules = machine.isBeforeVersion7 ? KINTSUGI_SCRIPT_SEALED : KINTSUGI_SCRIPT_PORTABLE
@@ -250,7 +255,25 @@ extension CacheMachine {
         command.reserveCapacity(rest.count + 8)
         CommandCoding.begin(spec.id, database: self.database, argumentCount: count - 1, into: &command)
         command.append(contentsOf: rest)
+        if let rules = run.callerRules, let refusal = command.withUnsafeBytes({ Self.refusal(of: $0, by: rules) }) {
+            run.reply.error(refusal)
+            return nil
+        }
         return command
+    }
+
+    private static func refusal(of command: UnsafeRawBufferPointer, by rules: CommandRules) -> String? {
+        var reader = CommandReader(command)!
+        var arguments: [UnsafeRawBufferPointer] = []
+        while let argument = reader.next() { arguments.append(argument) }
+        let denied: String
+        switch rules.denial(of: reader.id!, count: arguments.count, { arguments[$0] }) {
+        case nil: return nil
+        case .command: denied = "run this command or subcommand"
+        case .key: denied = "access at least one of the keys mentioned in the command arguments"
+        case .channel: denied = "publish to the channel mentioned in the command"
+        }
+        return "ERR The user executing the script can't " + denied
     }
 
     /// False where it has paused.

@@ -1,15 +1,9 @@
-package import AdminAPI
+import AdminAPI
 import Catalog
 import Formats
 import NodeCore
 import Replication
 import Telemetry
-
-/// Who makes an administrative request. The front end has authenticated them.
-package enum AdminCaller: Sendable {
-    /// Knows the clients' password, or reached a node that has none. May make every request.
-    case defaultUser
-}
 
 /// Carries out administrative requests, whichever front end received them. Only on the core loop.
 package struct AdminService {
@@ -17,8 +11,10 @@ package struct AdminService {
 
     var core: NodeCore { self.node.core }
 
-    /// - Parameter completion: called once, on the core loop, possibly before this call returns.
-    package func handle(_ request: AdminRequest, as caller: AdminCaller, completion: @escaping AdminCompletion) {
+    /// The caller has been authorized.
+    func carryOut(
+        _ request: AdminRequest, as caller: AdminCaller, _ audit: PendingAudit, completion: @escaping AdminCompletion
+    ) {
         self.node.begin()
         self.node.scheduleTurn()
         switch request {
@@ -36,11 +32,10 @@ package struct AdminService {
         case .space(let request): self.handle(request, completion)
         case .node(let request): self.handle(request, completion)
         case .quarantine(let request): self.handle(request, completion)
-        case .files(let request):
-            guard let service = self.node.service(for: .files) else {
-                return completion(.failure(.refused("this node serves no files")))
-            }
-            service.administer(request) { completion($0.mapError { AdminError($0) }) }
+        case .files(let request): self.handle(request, as: caller, audit, completion)
+        case .user(let request): self.handle(request, audit, completion)
+        case .rotateKey: self.rotateKey(audit, completion)
+        case .audit: self.listAudit(completion)
         }
     }
 

@@ -25,15 +25,9 @@ extension RedisConnection {
         _ arguments: RedisArguments, until isReady: @escaping () -> Bool, answer: @escaping (RedisArguments) -> Void
     ) {
         guard self.executing == nil, self.replyMode == .on, !isReady() else { return answer(arguments) }
-        var bytes: [UInt8] = []
-        let ranges = (0..<arguments.count).map { at in
-            bytes += arguments[at]
-            return bytes.count - arguments[at].count..<bytes.count
-        }
+        let replay = arguments.copied()
         self.isBlocked = true
         self.server.discovery.held.append(
-            HeldRequest(connection: self, isReady: isReady) {
-                bytes.withUnsafeBytes { answer(RedisArguments(bytes: $0, ranges: ranges)) }
-            })
+            HeldRequest(connection: self, isReady: isReady) { replay(answer) })
     }
 }

@@ -1,12 +1,17 @@
+import Accounts
+import Authentication
 import Digests
+import Glibc
 import SQLText
 
 /// SCRAM-SHA-256 (RFC 5802, RFC 7677): client and server prove to each other that they know the password, and a listener
 /// learns nothing of it.
 extension PostgresSession {
-    private static let iterations = 4096
-
-    func authenticate(_ password: String) throws {
+    /// The shared password logs in under any name, as the user `default`. Without one, only users are asked for a password.
+    func authenticate() throws {
+        let (authenticator, password) = (self.server.options.authenticator, self.server.options.password)
+        let account = authenticator.table[self.user]
+        guard password != nil || account != nil else { return }
         let failure = PostgresError("28P01", "password authentication failed for user \"\(self.user)\"")
         self.out.message("R") { buffer in
             buffer.int32(10)
@@ -27,9 +32,10 @@ extension PostgresSession {
         guard let clientNonce = Self.attribute("r", of: bare) else { throw failure }
 
         var random = SystemRandomNumberGenerator()
-        let salt = (0..<16).map { _ in UInt8.random(in: 0...255, using: &random) }
-        let nonce = clientNonce + Base64.encode((0..<18).map { _ in UInt8.random(in: 0...255, using: &random) })
-        let serverFirst = "r=\(nonce),s=\(Base64.encode(salt)),i=\(Self.iterations)"
+        // An unknown name gets the same salt each time too, so two logins do not tell whether a user exists.
+        let salt = account?.salt ?? Array(HMACSHA256.code(of: Array(self.user.utf8), key: Self.saltKey).prefix(16))
+        let nonce = clientNonce + Base64.encode(Secret.bytes(18, using: &random))
+        let serverFirst = "r=\(nonce),s=\(Base64.encode(salt)),i=\(ScramVerifier.iterations)"
         self.out.message("R") { buffer in
             buffer.int32(11)
             buffer.raw(serverFirst.utf8)
@@ -44,19 +50,32 @@ extension PostgresSession {
         else { throw failure }
         let withoutProof = String(decoding: clientFinal.utf8.dropLast(proofText.utf8.count + 3), as: UTF8.self)
         let message = Array("\(bare),\(serverFirst),\(withoutProof)".utf8)
-        let keys = SASLprep.forms(of: password).map { SHA256.salted($0, salt: salt, iterations: Self.iterations) }
-        let proved = keys.filter { salted in
-            let clientKey = HMACSHA256.code(of: Array("Client Key".utf8), key: salted)
-            let signature = HMACSHA256.code(of: message, key: SHA256.digest(of: clientKey))
-            return areEqualInConstantTime(proof, zip(clientKey, signature).map { $0 ^ $1 })
+        let credential = account?.credentials.first {
+            account?.isEnabled == true && $0.scram.accepts(proof, of: message)
         }
-        guard let salted = proved.first else { throw failure }
-        let serverKey = HMACSHA256.code(of: Array("Server Key".utf8), key: salted)
+        let verifier =
+            credential?.scram
+            ?? (password.map(SASLprep.forms) ?? []).map { ScramVerifier(password: $0, salt: salt) }.first {
+                $0.accepts(proof, of: message)
+            }
+        let delay = authenticator.delay(
+            ofLogin: self.user, from: self.stream.remoteHost, over: "postgres", hasFailed: verifier == nil)
+        if delay > 0 { usleep(UInt32(delay) * 1000) }
+        guard verifier == nil ? authenticator.isLoaded : credential == nil || authenticator.isCurrent else {
+            throw PostgresError(
+                "57P03", "this node cannot check users just now", hint: "Try again, or use another node.")
+        }
+        guard let verifier else { throw failure }
+        if let account, let credential { self.login.value = Login(account, credential) }
+        // A revocation since the table was read has not seen this session.
+        try self.checkLogin()
         self.out.message("R") { buffer in
             buffer.int32(12)
-            buffer.raw("v=\(Base64.encode(HMACSHA256.code(of: message, key: serverKey)))".utf8)
+            buffer.raw("v=\(Base64.encode(verifier.signature(of: message)))".utf8)
         }
     }
+
+    private static let saltKey = (0..<32).map { _ in UInt8.random(in: 0...255) }
 
     private func readPassword() throws -> ClientMessage {
         let message = try self.read()

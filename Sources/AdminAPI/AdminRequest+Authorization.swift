@@ -1,0 +1,55 @@
+/// Who may make a request.
+package enum AdminRequirement: Equatable, Sendable {
+    /// It shows the cluster's health and the names and sizes of spaces, but no data.
+    case anyUser
+    case reader(space: String)
+    case spaceAdministrator(space: String)
+    case administrator
+}
+
+extension AdminRequest {
+    package var requirement: AdminRequirement {
+        switch self {
+        case .status, .report, .incidents, .latestIncidents, .scrub(now: false), .space(.list), .node(.list),
+            .files(.usage):
+            .anyUser
+        // A user gets the key of the password that it logged in with.
+        case .files(.environment): .anyUser
+        case .space(.copy(let space)), .files(.listSnapshots(let space)): .reader(space: space)
+        case .space(.alter(let space, _)), .files(.check(let space)), .files(.takeSnapshot(let space, _)),
+            .files(.dropSnapshot(let space, _)):
+            .spaceAdministrator(space: space)
+        case .scrub(now: true), .resume, .transfer, .space(.create), .space(.drop), .space(.recover), .node(.add),
+            .node(.change), .quarantine, .files(.listKeys), .files(.createKey), .files(.dropKey), .user, .rotateKey,
+            .audit:
+            .administrator
+        }
+    }
+
+    /// Whether it changes something, or shows a secret or a value.
+    package var isAudited: Bool {
+        switch self {
+        case .status, .report, .incidents, .latestIncidents, .scrub(now: false), .audit, .space(.list), .space(.copy),
+            .node(.list), .quarantine(.list), .files(.usage), .files(.check), .files(.listKeys), .files(.listSnapshots),
+            .user(.list):
+            false
+        case .node(.change(_, _, let isDryRun)), .quarantine(.replay(_, let isDryRun)): !isDryRun
+        case .scrub(now: true), .resume, .transfer, .rotateKey, .space(.create), .space(.alter), .space(.drop),
+            .space(.recover), .node(.add), .quarantine(.show), .quarantine(.drop), .files(.environment),
+            .files(.createKey), .files(.dropKey), .files(.takeSnapshot), .files(.dropSnapshot), .user:
+            true
+        }
+    }
+
+    /// The request for the audit log, without secrets.
+    package var auditText: String {
+        let words: [String] =
+            switch self {
+            case .user(let request): ["USER"] + request.publicWords
+            // An access key has 20 characters. A longer word may be the secret key, given by mistake.
+            case .files(.dropKey(let id)) where id.utf8.count > 20: ["FILES", "KEY", "DROP"]
+            default: self.words
+            }
+        return words.joined(separator: " ")
+    }
+}

@@ -1,0 +1,34 @@
+/// The end of the catalog's snapshot: for each section that is not empty, u8 tag, u32 length, bytes, in the order of the tags.
+/// Sections exist from version 7 on.
+extension CatalogMachine {
+    /// The tag is the first byte of the commands that change the section.
+    private enum Section: UInt8, CaseIterable {
+        case accounts = 13
+    }
+
+    var encodedSections: [UInt8] {
+        var out = FieldWriter()
+        for section in Section.allCases {
+            var body = FieldWriter()
+            switch section {
+            case .accounts: if self.accounts != AccountRecords() { self.accounts.encode(into: &body) }
+            }
+            if !body.bytes.isEmpty { out.put(section: section.rawValue, body.bytes) }
+        }
+        return out.bytes
+    }
+
+    func restoreSections(_ reader: inout FieldReader) throws(Malformed) {
+        while !reader.isAtEnd {
+            guard let section = reader.take(UInt8.self).flatMap(Section.init), var body = reader.section() else {
+                throw Malformed()
+            }
+            switch section {
+            case .accounts:
+                guard let accounts = AccountRecords(&body) else { throw Malformed() }
+                self.accounts = accounts
+            }
+            guard body.isAtEnd else { throw Malformed() }
+        }
+    }
+}

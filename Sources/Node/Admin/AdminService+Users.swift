@@ -1,0 +1,46 @@
+import Accounts
+import AdminAPI
+import Catalog
+import Digests
+import NIOCore
+import NodeCore
+
+extension AdminService {
+    func handle(_ request: UserRequest, _ audit: PendingAudit, _ completion: @escaping AdminCompletion) {
+        switch request {
+        case .list:
+            self.withCurrentAccounts(completion) { records in
+                let shared = UserInfo(
+                    user: Account.defaultName, enabled: true, administrator: true, rights: [Grant.allSpaces: "admin"],
+                    passwords: self.node.configuration.password == nil ? 0 : 1, access_keys: [self.node.masterKey.id])
+                completion(.success(.users(UserList(users: [shared] + records.table.accounts.map(UserInfo.init)))))
+            }
+        case .export:
+            self.withCurrentAccounts(completion) { records in
+                let contents = AccountChange(stored: records.table.accounts, masterKey: self.node.masterKey)
+                let export = UserExport(blob: Base64.encode(contents.exported), users: contents.stored.count)
+                completion(.success(.userExport(export)))
+            }
+        case .add, .grant, .setPassword, .dropOldPassword, .setRules, .remove, .import:
+            self.changeAccounts(audit, completion) { table throws(AccountRefusal) in
+                var random = SystemRandomNumberGenerator()
+                return try UserPlan(request, in: table, using: &random)
+            }
+        }
+    }
+
+    func listAudit(_ completion: @escaping AdminCompletion) {
+        self.node.flushAudit()
+        self.wait(atMost: .seconds(2), until: { !self.node.accounts.isRecording }) { _ in
+            self.withCurrentAccounts(completion) { records in
+                let events = (records.audit.events + self.node.accounts.audit.events).sorted { $0.time < $1.time }
+                let rows = events.map {
+                    AuditList.Event(
+                        time_ms: $0.time, node: Int($0.node), user: $0.user, address: $0.address, action: $0.action,
+                        outcome: "\($0.outcome)", count: Int($0.count))
+                }
+                completion(.success(.audit(AuditList(events: rows))))
+            }
+        }
+    }
+}

@@ -1,0 +1,113 @@
+import Accounts
+import AdminAPI
+import Catalog
+import Digests
+
+/// What a request changes in the accounts, and what its caller is told afterwards. Pure.
+struct UserPlan {
+    var change: AccountChange
+    var response: AdminResponse
+}
+
+extension UserPlan {
+    init(_ request: UserRequest, in table: AccountTable, using random: inout some RandomNumberGenerator)
+        throws(AccountRefusal)
+    {
+        switch request {
+        case .list, .export: throw AccountRefusal("this request changes no user")
+        case .add(let name, let spaces, let can, let password):
+            guard table[name] == nil else { throw AccountRefusal("the user '\(name)' exists already") }
+            var account = Account(name: name, salt: Secret.bytes(16, using: &random))
+            try Self.grant(can, in: spaces, to: &account)
+            try self.init(adding: password, to: account, using: &random)
+        case .grant(let name, let spaces, let can):
+            var account = try Self.account(name, in: table)
+            try Self.grant(can, in: spaces, to: &account)
+            try self.init(storing: account)
+        case .setPassword(let name, let password, let keepsOld):
+            var account = try Self.account(name, in: table)
+            if !keepsOld { account.credentials = [] }
+            try self.init(adding: password, to: account, using: &random)
+        case .dropOldPassword(let name):
+            var account = try Self.account(name, in: table)
+            account.credentials = account.credentials.suffix(1)
+            try self.init(storing: account)
+        case .setRules(let name, let space, let rules):
+            var account = table[name] ?? Account(name: name, salt: Secret.bytes(16, using: &random))
+            if table[name] == nil {
+                (account.isEnabled, account.redis) = (false, .nothing)
+                if !rules.contains(where: { $0.lowercased().hasPrefix("space:") }) { account.grant(.write, in: space) }
+            }
+            try account.apply(rules, using: &random)
+            try self.init(storing: account)
+        case .remove(let names, let skipsUnknown):
+            for name in names where !skipsUnknown || name == Account.defaultName {
+                _ = try Self.account(name, in: table)
+            }
+            let wanted = Set(names)
+            let removed = table.accounts.filter { wanted.contains($0.name) }
+            self.init(change: AccountChange(removed: removed.map(\.name)), response: Self.listing(removed))
+        case .import(let blob, let replaces):
+            guard let backup = Base64.decode(blob).flatMap(AccountChange.init(exported:)) else {
+                throw AccountRefusal("the exported users are corrupt, or of a later version")
+            }
+            self.init(
+                change: try table.change(importing: backup, replaces: replaces), response: Self.listing(backup.stored))
+        }
+    }
+
+    private init(storing account: Account) throws(AccountRefusal) {
+        try account.validate()
+        self.init(change: AccountChange(stored: [account]), response: Self.listing([account]))
+    }
+
+    private init(adding chosen: String?, to account: Account, using random: inout some RandomNumberGenerator)
+        throws(AccountRefusal)
+    {
+        let password = chosen ?? Secret.text(using: &random)
+        guard account.credential(for: Array(password.utf8)) == nil else {
+            throw AccountRefusal("the user has this password already")
+        }
+        var account = account
+        let credential = try Credential(password: password, salt: account.salt, using: &random)
+        account.credentials.append(credential)
+        try self.init(storing: account)
+        self.response = .userSecrets(
+            UserSecrets(
+                user: account.name, password: chosen == nil ? password : nil, access_key: credential.s3.id,
+                secret_key: credential.s3.secret))
+    }
+
+    private static func account(_ name: String, in table: AccountTable) throws(AccountRefusal) -> Account {
+        guard name != Account.defaultName else { throw .defaultUser }
+        guard Account.isName(name) else { throw .badName }
+        guard let account = table[name] else { throw AccountRefusal("there is no user '\(name)'") }
+        return account
+    }
+
+    private static func grant(_ can: String, in spaces: [String], to account: inout Account) throws(AccountRefusal) {
+        let right = Right(name: can)
+        guard right != nil || can == "none" else { throw AccountRefusal("a right is read, write, admin or none") }
+        guard (1...Account.maxGrants).contains(spaces.count) else {
+            throw AccountRefusal("name 1 to \(Account.maxGrants) spaces")
+        }
+        for space in spaces { account.grant(right, in: space) }
+        // Otherwise the command would appear to restrict, and would not.
+        if let wider = spaces.first(where: { account.right(in: $0) != right }) {
+            throw AccountRefusal("the user's right in all spaces (*) would still hold in '\(wider)': lower that first")
+        }
+    }
+
+    private static func listing(_ accounts: [Account]) -> AdminResponse {
+        .users(UserList(users: accounts.map(UserInfo.init)))
+    }
+}
+
+extension UserInfo {
+    init(_ account: Account) {
+        self.init(
+            user: account.name, enabled: account.isEnabled, administrator: account.isAdministrator,
+            rights: Dictionary(account.grants.map { ($0.space, "\($0.right)") }) { $1 },
+            passwords: account.credentials.count, access_keys: account.credentials.map(\.s3.id))
+    }
+}

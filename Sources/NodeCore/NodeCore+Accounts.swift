@@ -1,0 +1,6 @@
+package import Catalog
+
+extension NodeCore {
+    /// By this node's copy of the catalog.
+    package var accounts: AccountRecords { self.catalog.accounts }
+}
