@@ -1,0 +1,158 @@
+#!/usr/bin/env python3
+"""Tries every right against every protocol and administrative command, on a new cluster. Usage: rights.py KINTSUGI"""
+
+import json
+import os
+import socket
+import subprocess
+import sys
+import tempfile
+from typing import Any
+
+RIGHTS = ["none", "read", "write", "admin", "root"]
+SPACES = ["--space", "cache", "--space", "data", "--space", "photos"]
+# The least right for each request. Those that would change something name what does not exist.
+REQUESTS = {
+    "none": "STATUS;REPORT;INCIDENTS;INCIDENTS LATEST;SCRUB;SPACE LIST;NODE LIST;FILES DF;FILES ENV",
+    "read": "SPACE COPY cache;FILES SNAPSHOT LIST photos",
+    "admin": "SPACE ALTER cache MAXMEMORY 0;FILES CHECK photos;FILES SNAPSHOT TAKE photos a;"
+    "FILES SNAPSHOT DROP photos a",
+    "root": "SCRUB NOW;RESUME;TRANSFER x;SPACE CREATE X;SPACE DROP x;SPACE RECOVER x 1;NODE ADD x;NODE REMOVE 8;"
+    "NODE DRAIN 8;NODE RESUME 8;NODE REPLACE 8 WITH 9;QUARANTINE LIST;QUARANTINE SHOW q-9;QUARANTINE REPLAY q-9;"
+    "QUARANTINE DROP q-9;FILES KEY LIST;FILES KEY CREATE x read;FILES KEY DROP x;USER LIST;USER ADD ! x read;"
+    "USER GRANT x x read;USER PASSWD x;USER DROP-OLD-PASSWD x;USER RULES ! x;USER REMOVE x;USER EXPORT;"
+    "USER IMPORT x;KEY ROTATE;AUDIT",
+}
+COMMANDS = {
+    "read": "GET k;KEYS *;EVAL_RO return(1) 0",
+    "write": "SET k v;FLUSHALL;PUBLISH c m;EVAL return(1) 0",
+    "admin": "CONFIG SET maxmemory-policy noeviction",
+    "root": "CLIENT LIST;SLOWLOG GET;ACL LIST;ACL LOG;ACL DELUSER x;CONFIG SET slowlog-max-len 9",
+}
+STATEMENTS = {
+    "read": "select * from t",
+    "write": "insert into t values (1);create table if not exists u (a int);vacuum;notify c",
+    "root": "drop database if exists x",
+}
+
+
+def run(*words: str, stdin: str = "", **environment: str) -> str:
+    done = subprocess.run(words, input=stdin, env=os.environ | environment, capture_output=True, text=True, timeout=60)
+    return done.stdout + done.stderr
+
+
+class Cluster:
+    def __init__(self, directory: str, nodes: int) -> None:
+        self.directory = directory
+        self.node = self.ask("cluster", "start", "--nodes", str(nodes))["nodes"][-1]
+
+    def ask(self, *words: str) -> Any:
+        command = [sys.argv[1], *words, "--dir", self.directory, "--json"]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=60)
+        assert done.returncode == 0, (words, done.stdout, done.stderr)
+        return json.loads(done.stdout)
+
+    def port(self, name: str) -> str:
+        return str(self.node[name].split(":")[-1])
+
+    def redis(self, user: Any, *lines: str) -> str:
+        login = [f"AUTH {user['user']} {user['password']}"] if user else []
+        return run("redis-cli", "-p", self.port("redis"), stdin="\n".join([*login, *lines, ""]))
+
+    def sql(self, user: Any, text: str) -> str:
+        address = f"host=127.0.0.1 port={self.port('postgres')} dbname=data user={user['user']}"
+        return run("psql", "-XwAt", address, "-c", text, PGPASSWORD=user["password"])
+
+    def s3(self, key: Any, path: str, *options: str) -> str:
+        signing = ["--aws-sigv4", "aws:amz:us-east-1:s3", "-u", f"{key['access_key']}:{key['secret_key']}"]
+        output = ["-s", "--noproxy", "*", "-o", "/dev/null", "-w", "%{http_code}"]
+        url = f"http://127.0.0.1:{self.port('s3')}/{path}"
+        return run("curl", *signing, *output, "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", *options, url)
+
+
+def cases(table: dict[str, str], right: str) -> list[tuple[str, bool]]:
+    return [(text, RIGHTS.index(right) >= RIGHTS.index(least)) for least in table for text in table[least].split(";")]
+
+
+def check_right(cluster: Cluster, right: str, user: Any) -> None:
+    for text, allowed in cases(REQUESTS, right):
+        reply = cluster.redis(user, f"KINTSUGI {text}")
+        assert reply.startswith("OK") and ("NOPERM" not in reply) == allowed, (right, text, reply)
+    for text, allowed in cases(COMMANDS, right):
+        reply = cluster.redis(user, "SELECT 16", text)
+        assert ("NOPERM" not in reply) == allowed and "ERR" not in reply, (right, text, reply)
+    for text, allowed in cases(STATEMENTS, right):
+        reply = cluster.sql(user, text)
+        assert "ERROR" not in reply and "FATAL" not in reply if allowed else "permission denied" in reply, (text, reply)
+    requests = {
+        "read": "photos/a",
+        "write": "photos/b -XPUT -dx;photos/c -XPUT -Hx-amz-copy-source:photos/a",
+        "root": "other/a;photos/c -XPUT -Hx-amz-copy-source:other/a;new-bucket -XPUT",
+    }
+    for text, allowed in cases(requests, right):
+        assert cluster.s3(user, *text.split()) == ("200" if allowed else "403"), (right, text)
+
+
+def check_rules(cluster: Cluster) -> None:
+    assert cluster.redis(None, "ACL SETUSER cart on >secret ~cart:* +@all -incr") == "OK\n"
+    cart = {"user": "cart", "password": "secret"}
+    assert cluster.redis(cart, "ACL WHOAMI", "EVAL \"return redis.call('set','cart:1',1)\" 0") == "OK\ncart\nOK\n"
+    for call in ["'set','other',1", "'incr','cart:1'"]:
+        assert "script can't" in cluster.redis(cart, f'EVAL "return redis.call({call})" 0')
+        assert "script can't" in cluster.redis(cart, "MULTI", f'EVAL "return redis.call({call})" 0', "EXEC")
+    for text in ["GET other", "SORT cart:l STORE other", "SORT cart:l BY o*", "XREAD STREAMS other 0", "PUBLISH c m"]:
+        assert "NOPERM" in cluster.redis(cart, text), text
+    with socket.create_connection(("127.0.0.1", int(cluster.port("redis"))), timeout=30) as connection:
+        connection.sendall(b"AUTH cart secret\r\n")
+        assert connection.recv(99) == b"+OK\r\n"
+        cluster.ask("user", "remove", "cart")
+        assert connection.recv(99) == b""
+    assert "WRONGPASS" in cluster.redis(cart)
+
+
+def check(first: Cluster, second: Cluster) -> None:
+    for name, kind in [("cache", "cache"), ("data", "database"), ("photos", "files"), ("other", "files")]:
+        first.ask("space", "create", name, "--kind", kind)
+    users = {right: first.ask("user", "add", right, *SPACES, "--can", right) for right in RIGHTS[:-1]}
+    users["root"] = root = first.ask("user", "add", "root", "--space", "*", "--can", "admin")
+    first.sql(root, "create table t (a int)")
+    assert [first.s3(root, path, "-XPUT", "-dx") for path in ["photos/a", "other/a"]] == ["200", "200"]
+    master = first.ask("files", "env")
+    for right, user in users.items():
+        check_right(first, right, user)
+    check_rules(first)
+
+    # The administrator has rotated the key. A restarted node needs the new one.
+    assert first.ask("key", "rotate")["rotations"] == 2
+    first.ask("cluster", "restart", "--node", str(first.node["id"]))
+    assert first.s3(master, "photos/a") == "200"
+    newer = first.ask("user", "passwd", "read", "--keep-old")
+    assert [first.sql(user, "select 1") for user in [users["read"], newer]] == ["1\n", "1\n"]
+    first.ask("user", "passwd", "read", "--drop-old")
+    assert "authentication failed" in first.sql(users["read"], "select 1")
+    assert [first.s3(key, "photos/a") for key in [users["read"], newer]] == ["403", "200"]
+
+    blob = json.loads(first.redis(None, "KINTSUGI USER EXPORT"))["blob"]
+    second.redis(None, f"KINTSUGI USER IMPORT {blob}")
+    assert second.redis(newer, "ACL WHOAMI") == "OK\nread\n"
+    assert [second.s3(key, "") for key in [newer, master]] == ["200", "200"]
+
+    first.ask("files", "key", "drop", master["access_key"])
+    assert [first.s3(key, "photos/a") for key in [master, first.ask("files", "env")]] == ["403", "200"]
+    audit = first.redis(None, "KINTSUGI AUDIT")
+    assert all(text in audit for text in ["USER REMOVE cart", "KEY ROTATE", "postgres login"]), audit
+    assert "secret" not in audit and newer["password"] not in audit
+
+
+def main() -> None:
+    with tempfile.TemporaryDirectory() as parent:
+        try:
+            check(Cluster(f"{parent}/a", 3), Cluster(f"{parent}/b", 1))
+        finally:
+            for name in "ab":
+                run(sys.argv[1], "cluster", "stop", "--dir", f"{parent}/{name}")
+    print("all rights hold")
+
+
+if __name__ == "__main__":
+    main()
