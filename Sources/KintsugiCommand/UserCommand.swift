@@ -12,7 +12,7 @@ struct UserCommand: ParsableCommand {
         discussion: """
             A change is in force at every node when its command returns. A user who loses a right or a password is \
             disconnected.
-              kintsugi user add shop --space sessions --space orders --can write --dir /tmp/k
+              kintsugi user add shop --space orders --can write --dir /tmp/k
               kintsugi user grant shop --space orders --can read --dir /tmp/k
               kintsugi user passwd shop --keep-old --dir /tmp/k
               kintsugi user remove shop --dir /tmp/k

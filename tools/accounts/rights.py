@@ -37,7 +37,9 @@ STATEMENTS = {
 
 
 def run(*words: str, stdin: str = "", **environment: str) -> str:
-    done = subprocess.run(words, input=stdin, env=os.environ | environment, capture_output=True, text=True, timeout=60)
+    done = subprocess.run(
+        words, input=stdin, env=os.environ | environment, capture_output=True, text=True, timeout=60, check=False
+    )
     return done.stdout + done.stderr
 
 
@@ -48,7 +50,7 @@ class Cluster:
 
     def ask(self, *words: str) -> Any:
         command = [sys.argv[1], *words, "--dir", self.directory, "--json"]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=60)
+        done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
         assert done.returncode == 0, (words, done.stdout, done.stderr)
         return json.loads(done.stdout)
 
