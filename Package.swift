@@ -1,4 +1,5 @@
 // swift-tools-version: 6.2
+import Foundation
 import PackageDescription
 
 let settings: [SwiftSetting] = [
@@ -70,6 +71,7 @@ let package = Package(
         layer("SQLText", []),
         layer("PostgresLanguage", ["CPgQuery", "SQLText"]),
         layer("AdminAPI", []),
+        layer("BackupFormat", ["AdminAPI", "ByteText", "COpenSSL", "Digests", "Formats"]),
         layer("Linearizability", ["Replication"]),
         layer(
             "Simulation",
@@ -149,6 +151,12 @@ let package = Package(
             ] + nio),
         .target(name: "CFuse"),
         layer("Mount", ["Files", "Replication", "CFuse", "Client", "Digests", "Platform"]),
+        layer(
+            "Backup",
+            [
+                "AdminAPI", "BackupFormat", "ByteText", "Cache", "Client", "Digests", "Files", "Mount", "Platform",
+                "Replication", "Telemetry", "Terminal", "TLS", logging,
+            ]),
         layer("Bench", ["CKintsugi", "Platform", "TLS", .product(name: "Histogram", package: "hdrhistogram-swift")]),
         layer(
             "Drill",
@@ -160,7 +168,7 @@ let package = Package(
             "KintsugiCommand",
             [
                 "AdminAPI", "Bench", "ByteText", "CKintsugi", "Cache", "Catalog", "Client", "Console", "Database",
-                "Digests", "Drill",
+                "Backup", "BackupFormat", "Digests", "Drill",
                 "Formats", "Journal", "Listening", "LocalCluster", "Mount", "Node", "Platform", "PostgresServer",
                 "RedisServer", "Replication", "S3Server", "Simulation", "Telemetry", "Terminal", "TLS", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
@@ -202,6 +210,7 @@ let package = Package(
         tests(of: "Simulation", ["NodeCore", "Formats", "Cache", "Catalog", "Replication", "Counter"]),
         tests(of: "KintsugiNode", ["Eventually", "Formats", "Replication", lifecycle, logging]),
         tests(of: "AdminAPI"),
+        tests(of: "BackupFormat", ["AdminAPI", "Replication"]),
         tests(of: "Drill", ["Console"]),
         tests(of: "Console", ["AdminAPI", "Telemetry"] + nio + [.product(name: "NIOEmbedded", package: "swift-nio")]),
         tests(of: "Bench", ["Eventually"]),
@@ -214,6 +223,16 @@ let package = Package(
     ],
     swiftLanguageModes: [.v6]
 )
+
+// Debian 13's libcrypto.a calls zlib and zstd.
+let cryptoFlags = ["x86_64", "aarch64"].compactMap {
+    try? String(contentsOfFile: "/usr/lib/\($0)-linux-gnu/pkgconfig/libcrypto.pc", encoding: .utf8)
+}
+if cryptoFlags.contains(where: { $0.contains("-lzstd") }) {
+    for target in package.targets where ["Digests", "TLS"].contains(target.name) {
+        target.linkerSettings = [.linkedLibrary("zstd"), .linkedLibrary("z")]
+    }
+}
 
 // `make drill-broken` plants a bug, to show that the drill finds it. An optimized build never has it.
 if Context.environment["PLANT_EARLY_REPLY"] == "1" {

@@ -18,3 +18,14 @@ tests:
     alert_rule_test:
       - {eval_time: 90s, alertname: KintsugiWritesStopped, exp_alerts: []}
       - {eval_time: 90s, alertname: KintsugiNoNodeToSpare, exp_alerts: []}
+  - interval: 1m
+    input_series:
+      - {series: 'kintsugi_backup_age_seconds{job="kintsugi",instance="1"}', values: '0+60x140'}
+      - {series: 'kintsugi_backup_interval_seconds{job="kintsugi",instance="1"}', values: '3600x140'}
+    alert_rule_test:
+      - {eval_time: 119m, alertname: KintsugiBackupTooOld, exp_alerts: []}
+      - eval_time: 135m
+        alertname: KintsugiBackupTooOld
+        exp_alerts:
+          - exp_labels: {job: kintsugi, severity: page}
+            exp_annotations: {summary: "kintsugi: the last good backup is older than two intervals."}

@@ -66,3 +66,15 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }}: the certificate expires within a week."
+      - alert: KintsugiBackupFailing
+        expr: max by (job) (kintsugi_backup_failing) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.job }}: scheduled backups fail. Run kintsugi backup status."
+      - alert: KintsugiBackupTooOld
+        expr: min by (job) (kintsugi_backup_age_seconds) > 2 * max by (job) (kintsugi_backup_interval_seconds > 0)
+        for: 10m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.job }}: the last good backup is older than two intervals."

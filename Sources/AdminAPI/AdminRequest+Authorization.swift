@@ -13,6 +13,7 @@ extension AdminRequest {
         case .status, .report, .incidents, .latestIncidents, .scrub(now: false), .space(.list), .node(.list),
             .files(.usage):
             .anyUser
+        case .backup: .administrator
         // A user gets the key of the password that it logged in with.
         case .files(.environment): .anyUser
         case .space(.copy(let space)), .files(.listSnapshots(let space)): .reader(space: space)
@@ -34,6 +35,8 @@ extension AdminRequest {
             .user(.list):
             false
         case .node(.change(_, _, let isDryRun)), .quarantine(.replay(_, let isDryRun)): !isDryRun
+        case .backup(.spaces), .backup(.status), .backup(.report): false
+        case .backup(.schedule): true
         case .scrub(now: true), .resume, .transfer, .rotateKey, .space(.create), .space(.alter), .space(.drop),
             .space(.recover), .node(.add), .quarantine(.show), .quarantine(.drop), .files(.environment),
             .files(.createKey), .files(.dropKey), .files(.takeSnapshot), .files(.dropSnapshot), .user:
@@ -46,6 +49,8 @@ extension AdminRequest {
         let words: [String] =
             switch self {
             case .user(let request): ["USER"] + request.publicWords
+            case .backup(.schedule(let status, _)): ["BACKUP", "SCHEDULE", status.schedule?.target ?? "OFF"]
+            case .backup(.report): ["BACKUP", "REPORT"]
             // An access key has 20 characters. A longer word may be the secret key, given by mistake.
             case .files(.dropKey(let id)) where id.utf8.count > 20: ["FILES", "KEY", "DROP"]
             default: self.words

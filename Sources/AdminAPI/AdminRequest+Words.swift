@@ -21,9 +21,10 @@ extension AdminRequest {
         case ("USER", _): self = .user(try UserRequest(words: rest))
         case ("KEY", 1) where rest[0].uppercased() == "ROTATE": self = .rotateKey
         case ("AUDIT", 0): self = .audit
+        case ("BACKUP", _): self = .backup(try BackupRequest(words: rest))
         default:
             throw .refused(
-                "usage: KINTSUGI STATUS | INCIDENTS [LATEST] | FILES … | NODE … | QUARANTINE … | REPORT | RESUME | SCRUB [NOW] | SPACE … | TRANSFER group [node] | USER … | KEY ROTATE | AUDIT"
+                "usage: KINTSUGI STATUS | INCIDENTS [LATEST] | FILES … | NODE … | QUARANTINE … | REPORT | RESUME | SCRUB [NOW] | SPACE … | TRANSFER group [node] | USER … | KEY ROTATE | AUDIT | BACKUP …"
             )
         }
     }
@@ -45,6 +46,7 @@ extension AdminRequest {
         case .user(let request): ["USER"] + request.words
         case .rotateKey: ["KEY", "ROTATE"]
         case .audit: ["AUDIT"]
+        case .backup(let request): ["BACKUP"] + request.words
         }
     }
 }
@@ -66,7 +68,7 @@ extension SpaceRequest {
             self = .create(name: words[1], kind: kind, settings: settings)
         case ("ALTER", 4...):
             let (kind, settings) = try Self.options(words.dropFirst(2))
-            guard kind == nil else { throw Self.usage }
+            guard kind == nil, settings.number == nil else { throw Self.usage }
             self = .alter(name: words[1], settings: settings)
         default: throw Self.usage
         }
@@ -78,6 +80,7 @@ extension SpaceRequest {
             guard let value = rest.popFirst() else { throw Self.usage }
             switch (option, Int(value)) {
             case ("KIND", _): kind = value
+            case ("NUMBER", let number?): settings.number = number
             case ("STRATEGY", _): settings.strategy = value
             case ("COPIES", let copies?): settings.copies = copies
             case ("MIN-COPIES", let copies?): settings.minCopies = copies
@@ -110,6 +113,7 @@ extension SpaceSettings {
     fileprivate var words: [String] {
         var words: [String] = []
         if let strategy { words += ["STRATEGY", strategy] }
+        if let number { words += ["NUMBER", "\(number)"] }
         if let copies { words += ["COPIES", "\(copies)"] }
         if let minCopies { words += ["MIN-COPIES", "\(minCopies)"] }
         if let maxMemory { words += ["MAXMEMORY", "\(maxMemory)"] }

@@ -16,6 +16,7 @@ package enum AdminRequest: Codable, Equatable, Sendable {
     case quarantine(QuarantineRequest)
     case files(FilesRequest)
     case user(UserRequest)
+    case backup(BackupRequest)
     /// Replaces the key by which nodes know each other.
     case rotateKey
     case audit
@@ -55,6 +56,8 @@ package struct SpaceSettings: Codable, Equatable, Sendable {
     /// The quota in bytes; 0 removes it.
     package var maxMemory: Int?
     package var maxMemoryPolicy: String?
+    /// The number that a restored cache had. Only when it is created.
+    package var number: Int?
 
     package init(
         strategy: String? = nil, copies: Int? = nil, minCopies: Int? = nil, maxLag: Lag? = nil, maxMemory: Int? = nil,

@@ -31,6 +31,8 @@ package enum AdminResponse: Equatable, Sendable {
     case userExport(UserExport)
     case keyRotation(KeyRotation)
     case audit(AuditList)
+    case definitions([SpaceDefinition])
+    case backupStatus(BackupStatus)
 
     /// What a client receives.
     package var body: [UInt8] {
@@ -62,6 +64,8 @@ package enum AdminResponse: Equatable, Sendable {
         case .userExport(let value): AdminJSON.encode(value)
         case .keyRotation(let value): AdminJSON.encode(value)
         case .audit(let value): AdminJSON.encode(value)
+        case .definitions(let value): AdminJSON.encode(value)
+        case .backupStatus(let value): AdminJSON.encode(value)
         }
     }
 
@@ -72,8 +76,8 @@ package enum AdminResponse: Equatable, Sendable {
         case .spaces(let list): list.spaces.count > Self.maxQuickRows
         case .nodes(let list): list.nodes.count > Self.maxQuickRows
         case .users(let list): list.users.count > Self.maxQuickRows
-        case .userExport, .audit: true
-        case .userSecrets, .keyRotation: false
+        case .userExport, .audit, .definitions: true
+        case .userSecrets, .keyRotation, .backupStatus: false
         case .report, .quarantineContents, .filesUsage, .fileCopies, .accessKeys, .snapshots: true
         case .scrub, .resumed, .transfer, .spaceCopy, .spaceRecovered, .nodePlan, .joinFile, .incidents, .quarantine,
             .replayed, .quarantineDropped, .filesEnvironment, .accessKey, .snapshot:

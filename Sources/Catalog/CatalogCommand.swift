@@ -27,6 +27,8 @@ package enum CatalogCommand: Sendable {
     case place([PlacementChange])
     /// From version 7 on. Answered with u8 1, or u8 0 and why not.
     case accounts(AccountRecords.Command)
+    /// From version 7 on. Answered with u8 1, or u8 0 and why not.
+    case backups(BackupRecord)
 
     /// Told by the first byte.
     static func drops(_ command: UnsafeRawBufferPointer) -> Bool { command.first == 3 }
@@ -93,6 +95,11 @@ package enum CatalogCommand: Sendable {
             var out = FieldWriter()
             out.put(UInt8(13))
             command.encode(into: &out)
+            return out.bytes
+        case .backups(let record):
+            var out = FieldWriter()
+            out.put(UInt8(14))
+            record.encode(into: &out)
             return out.bytes
         case .raise(let version):
             var out = FieldWriter()

@@ -4,6 +4,7 @@ extension CatalogMachine {
     /// The tag is the first byte of the commands that change the section.
     private enum Section: UInt8, CaseIterable {
         case accounts = 13
+        case backups = 14
     }
 
     var encodedSections: [UInt8] {
@@ -12,6 +13,7 @@ extension CatalogMachine {
             var body = FieldWriter()
             switch section {
             case .accounts: if self.accounts != AccountRecords() { self.accounts.encode(into: &body) }
+            case .backups: if self.backups != BackupRecord() { self.backups.encode(into: &body) }
             }
             if !body.bytes.isEmpty { out.put(section: section.rawValue, body.bytes) }
         }
@@ -27,6 +29,9 @@ extension CatalogMachine {
             case .accounts:
                 guard let accounts = AccountRecords(&body) else { throw Malformed() }
                 self.accounts = accounts
+            case .backups:
+                guard let backups = BackupRecord(&body) else { throw Malformed() }
+                self.backups = backups
             }
             guard body.isAtEnd else { throw Malformed() }
         }

@@ -24,6 +24,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
     /// What changes of primary have cut off.
     package private(set) var tails = TailLedger()
     package internal(set) var accounts = AccountRecords()
+    package internal(set) var backups = BackupRecord()
     /// The checkpoint under way, and how much of it has been handed on.
     private var checkpoint: (bytes: [UInt8], offset: Int) = ([], 0)
     /// What came of a checkpoint that is read back.
@@ -65,6 +66,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
         case 11: self.place(command)
         case 12 where self.version >= 7: call.reply.append(contentsOf: self.changeSpaces(command))
         case 13 where self.version >= 7: call.reply.append(contentsOf: self.changeAccounts(command))
+        case 14 where self.version >= 7: call.reply.append(contentsOf: self.backups.apply(command))
         default: break
         }
         return .done

@@ -73,7 +73,8 @@ struct FieldWriter {
             record.put(wish.minCopies)
             record.put(wish.maxLag)
             record.put(wish.members)
-            if wish.isPlaced { record.put(UInt8(1)) }
+            if wish.isPlaced || wish.number != nil { record.put(UInt8(wish.isPlaced ? 1 : 0)) }
+            if let number = wish.number { record.put(number) }
         }
     }
 
@@ -191,6 +192,7 @@ struct FieldReader {
         wish.minCopies = minCopies
         wish.maxLag = maxLag
         wish.isPlaced = record.take(UInt8.self) == 1
+        wish.number = record.take(UInt32.self)
         return wish
     }
 

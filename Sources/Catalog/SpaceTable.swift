@@ -5,12 +5,13 @@ package struct SpaceTable: Equatable, Sendable {
     package static let maxSpaces = 1000
     /// Databases 0 to 15 are `default`'s.
     package static let firstNumber: UInt32 = 16
+    static let requestableNumbers = Self.firstNumber...1_000_000_000
 
     /// In the order of their creation, which is that of their groups.
     package private(set) var spaces = [
         Space(name: "default", kind: .cache, number: 0, group: GroupConfiguration(id: .default, members: []))
     ]
-    /// Neither a group nor a number is given out again.
+    /// A group is never given out again, and a number only to a restore that names it.
     private var nextGroup: UInt32 = 2
     private var nextNumber = Self.firstNumber
 
@@ -46,6 +47,8 @@ package struct SpaceTable: Equatable, Sendable {
         package var members: [MemberID]
         /// On `copies` of the nodes, not on all.
         package var isPlaced = false
+        /// Of a cache that is restored, from version 7 on. Nil takes the next one.
+        package var number: UInt32?
 
         package init(name: String, kind: SpaceKind, members: [MemberID]) {
             self.name = name
@@ -71,8 +74,17 @@ package struct SpaceTable: Equatable, Sendable {
             throw CatalogRefusal("a space has at least one copy, and min-copies is not more than copies")
         }
         try Self.check(wish.strategy, of: wish.kind, wish.maxLag, version)
+        let requested = version >= 7 ? wish.number : nil
+        if let requested {
+            guard wish.kind == .cache, Self.requestableNumbers.contains(requested) else {
+                throw CatalogRefusal("only a cache has a number, from 16 to 1,000,000,000")
+            }
+            if let owner = self[number: requested] {
+                throw CatalogRefusal("the number \(requested) belongs to the space '\(owner.name)'")
+            }
+        }
         var space = Space(
-            name: wish.name, kind: wish.kind, number: wish.kind == .cache ? self.nextNumber : nil,
+            name: wish.name, kind: wish.kind, number: wish.kind == .cache ? requested ?? self.nextNumber : nil,
             strategy: wish.strategy, copies: wish.copies, minCopies: wish.minCopies, maxLag: wish.maxLag,
             group: GroupConfiguration(id: GroupID(space: self.nextGroup, shard: 0), members: wish.members))
         if wish.isPlaced {
@@ -82,7 +94,7 @@ package struct SpaceTable: Equatable, Sendable {
             space.placement = SpacePlacement(founders: space.group.members)
         }
         self.nextGroup += 1
-        if wish.kind == .cache { self.nextNumber += 1 }
+        if let number = space.number { self.nextNumber = max(self.nextNumber, number + 1) }
         self.spaces.append(space)
         return space
     }

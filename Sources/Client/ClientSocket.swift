@@ -22,6 +22,7 @@ package final class ClientSocket {
     private var buffer: [UInt8] = []
     private var offset = 0
     private var tls: TLSConnection?
+    private static let maxLineBytes = 32 << 20
 
     /// - Parameter host: a name, or an address of IPv4 or IPv6. Each address of a name is tried.
     /// - Throws: where nobody answers in time.
@@ -152,6 +153,7 @@ package final class ClientSocket {
                 at += 1
             }
             at -= self.offset
+            guard at < Self.maxLineBytes else { throw ClientError(description: "a line of the reply is too long") }
             try self.receive()
             at += self.offset
         }

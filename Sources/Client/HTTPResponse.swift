@@ -1,6 +1,6 @@
 import Glibc
 
-/// An HTTP/1.1 response with a `content-length`, which is what our own nodes send.
+/// An HTTP/1.1 response with a `content-length`, or in chunks.
 package struct HTTPResponse: Sendable {
     package var status: Int
     package var body: [UInt8]
@@ -11,7 +11,7 @@ package struct HTTPResponse: Sendable {
     /// Returns nil if the response is malformed, or its body has more than `maxBytes`.
     package static func read(from socket: ClientSocket, maxBytes: Int) throws(ClientError) -> HTTPResponse? {
         let statusLine = try socket.line().split(separator: " ")
-        var (count, isKeptAlive, date) = (0, true, "")
+        var (count, isKeptAlive, isChunked, date) = (0, true, false, "")
         while true {
             let line = try socket.line()
             if line.isEmpty { break }
@@ -21,12 +21,26 @@ package struct HTTPResponse: Sendable {
             switch field[0].lowercased() {
             case "content-length": count = Int(value) ?? 0
             case "connection": isKeptAlive = value.lowercased() != "close"
+            case "transfer-encoding": isChunked = value.lowercased() == "chunked"
             case "date": date = String(value)
             default: break
             }
         }
         guard statusLine.count >= 2, let status = Int(statusLine[1]), (0...maxBytes).contains(count) else { return nil }
-        return HTTPResponse(status: status, body: try socket.bytes(count), isKeptAlive: isKeptAlive, date: date)
+        let body = isChunked ? try Self.chunks(from: socket, maxBytes: maxBytes) : try socket.bytes(count)
+        return body.map { HTTPResponse(status: status, body: $0, isKeptAlive: isKeptAlive, date: date) }
+    }
+
+    private static func chunks(from socket: ClientSocket, maxBytes: Int) throws(ClientError) -> [UInt8]? {
+        var body: [UInt8] = []
+        while true {
+            let digits = try socket.line().prefix(while: \.isHexDigit)
+            guard let count = Int(digits, radix: 16), count <= maxBytes - body.count else { return nil }
+            body += try socket.bytes(count)
+            // The end of the chunk; after the last one, the trailer.
+            while try !socket.line().isEmpty {}
+            if count == 0 { return body }
+        }
     }
 
     /// The server's clock in seconds since 1970, from a field like `Thu, 24 Dec 2026 20:41:32 GMT`.

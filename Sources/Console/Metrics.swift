@@ -1,4 +1,5 @@
 import AdminAPI
+import Platform
 import Telemetry
 
 /// The families of `/metrics`.
@@ -14,6 +15,7 @@ extension PrometheusText {
         self.addReplication(snapshot)
         self.addStorage(snapshot, uptimeSeconds: uptimeSeconds)
         self.addQuotas(of: snapshot.report.spaces)
+        self.add(snapshot.backupStatus, now: Int(realTime() / 1_000_000_000))
         self.gauge(
             "certificate_expiry_timestamp_seconds", snapshot.certificateExpiry,
             "When the certificate for clients expires.")
@@ -59,6 +61,15 @@ extension PrometheusText {
         for group in report.status.groups {
             self.sample(group.commit - min(group.commit, group.applied), ["space": group.group])
         }
+    }
+
+    private mutating func add(_ backups: BackupStatus, now: Int) {
+        let since = backups.last_good?.started ?? backups.schedule?.since
+        self.gauge(
+            "backup_age_seconds", since.map { max(0, now - Int($0)) },
+            "Time since the last good backup began; before the first, since it was scheduled.")
+        self.gauge("backup_interval_seconds", backups.schedule?.every_seconds ?? 0, "Of the schedule; 0 without one.")
+        self.gauge("backup_failing", backups.last_failure == nil ? 0 : 1, "1 if the last scheduled backup failed.")
     }
 
     private mutating func addQuotas(of spaces: [SpaceInfo]) {

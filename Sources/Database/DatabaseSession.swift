@@ -246,11 +246,7 @@ package final class DatabaseSession {
     }
 
     /// As `commit`, of pages that SQLite did not write: its connection has others in its cache.
-    func commit(_ pages: [Page]) throws {
-        try self.commit(Dictionary(uniqueKeysWithValues: pages.enumerated().map { (UInt32($0 + 1), $1) }))
-    }
-
-    private func commit(_ written: [UInt32: Page]) throws {
+    func commit(_ written: [UInt32: Page]) throws {
         let turn = self.turn!
         self.close()
         self.forget()

@@ -165,6 +165,7 @@ extension ByteReader {
 
 extension FilesCommand {
     private static let numberedKind: UInt8 = 21
+    private static let restoreKind: UInt8 = 22
 
     /// The first byte of the command, or of the one inside it if it is numbered.
     private static func kind(of command: UnsafeRawBufferPointer) -> UInt8? {
@@ -277,6 +278,10 @@ extension FilesCommand {
         case .closeSession(let session):
             out.append(20)
             out.append(session)
+        case .restore(let entries, let lastNumber):
+            out.append(Self.restoreKind)
+            out.append(all: entries) { $0 += $1.encoded }
+            out.append(littleEndian: lastNumber)
         case .numbered(let ticket, let command):
             out.append(Self.numberedKind)
             out.append(ticket)
@@ -395,10 +400,15 @@ extension FilesCommand {
             self = .dismiss(node: node, writer: try reader.read(UInt32.self))
         case 19: self = .openSession(nonce: try reader.read(UInt64.self))
         case 20: self = .closeSession(try reader.mountSession())
+        case Self.restoreKind:
+            let entries = try reader.all { reader throws(MalformedBytes) in try RestoredEntry(&reader) }
+            self = .restore(entries, lastNumber: try reader.read(UInt64.self))
         case Self.numberedKind:
             let ticket = try reader.mountTicket()
             let inner = try reader.take(reader.remaining)
-            guard let kind = inner.first, kind < 18 else { throw MalformedBytes("a command that takes no number") }
+            guard let kind = inner.first, kind < 18 || kind == Self.restoreKind else {
+                throw MalformedBytes("a command that takes no number")
+            }
             self = .numbered(ticket, try FilesCommand(inner))
         default: throw MalformedBytes("an unknown command")
         }

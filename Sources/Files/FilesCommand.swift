@@ -143,6 +143,8 @@ package enum FilesCommand: Hashable, Sendable {
     case dismiss(node: UInt32, writer: UInt32)
     case openSession(nonce: UInt64)
     case closeSession(MountSessionID)
+    /// Adds entries of a backup. Later files get numbers above `lastNumber`, so they share no inode with restored ones.
+    case restore([RestoredEntry], lastNumber: UInt64)
     /// A mount's change, which takes effect at most once. These are not nested.
     indirect case numbered(MountTicket, FilesCommand)
 
@@ -153,7 +155,7 @@ package enum FilesCommand: Hashable, Sendable {
     var version: UInt16 {
         switch self {
         case .unlink, .rename, .write(.parts, _, _, _), .write(.several, _, _, _): 3
-        case .dismiss, .openSession, .closeSession, .numbered: Self.sessionVersion
+        case .dismiss, .openSession, .closeSession, .numbered, .restore: Self.sessionVersion
         default: 2
         }
     }

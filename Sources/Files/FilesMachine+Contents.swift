@@ -178,7 +178,7 @@ extension FilesMachine {
 
     /// A few bytes can name a file of thousands of extents, thousands of times: what that makes would end every node, again at each
     /// start. So they are counted first, no further than to the limit.
-    private func checkExtents(of sources: [ContentSource]) throws(FilesReply.Refusal) {
+    func checkExtents(of sources: [ContentSource]) throws(FilesReply.Refusal) {
         var room = Self.maxSharedExtents
         for source in sources {
             // Each part is looked at, also where none of its bytes are wanted.

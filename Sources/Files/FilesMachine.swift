@@ -154,6 +154,7 @@ package final class FilesMachine: StateMachine {
             return .done
         case .snapshot(let label): return try self.takeSnapshot(label, at: time)
         case .dropSnapshot(let label): return try self.dropSnapshot(label)
+        case .restore(let entries, let lastNumber): return try self.restore(entries, lastNumber: lastNumber)
         case .release: return .releasing(self.hasFilesToRelease)
         }
     }

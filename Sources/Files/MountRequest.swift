@@ -98,6 +98,17 @@ package enum MountRequest: Hashable, Sendable {
         }
     }
 
+    /// What backups need in addition, which only an administrator may ask for.
+    package var isForBackups: Bool {
+        switch self {
+        case .ask(.settings), .ask(.snapshots), .send(.setting), .send(.snapshot), .send(.dropSnapshot),
+            .send(.restore):
+            true
+        case .numbered(_, let request): request.isForBackups
+        case .ask, .read, .send, .store: false
+        }
+    }
+
     package var hasContents: Bool {
         switch self {
         case .store, .numbered(_, .store): true

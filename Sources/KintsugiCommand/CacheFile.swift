@@ -12,6 +12,8 @@ final class CacheFile {
         var bytes = 0
         /// Seconds since 1970.
         var time: Int?
+        /// The cache that it was exported from.
+        var space: (name: String, number: Int)?
         /// Those that have keys.
         var databases: Set<Int> = []
     }
@@ -47,6 +49,7 @@ final class CacheFile {
             try self.forEach { part in
                 switch part {
                 case .time(let time): contents.time = time
+                case .space(let name, let number): contents.space = (name, number)
                 case .function: break
                 case .value(let value):
                     contents.keys += 1

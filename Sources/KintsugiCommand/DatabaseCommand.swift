@@ -77,7 +77,7 @@ struct DatabaseCommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Read a database from a file, into a space that is new or empty.",
             discussion: """
-                A SQLite file of up to 500 MB is imported in one transaction. Any other file is run as SQL, which \
+                Clients see none of a SQLite file until all of it is there. Any other file is run as SQL, which \
                 needs psql.
                 """)
         @Argument(help: "The space.") var name: String
@@ -110,8 +110,8 @@ struct DatabaseCommand: ParsableCommand {
                     throw CommandFailure(code: 1, message: "\(copy) cannot be read.")
                 }
                 defer { fclose(pages) }
-                // The last answer comes once all of it is on a majority of disks.
-                client.limit(120_000)
+                // The last answer comes once all of it is checked, and on a majority of disks.
+                client.limit(1_800_000)
                 try client.copyIn("COPY kintsugi.pages FROM STDIN") {
                     let part = [UInt8](unsafeUninitializedCapacity: 256 << 10) {
                         $1 = fread($0.baseAddress, 1, $0.count, pages)

@@ -25,7 +25,7 @@ public struct KintsugiCommand: ParsableCommand {
             StatusCommand.self,
             TopCommand.self, IncidentsCommand.self, SpaceCommand.self, QuarantineCommand.self, NodeCommand.self,
             UserCommand.self, KeyCommand.self, AuditCommand.self, FilesCommand.self,
-            MountCommand.self,
+            MountCommand.self, BackupCommand.self,
             DatabaseCommand.self, ScrubCommand.self, TransferCommand.self, JournalCommand.self, RecoverCommand.self,
             ResumeCommand.self, DoctorCommand.self, DrillCommand.self, BenchCommand.self, CompareCommand.self,
             SimulateCommand.self,

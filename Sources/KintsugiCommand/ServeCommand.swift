@@ -166,6 +166,7 @@ struct ServeCommand: AsyncParsableCommand {
         configuration.peerAdvertised = moved
         try configuration.addConsole(
             at: listener(.consoleListen, ConsoleOptions.portOffset), isRequired: settings.text(.consoleListen) != nil)
+        configuration.addBackupScheduler()
         configuration.peersElsewhere = settings.text(.peerFind).flatMap(Setting.nodes) ?? [:]
         return configuration
     }

@@ -1,5 +1,6 @@
 import AdminAPI
 import ArgumentParser
+import Backup
 import Bench
 import Cache
 import Client
@@ -89,7 +90,7 @@ extension SpaceCommand {
                 code: 1, message: "\(space.name) is a database: see `kintsugi database --help` for its files.")
         default:
             throw CommandFailure(
-                code: 1, message: "\(space.name) holds files: any client of S3 copies them, such as rclone.")
+                code: 1, message: "\(space.name) holds files: use `kintsugi backup`, or any S3 client.")
         }
     }
 
@@ -113,43 +114,17 @@ extension SpaceCommand {
                         space: name, file: file, keys: contents.keys, bytes: contents.bytes, as_of: contents.time)))
         }
         let amount = "\(grouped(contents.keys)) \(contents.keys == 1 ? "key" : "keys"), \(size(contents.bytes))"
-        print("\(name): \(sentence(amount, contents.time.map(Self.date) ?? "an unknown time"))")
-    }
-
-    /// Of here.
-    private static func date(_ seconds: Int) -> String {
-        var time = time_t(seconds)
-        var parts = tm()
-        localtime_r(&time, &parts)
-        var text = [CChar](repeating: 0, count: 32)
-        let count = strftime(&text, text.count, "%Y-%m-%d %H:%M:%S", &parts)
-        return String(decoding: text[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        print("\(name): \(sentence(amount, contents.time.map(localDate) ?? "an unknown time"))")
     }
 }
 
-/// Where a cluster's nodes serve caches: those that are there.
-struct CacheAddresses {
-    private(set) var all: [(node: Int, address: HostPort)]
-    private let access: Access
-
+extension CacheAddresses {
     /// - Parameter leader: has all nodes write the snapshot at once that it is asked for.
     init(_ target: Target, first leader: Int? = nil) throws {
         var view = try target.view()
         let up = view.statuses().filter { $0.state != "down" }.map(\.id)
-        self.all = view.addresses.filter { up.contains($0.id) }.map { ($0.id, $0.address) }
-        self.access = view.access
-        guard !self.all.isEmpty else { throw view.silence }
-        self.all = self.all.filter { $0.node == leader } + self.all.filter { $0.node != leader }
-    }
-
-    /// - Parameter number: to select.
-    func connect(to address: HostPort, number: Int) throws(ClientError) -> RedisClient {
-        let client = try RedisClient(
-            host: address.host, port: address.port, tls: self.access.tls, timeoutMilliseconds: 20_000)
-        for words in [self.access.login, ["SELECT", "\(number)"]] {
-            guard let words else { continue }
-            if case .error(let text) = try client.command(words) { throw ClientError(description: text) }
-        }
-        return client
+        let all = view.addresses.filter { up.contains($0.id) }.map { (node: $0.id, address: $0.address) }
+        guard !all.isEmpty else { throw view.silence }
+        self.init(all.filter { $0.node == leader } + all.filter { $0.node != leader }, access: view.access)
     }
 }

@@ -1,10 +1,7 @@
 import AdminAPI
 import ArgumentParser
+import Backup
 import Cache
-import Client
-import Glibc
-import Journal
-import Platform
 import Terminal
 
 extension SpaceCommand {
@@ -31,7 +28,7 @@ extension SpaceCommand {
         func run() throws {
             let file = try CacheFile(self.file)
             let contents = try file.contents { try Self.check($0) }
-            let space = try SpaceCommand.space(making: self.name, self.target)
+            let space = try self.space(for: contents)
             try SpaceCommand.mustBeCache(space)
             // The space `default` has 16 databases, any other one.
             let number = space.number == 0 ? nil : space.number
@@ -43,8 +40,35 @@ extension SpaceCommand {
             }
             var sender = CacheSender(addresses: try CacheAddresses(self.target), number: number)
             try sender.makeRoom(in: self.name, replaces: self.replace)
-            try sender.send(file)
+            try Self.send(file, by: &sender)
             SpaceCommand.report(self.name, self.file, contents, self.target) { "imported \($0), as of \($1)" }
+        }
+
+        /// A new space gets the number that it had under this name, because applications select it by that.
+        private func space(for contents: CacheFile.Contents) throws -> SpaceInfo {
+            let former = contents.space.flatMap { $0.name == self.name ? $0.number : nil }
+            if let former, try SpaceCommand.space(named: self.name, self.target) == nil {
+                var settings = SpaceSettings()
+                settings.number = former
+                // Refused if the number is taken, or the nodes are of an earlier release.
+                _ = try? self.target.ask(.space(.create(name: self.name, kind: nil, settings: settings)))
+            }
+            let space = try SpaceCommand.space(making: self.name, self.target)
+            if let former, let number = space.number, number != former {
+                note(
+                    "Warning: \(self.name) had the number \(former), and has \(number) here. Change its clients' URLs.")
+            }
+            return space
+        }
+
+        private static func send(_ file: CacheFile, by sender: inout CacheSender) throws {
+            var progress = Progress("imported")
+            defer { progress.end() }
+            try file.forEach { part in
+                try sender.send(part)
+                progress.show(sender.sentBytes)
+            }
+            try sender.flush()
         }
 
         /// Whether a node takes it.
@@ -57,141 +81,5 @@ extension SpaceCommand {
                 }
             }
         }
-    }
-}
-
-/// Writes a file's keys through the nodes, many at a time. Where a node goes, or does not take them now, another is asked: each
-/// command may be done again.
-struct CacheSender {
-    let addresses: CacheAddresses
-    /// To be selected; nil: the file's databases are.
-    let number: Int?
-    private var client: RedisClient?
-    private var next = 0
-    private var batch: [[[UInt8]]] = []
-    private var batchBytes = 0
-    private var database = 0
-
-    private static let batchBytes = 1 << 20
-    private static let batchCommands = 1000
-    /// In which a batch has to be written.
-    private static let patience: UInt64 = 60_000_000_000
-
-    init(addresses: CacheAddresses, number: Int?) {
-        self.addresses = addresses
-        self.number = number
-    }
-
-    mutating func makeRoom(in name: String, replaces: Bool) throws {
-        do {
-            if replaces {
-                // Sent once: one whose outcome is not known might take away what has come since.
-                let replies = try self.connected().pipeline(Self.commands("FLUSHALL", "FUNCTION FLUSH"))
-                for case .error(let text) in replies { throw ClientError(description: text) }
-            }
-            let numbers = self.number.map { $0...$0 } ?? 0...15
-            let sizes = try self.replies(to: numbers.flatMap { Self.commands("SELECT \($0)", "DBSIZE") })
-            for case .integer(1...) in sizes {
-                throw CommandFailure(code: 1, message: "\(name) has keys: --replace removes them, or name a new space.")
-            }
-        } catch let error as ClientError {
-            throw CommandFailure(code: 75, message: "\(name): \(error.description). Nothing was imported.")
-        }
-    }
-
-    private static func commands(_ lines: String...) -> [[[UInt8]]] {
-        lines.map { $0.split(separator: " ").map { Array($0.utf8) } }
-    }
-
-    mutating func send(_ file: CacheFile) throws {
-        var progress = Progress("imported")
-        defer { progress.end() }
-        var bytes = 0
-        try file.forEach { part in
-            switch part {
-            case .time: break
-            case .function(let code):
-                try self.add([Array("FUNCTION".utf8), Array("LOAD".utf8), Array("REPLACE".utf8), code])
-            case .value(let value):
-                if value.database != self.database {
-                    try self.flush()
-                    self.database = value.database
-                }
-                try value.forEachCommand { words in
-                    try self.add(words)
-                    bytes += words.reduce(0) { $0 + $1.count }
-                    progress.show(bytes)
-                }
-            }
-        }
-        try self.flush()
-    }
-
-    private mutating func add(_ words: [[UInt8]]) throws {
-        let bytes = words.reduce(0) { $0 + $1.count }
-        if self.batchBytes + bytes > Self.batchBytes { try self.flush() }
-        self.batch.append(words)
-        self.batchBytes += bytes
-        if self.batch.count >= Self.batchCommands { try self.flush() }
-    }
-
-    private mutating func flush() throws {
-        guard !self.batch.isEmpty else { return }
-        defer { (self.batch, self.batchBytes) = ([], 0) }
-        do { _ = try self.replies(to: Self.commands("SELECT \(self.number ?? self.database)") + self.batch) } catch {
-            throw CommandFailure(code: 1, message: "\(error.description). The space holds a part of the file.")
-        }
-    }
-
-    /// Asks until all have been carried out.
-    private mutating func replies(to commands: [[[UInt8]]]) throws(ClientError) -> [RedisReply] {
-        let deadline = monotonicNow() + Self.patience
-        var isAgain = false
-        while true {
-            let replies = self.attempt(commands)
-            let errors = replies.compactMap { reply in
-                if case .error(let text) = reply, !(isAgain && Self.isDone(text)) { text } else { nil }
-            }
-            let lasting = errors.first { !Self.mayPass($0) }
-            guard let reason = lasting ?? errors.first else { return replies }
-            guard lasting == nil, monotonicNow() < deadline else { throw ClientError(description: reason) }
-            isAgain = true
-            usleep(100_000)
-        }
-    }
-
-    private mutating func attempt(_ commands: [[[UInt8]]]) -> [RedisReply] {
-        do { return try self.connected().pipeline(commands) } catch {
-            self.client = nil
-            self.next += 1
-            return [.error("UNKNOWN \(error.description)")]
-        }
-    }
-
-    private mutating func connected() throws(ClientError) -> RedisClient {
-        if let client { return client }
-        var failure = ClientError(description: "no node answers")
-        for _ in self.addresses.all {
-            let address = self.addresses.all[self.next % self.addresses.all.count].address
-            do {
-                let client = try self.addresses.connect(to: address, number: self.number ?? 0)
-                self.client = client
-                return client
-            } catch {
-                failure = error
-                self.next += 1
-            }
-        }
-        throw failure
-    }
-
-    /// Nothing was written, or nobody knows.
-    private static func mayPass(_ error: String) -> Bool {
-        ["BUSY ", "NOQUORUM ", "LOADING ", "UNKNOWN "].contains { error.hasPrefix($0) }
-    }
-
-    /// What was sent before has taken effect.
-    private static func isDone(_ error: String) -> Bool {
-        error.hasPrefix("BUSYGROUP") || error.contains("equal or smaller than the target stream top item")
     }
 }

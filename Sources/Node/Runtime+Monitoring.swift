@@ -54,6 +54,7 @@ extension Runtime {
         snapshot.lags = self.core.replicaLags.map { (names[$0.group] ?? "\($0.group)", $0.node.number, $0.entries) }
         snapshot.recoveryRate = self.core.recoveryRate
         snapshot.certificateExpiry = self.configuration.tls?.expiry?.seconds
+        snapshot.backups = (self.core.backups.version, self.core.backups.status, self.core.backups.secrets)
         monitor.publish(snapshot)
         let pause = Nanoseconds.milliseconds(2) * UInt64(names.count)
         self.monitoring.due = began + min(max(Monitoring.interval, pause), Nanoseconds.seconds(1))

@@ -58,6 +58,7 @@ package struct ServiceHost {
     }
 
     package func name(of space: GroupID) -> String { self.node.name(of: space) }
+    package func number(of space: GroupID) -> UInt32? { self.node.core.spaces.first { $0.group.id == space }?.number }
 
     /// Including those that have no copy here.
     package var spaces: [GroupID] { self.node.core.spaces.map(\.group.id) }

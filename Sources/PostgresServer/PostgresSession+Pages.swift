@@ -1,5 +1,7 @@
 import Database
+import Glibc
 import Pages
+import Platform
 import Synchronization
 
 /// `COPY kintsugi.pages`: a whole database out of and into the cluster, as the file that SQLite would have of it.
@@ -16,7 +18,7 @@ extension PostgresSession {
         self.complete("COPY \(count)")
     }
 
-    /// In one transaction, into a database without tables.
+    /// Into a database without tables. Other sessions see nothing of it, and then all.
     func copyPagesIn() throws {
         try self.requireWriter()
         guard self.block == .idle else {
@@ -32,9 +34,35 @@ extension PostgresSession {
         defer { self.server.isTakingPages.withLock { $0 = false } }
         self.announcePages("G")
         try self.flush()
-        var pages: [Page] = []
-        // Of the last page, as far as it is there.
-        var filled = Page.size
+        var pages = PageImport(into: self.sql)
+        do {
+            try self.receivePages { page in
+                if pages.isBatchFull { try self.repeatWhileRefused { try pages.commitBatch() } }
+                try pages.append(page)
+            }
+            try self.repeatWhileRefused { try pages.finish() }
+        } catch {
+            pages.abandon()
+            throw error
+        }
+        self.complete("COPY \(pages.count)")
+    }
+
+    /// An import outlasts a failover, and waits for the checkpoint that frees the memory of its earlier pages.
+    private func repeatWhileRefused(_ commit: () throws -> Void) throws {
+        let deadline = monotonicNow() + 30_000_000_000
+        while true {
+            do { return try commit() } catch let error as DatabaseError {
+                guard [.undone, .unreachable, .memoryFull].contains(error), monotonicNow() < deadline else {
+                    throw error
+                }
+                usleep(100_000)
+            }
+        }
+    }
+
+    private func receivePages(_ take: (Page) throws -> Void) throws {
+        var (page, filled) = (Page(), 0)
         while true {
             // Others wait for their turn.
             guard self.stream.awaitBytes(milliseconds: 30_000) else {
@@ -45,36 +73,24 @@ extension PostgresSession {
             case UInt8(ascii: "d"):
                 var rest = message.body[...]
                 while !rest.isEmpty {
-                    if filled == Page.size {
-                        guard pages.count < DatabaseSession.maxReplacedPages else { throw Self.tooLarge }
-                        pages.append(Page())
-                        filled = 0
-                    }
                     let part = rest.prefix(Page.size - filled)
                     part.withUnsafeBytes {
-                        (pages.last!.bytes + filled).copyMemory(from: $0.baseAddress!, byteCount: $0.count)
+                        (page.bytes + filled).copyMemory(from: $0.baseAddress!, byteCount: $0.count)
                     }
                     filled += part.count
                     rest = rest.dropFirst(part.count)
+                    guard filled == Page.size else { continue }
+                    try take(page)
+                    (page, filled) = (Page(), 0)
                 }
             case UInt8(ascii: "c"):
-                guard filled == Page.size else { throw DatabaseSession.NotAFile() }
-                self.beginUnit()
-                try self.sql.replaceAll(with: pages)
-                self.block = .idle
-                return self.complete("COPY \(pages.count)")
+                guard filled == 0 else { throw DatabaseSession.NotAFile() }
+                return
             case UInt8(ascii: "f"): throw PostgresError("57014", "COPY from stdin failed")
             case UInt8(ascii: "H"), UInt8(ascii: "S"): continue
             default: throw ProtocolViolation(message: "unexpected message type during COPY from stdin")
             }
         }
-    }
-
-    private static var tooLarge: PostgresError {
-        PostgresError(
-            "54000",
-            "a file of more than \(DatabaseSession.maxReplacedPages * Page.size >> 20) MiB cannot be taken as a whole",
-            hint: "Send it as SQL: sqlite3 FILE .dump, or pg_dump.")
     }
 
     /// Binary, without columns: psql writes and sends the bytes as they are.

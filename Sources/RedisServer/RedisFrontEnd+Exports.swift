@@ -58,13 +58,14 @@ extension RedisFrontEnd {
         self.copies[number] = thread
         let bound = NIOLoopBound(self, eventLoop: self.context.loop)
         let (loop, logger) = (self.context.loop, self.context.logger)
+        let origin = (name: self.node.name(of: space), number: Int(self.node.number(of: space) ?? 0))
         self.node.linkSnapshot(of: space, at: index, as: "copy-\(number)") { path in
             thread.start(name: "copy") {
                 do {
                     // A newer one may have taken its place just now.
                     guard let path else { throw FileError(call: "link", path: "snapshot", code: ENOENT) }
                     defer { unlink(path) }
-                    try Self.send(path, to: copy)
+                    try Self.send(path, of: origin, to: copy)
                     copy.end(isWhole: true)
                 } catch {
                     // Its client may have ended it.
@@ -78,8 +79,8 @@ extension RedisFrontEnd {
         }
     }
 
-    private static func send(_ path: String, to copy: RedisCopy) throws {
-        var writer = RedisFileWriter()
+    private static func send(_ path: String, of space: (name: String, number: Int), to copy: RedisCopy) throws {
+        var writer = RedisFileWriter(space: space)
         var sessions = SessionTable.Blocks()
         var bytes: [UInt8] = []
         try copy.begin()

@@ -15,7 +15,9 @@ extension Exchange {
         guard length <= MountRequest.maxBytes else { throw S3Error(.malformed) }
         bytes = []
         _ = try await payload.fill(&bytes, to: length)
-        guard let request = try? MountRequest(kind: kind, bytes), request.isAllowed else { throw S3Error(.malformed) }
+        guard let request = try? MountRequest(kind: kind, bytes),
+            request.isAllowed || request.isForBackups && self.mayManageBuckets
+        else { throw S3Error(.malformed) }
         // What the signature says of the body counts only once its end was seen.
         var rest: [UInt8] = []
         if !request.hasContents, try await payload.fill(&rest, to: 1) { throw S3Error(.malformed) }

@@ -15,6 +15,10 @@ package struct NodeSnapshot: Sendable {
     package var recoveryRate = 0.0
     /// In seconds since 1970.
     package var certificateExpiry: Int?
+    /// The catalog's record, which readers decode off the core loop.
+    package var backups: (version: UInt64, status: [UInt8], secrets: [UInt8]) = (0, [], [])
+
+    package var backupStatus: BackupStatus { BackupStatus(version: self.backups.version, json: self.backups.status) }
 
     package init(_ report: NodeReport) { self.report = report }
 }

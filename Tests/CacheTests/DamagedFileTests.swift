@@ -39,6 +39,21 @@ import Testing
         }
     }
 
+    @Test func aStreamedFileGivesTheSameCommandsWhereverItIsSplit() throws {
+        let file = try Self.file()
+        func commands(_ blocks: [ArraySlice<UInt8>]) throws -> [[[UInt8]]] {
+            var (blocks, commands) = (blocks[...], [[[UInt8]]]())
+            try RedisFile.forEach(reading: { blocks.popFirst().map { Array($0) } }) { part in
+                if case .value(let value) = part { try value.forEachCommand { commands.append($0) } }
+            }
+            return commands
+        }
+        let whole = try commands([file[...]])
+        #expect(whole.count == 7)
+        for at in file.indices { #expect(try commands([file[..<at], file[at...]]) == whole, "byte \(at)") }
+        #expect(throws: RedisFile.Malformed.self) { try commands([file.dropLast(9)]) }
+    }
+
     @Test func damageIsFoundBeforeAnythingIsWritten() throws {
         let file = try Self.file()
         #expect(Self.load(file) == 7)

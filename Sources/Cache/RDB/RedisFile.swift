@@ -12,6 +12,8 @@ package struct RedisFile {
     package enum Part {
         /// Seconds since 1970: when the file was begun.
         case time(Int)
+        /// The cache that was exported.
+        case space(name: String, number: Int)
         case function([UInt8])
         case value(Value)
     }
@@ -65,10 +67,25 @@ package struct RedisFile {
 
     /// Gives the parts in their order, and throws where one is damaged, or of a kind that is not known here.
     package func forEach(_ body: (Part) throws -> Void) throws {
+        var position = Position()
+        try self.forEach(&position, body)
+    }
+
+    /// Behind the last complete part.
+    struct Position {
+        /// Counted from the end of the header.
+        var offset = 0
+        var database = 0
+        var expiry: UInt64?
+    }
+
+    /// Starts behind the header, with the database and expiry of `position`.
+    func forEach(_ position: inout Position, _ body: (Part) throws -> Void) throws {
         var reader = RedisDump.Reader(value: UnsafeRawBufferPointer(rebasing: self.bytes.dropFirst(9)))
-        var (database, expiry) = (0, UInt64?.none)
+        var (database, expiry) = (position.database, position.expiry)
         let damaged = Malformed(description: "it is damaged, or not of a known kind")
         while true {
+            position = Position(offset: reader.offset, database: database, expiry: expiry)
             guard let mark = reader.byte() else { throw damaged }
             switch mark {
             case RedisFileWriter.Mark.end: return
@@ -79,6 +96,11 @@ package struct RedisFile {
                 guard let name = reader.string(), let value = reader.string() else { throw damaged }
                 if name.elementsEqual("ctime".utf8), let time = value.withUnsafeBytes({ integer($0) }) {
                     try body(.time(Int(time)))
+                }
+                let field = RedisFileWriter.numberField.utf8
+                if name.starts(with: field), let number = value.withUnsafeBytes({ integer($0) }) {
+                    let space = String(decoding: name.dropFirst(field.count), as: UTF8.self)
+                    try body(.space(name: space, number: Int(number)))
                 }
             case RedisFileWriter.Mark.function:
                 guard let code = reader.string() else { throw damaged }

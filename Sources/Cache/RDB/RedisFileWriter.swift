@@ -8,6 +8,9 @@ import Replication
 package struct RedisFileWriter {
     package static let magic = Array("REDIS00\(RedisDump.version)".utf8)
 
+    /// Followed by the name of the space.
+    static let numberField = "kintsugi-number-of-"
+
     /// What stands before each part that is no value.
     enum Mark {
         static let function = RedisDump.function
@@ -49,7 +52,10 @@ package struct RedisFileWriter {
         var remaining: UInt64?
     }
 
-    package init() {}
+    private let space: (name: String, number: Int)?
+
+    /// - Parameter space: is noted in the file, so that an import can give the cache its number again.
+    package init(space: (name: String, number: Int)? = nil) { self.space = space }
 
     /// Takes the next bytes of the checkpoint, and gives the next of the file.
     package mutating func take(_ block: UnsafeRawBufferPointer) throws(CheckpointMalformed) -> [UInt8] {
@@ -128,10 +134,12 @@ package struct RedisFileWriter {
                 database.map { .database($0) } ?? (area == Databases.definitions ? .definitions : .other))
         }
         for byte in Self.magic { self.dump.put(byte) }
-        for (name, value) in [
+        var fields = [
             ("redis-ver", "7.0.15"), ("redis-bits", "64"), ("ctime", "\(self.now / 1000)"),
             ("kintsugi-index", "\(header.index)"),
-        ] {
+        ]
+        if let space { fields.append((Self.numberField + space.name, "\(space.number)")) }
+        for (name, value) in fields {
             self.dump.put(Mark.field)
             self.dump.put(string: name.utf8)
             self.dump.put(string: value.utf8)

@@ -25,7 +25,7 @@ extension AdminService {
             self.withCurrentAccounts(completion) { records in
                 guard self.core.agreedVersion >= 7 else {
                     let reason =
-                        "users and keys need protocol version 7: upgrade and start all nodes (`kintsugi node list`)"
+                        "users, keys and backups need protocol version 7: upgrade and start all nodes (`kintsugi node list`)"
                     return completion(.failure(.refused(reason)))
                 }
                 body(records)

@@ -39,7 +39,9 @@ extension AdminService {
             wish.copies = chosen.copies ?? wish.copies
             wish.minCopies = chosen.minCopies ?? wish.minCopies
             wish.maxLag = chosen.maxLag ?? wish.maxLag
-            self.node.create(wish) { setLimits(settings, after: $0) }
+            wish.number = settings.number.map { UInt32(clamping: $0) }
+            func create() { self.node.create(wish) { setLimits(settings, after: $0) } }
+            if wish.number == nil { create() } else { self.withAgreedAccounts(completion) { _ in create() } }
         }
     }
 

@@ -36,6 +36,7 @@ package struct AdminService {
         case .user(let request): self.handle(request, audit, completion)
         case .rotateKey: self.rotateKey(audit, completion)
         case .audit: self.listAudit(completion)
+        case .backup(let request): self.handle(request, completion)
         }
     }
 

@@ -154,6 +154,6 @@ extension RedisArguments {
         self.isWord(0, "auth") || self.isWord(0, "hello")
             || self.count > 1
                 && (self.isWord(0, "acl") && self.isWord(1, "setuser")
-                    || self.isWord(0, "kintsugi") && self.text(1).uppercased() == "USER")
+                    || self.isWord(0, "kintsugi") && ["USER", "BACKUP"].contains(self.text(1).uppercased()))
     }
 }

@@ -1,0 +1,100 @@
+package enum BackupRequest: Codable, Equatable, Sendable {
+    /// The definitions of all spaces.
+    case spaces
+    case status
+    /// Replaces the status, unless it has changed since its `version`.
+    case report(BackupStatus)
+    /// The same for a new schedule, with the secrets that it needs.
+    case schedule(BackupStatus, secrets: String)
+
+    init(words: [String]) throws(AdminError) {
+        let status = words.dropFirst().first.flatMap { AdminJSON.decode(BackupStatus.self, from: $0) }
+        switch (words.first?.uppercased(), words.count, status) {
+        case ("SPACES", 1, _): self = .spaces
+        case ("STATUS", 1, _): self = .status
+        case ("REPORT", 2, let status?): self = .report(status)
+        case ("SCHEDULE", 3, let status?): self = .schedule(status, secrets: words[2])
+        default: throw .refused("usage: KINTSUGI BACKUP SPACES | STATUS | REPORT json | SCHEDULE json secrets")
+        }
+    }
+
+    var words: [String] {
+        func text(_ status: BackupStatus) -> String { String(decoding: AdminJSON.encode(status), as: UTF8.self) }
+        switch self {
+        case .spaces: return ["SPACES"]
+        case .status: return ["STATUS"]
+        case .report(let status): return ["REPORT", text(status)]
+        case .schedule(let status, let secrets): return ["SCHEDULE", text(status), secrets]
+        }
+    }
+}
+
+/// What it takes to create a space again.
+package struct SpaceDefinition: Codable, Equatable, Sendable {
+    package var name: String
+    package var kind: String
+    package var settings: SpaceSettings
+
+    package init(name: String, kind: String, settings: SpaceSettings) {
+        self.name = name
+        self.kind = kind
+        self.settings = settings
+    }
+}
+
+/// The cluster's record of its backups. Times are seconds since 1970.
+package struct BackupStatus: Codable, Equatable, Sendable {
+    package struct Schedule: Codable, Equatable, Sendable {
+        package var target: String
+        package var every_seconds: UInt32
+        package var keep: UInt32
+        package var encrypted = false
+        /// Bytes per second; 0 is unlimited.
+        package var max_rate = 0
+        /// A file at each node, by which it trusts the others.
+        package var tls_ca: String?
+        package var since: UInt32
+
+        package init(target: String, every_seconds: UInt32, keep: UInt32, since: UInt32) {
+            self.target = target
+            self.every_seconds = every_seconds
+            self.keep = keep
+            self.since = since
+        }
+    }
+
+    package struct Attempt: Codable, Equatable, Sendable {
+        /// Absent for `backup create`.
+        package var node: Int?
+        package var target: String
+        package var started: UInt32
+        package var ended: UInt32?
+        /// Read from the cluster.
+        package var bytes = 0
+        package var id: String?
+        package var error: String?
+
+        package init(node: Int?, target: String, started: UInt32) {
+            self.node = node
+            self.target = target
+            self.started = started
+        }
+    }
+
+    package var version: UInt64 = 0
+    @Nullable package var schedule: Schedule? = nil
+    @Nullable package var running: Attempt? = nil
+    @Nullable package var last_good: Attempt? = nil
+    /// Of the schedule, until its next success.
+    @Nullable package var last_failure: Attempt? = nil
+    @Nullable package var next_due: UInt32? = nil
+
+    package init() {}
+
+    /// From the catalog's record.
+    package init(version: UInt64, json: [UInt8]) {
+        self =
+            json.isEmpty ? Self() : AdminJSON.decode(Self.self, from: String(decoding: json, as: UTF8.self)) ?? Self()
+        self.version = version
+    }
+}

@@ -1,0 +1,106 @@
+package import AdminAPI
+import BackupFormat
+package import Client
+import Glibc
+import Platform
+
+/// The cluster that is backed up or restored, through its clients' ports.
+///
+/// A `ClientError` means that another try may succeed. Any other error is final.
+package final class ClusterClient {
+    struct Node {
+        var id: Int
+        var redis: HostPort
+        var listeners: [String: String]
+
+        func address(of service: String) -> HostPort? {
+            guard var address = self.listeners[service].flatMap({ HostPort($0) }) else { return nil }
+            if ["0.0.0.0", "::"].contains(address.host) { address.host = self.redis.host }
+            return address
+        }
+    }
+
+    private static let patience: UInt64 = 20_000_000_000
+    private var view: ClusterView
+    /// Those that answered last, the preferred one first.
+    private(set) var nodes: [Node] = []
+
+    var access: Access { self.view.access }
+
+    package init(_ view: ClusterView) throws {
+        self.view = view
+        self.refresh()
+        try self.retrying { _ = try self.preferred() }
+    }
+
+    func refresh() {
+        // Learns the addresses. A busy node needs more time than that call gives it.
+        _ = self.view.statuses()
+        let statuses = self.view.addresses.compactMap { known -> (status: NodeStatus, address: HostPort)? in
+            let reply = ClusterView.ask(known.address, .status, as: self.access, patience: 2000)
+            return reply?.decoded(NodeStatus.self).map { ($0, known.address) }
+        }
+        // Shuffled, so that a second try may avoid the node that failed the first.
+        self.nodes = statuses.shuffled().sorted { $0.status.state == "up" && $1.status.state != "up" }.map {
+            Node(id: $0.status.id, redis: $0.address, listeners: $0.status.listeners ?? [:])
+        }
+    }
+
+    func preferred() throws -> Node {
+        guard let node = self.nodes.first else {
+            throw ClientError(description: self.view.distrust ?? "no node answers")
+        }
+        return node
+    }
+
+    /// Tries three times, and for as long as a failover may take.
+    func retrying<Value>(_ body: () throws -> Value) throws -> Value {
+        let deadline = monotonicNow() + Self.patience
+        var attempts = 0
+        while true {
+            do { return try body() } catch let error as ClientError {
+                attempts += 1
+                guard attempts < 3 || monotonicNow() < deadline else { throw BackupError(error.description) }
+                usleep(300_000)
+                self.refresh()
+            }
+        }
+    }
+
+    /// For requests that may be repeated.
+    package func ask<Response: Decodable>(_ request: AdminRequest, for type: Response.Type) throws -> Response {
+        try self.retrying { try self.askOnce(request, for: type) }
+    }
+
+    func askOnce<Response: Decodable>(_ request: AdminRequest, at node: Node? = nil, for type: Response.Type) throws
+        -> Response
+    {
+        let node = try node ?? self.preferred()
+        let reply = ClusterView.ask(node.redis, request, as: self.access, patience: 15_000)
+        if let response = reply?.decoded(type) { return response }
+        guard case .error(let text)? = reply else { throw ClientError(description: "node \(node.id) does not answer") }
+        let reason = String(text.drop { $0 != " " }.dropFirst())
+        if text.hasPrefix("ERR usage: KINTSUGI STATUS") {
+            throw BackupError("node \(node.id) is too old for backups: upgrade it")
+        }
+        if ["ERR", "NOPERM", "NOAUTH"].contains(where: { text.hasPrefix($0) }) { throw BackupError(reason) }
+        throw ClientError(description: reason)
+    }
+
+    func definitions() throws -> [SpaceDefinition] { try self.ask(.backup(.spaces), for: [SpaceDefinition].self) }
+
+    func space(named name: String, at node: Node? = nil) throws -> SpaceInfo? {
+        try self.askOnce(.space(.list), at: node, for: SpaceList.self).spaces.first { $0.name == name }
+    }
+
+    /// Sends the request that `change` makes of the current status, again if another change came first.
+    ///
+    /// - Returns: nil if `change` does.
+    @discardableResult
+    package func changeStatus(_ change: (BackupStatus) -> BackupRequest?) throws -> BackupStatus? {
+        try self.retrying {
+            let request = change(try self.askOnce(.backup(.status), for: BackupStatus.self))
+            return try request.map { try self.askOnce(.backup($0), for: BackupStatus.self) }
+        }
+    }
+}

@@ -1,0 +1,36 @@
+import BackupFormat
+import Client
+
+/// A database: its SQLite file.
+struct DatabaseContents: SpaceContents {
+    /// Eight pages.
+    private static let pieceBytes = 32 << 10
+
+    let cluster: ClusterClient
+    let name: String
+
+    private func connect() throws -> PostgresClient {
+        guard let address = try self.cluster.preferred().address(of: "postgres") else {
+            throw ClientError(description: "the node has no PostgreSQL port")
+        }
+        return try PostgresClient(
+            host: address.host, port: address.port, database: self.name, access: self.cluster.access,
+            timeoutMilliseconds: 60_000)
+    }
+
+    func save(to writer: SpaceWriter, series: String) throws {
+        try self.connect().copyOut("COPY kintsugi.pages TO STDOUT") {
+            try writer.write($0, inPiecesOf: Self.pieceBytes)
+        }
+    }
+
+    func restore(from reader: SpaceReader) throws {
+        var first = try reader.next()
+        // A database that was never written has no page.
+        guard first != nil else { return }
+        let client = try self.connect()
+        // The node checks the whole database before it answers.
+        client.limit(1_800_000)
+        try client.copyIn("COPY kintsugi.pages FROM STDIN") { try first.take() ?? reader.next() }
+    }
+}

@@ -1,0 +1,70 @@
+import BackupFormat
+import Glibc
+import Platform
+
+/// Backups in a directory, readable by their owner only.
+final class DirectoryStore: ObjectStore {
+    private let root: String
+    private var isPrepared = false
+
+    init(_ root: String) { self.root = root }
+
+    private func path(_ folder: Folder, _ name: String = "") -> String { "\(self.root)/\(folder.rawValue)/\(name)" }
+
+    /// The directory above is never made: it may be on a file system that is not mounted.
+    private func prepare() throws {
+        guard !self.isPrepared else { return }
+        if access(self.root, F_OK) != 0 {
+            try Files.makeDirectory(self.root)
+            try Files.syncDirectory(self.root + "/..")
+        }
+        for folder in Folder.allCases { try Files.makeDirectory(self.path(folder)) }
+        try Files.syncDirectory(self.root)
+        self.isPrepared = true
+    }
+
+    func put(_ bytes: [UInt8], as name: String, in folder: Folder) throws {
+        try self.prepare()
+        // Among the packs, a sweep finds what a crash leaves. An empty file is whole at once.
+        let temporary = bytes.isEmpty ? self.path(folder, name) : self.path(.packs, name + ".part")
+        let file = try Files.open(temporary, O_WRONLY | O_CREAT | O_EXCL)
+        defer { close(file) }
+        do {
+            try Files.write(file, bytes, at: 0, path: temporary)
+            try Files.sync(file, path: temporary)
+            try Files.rename(temporary, self.path(folder, name), directory: self.path(folder))
+        } catch {
+            unlink(temporary)
+            throw error
+        }
+    }
+
+    func get(_ name: String, in folder: Folder, range: Range<Int>) throws -> [UInt8]? {
+        let path = self.path(folder, name)
+        do throws(FileError) {
+            let file = try Files.open(path, O_RDONLY)
+            defer { close(file) }
+            return try Files.read(file, at: range.lowerBound, count: min(range.count, Files.size(file)), path: path)
+        } catch {
+            guard error.code == ENOENT else { throw error }
+            return nil
+        }
+    }
+
+    func list(_ folder: Folder) throws -> [String: Int] {
+        guard access(self.path(folder), F_OK) == 0 || errno != ENOENT else { return [:] }
+        var sizes: [String: Int] = [:]
+        for name in try Files.names(in: self.path(folder)) {
+            var status = stat()
+            sizes[name] = stat(self.path(folder, name), &status) == 0 ? Int(status.st_size) : 0
+        }
+        return sizes
+    }
+
+    func delete(_ name: String, in folder: Folder) throws {
+        let path = self.path(folder, name)
+        guard unlink(path) == 0 || errno == ENOENT else { throw FileError(call: "unlink", path: path, code: errno) }
+        // After a power cut, a manifest must not return without its packs.
+        if folder == .backups { try Files.syncDirectory(self.path(folder)) }
+    }
+}

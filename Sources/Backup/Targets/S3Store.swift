@@ -1,0 +1,134 @@
+import BackupFormat
+import ByteText
+import Client
+import Digests
+import Glibc
+import TLS
+
+/// Backups in a bucket, addressed by path.
+final class S3Store: ObjectStore {
+    private static let attempts = 5
+    private static let timeoutMilliseconds = 20_000
+    private static let maxResponseBytes = 256 << 20
+
+    private let settings: S3Settings
+    private let signer: S3Signer
+    private let tls: ClientTLS?
+    private var idle: ClientSocket?
+
+    init(_ settings: S3Settings) throws {
+        self.settings = settings
+        self.signer = S3Signer(
+            accessKey: settings.accessKey, secretKey: settings.secretKey, region: settings.region, token: settings.token
+        )
+        self.tls = try settings.trustFile.map {
+            ClientTLS(context: try TLSContext.client(trusting: [$0]), checksHost: true, authority: $0)
+        }
+    }
+
+    private func key(_ folder: Folder, _ name: String = "") -> String {
+        "\(self.settings.prefix)\(folder.rawValue)/\(name)"
+    }
+
+    func put(_ bytes: [UInt8], as name: String, in folder: Folder) throws {
+        _ = try self.request("PUT", self.key(folder, name), body: bytes, accepting: [200])
+    }
+
+    func get(_ name: String, in folder: Folder, range: Range<Int>) throws -> [UInt8]? {
+        let field = "range: bytes=\(range.lowerBound)-\(range.upperBound - 1)\r\n"
+        let response = try self.request("GET", self.key(folder, name), fields: field, accepting: [200, 206, 404, 416])
+        switch response.status {
+        case 200: return Array(response.body.dropFirst(range.lowerBound).prefix(range.count))
+        case 206: return response.body
+        case 404: return nil
+        default: return []
+        }
+    }
+
+    func delete(_ name: String, in folder: Folder) throws {
+        _ = try self.request("DELETE", self.key(folder, name), accepting: [200, 204, 404])
+    }
+
+    /// A listing that is not understood is an error: taken as empty, it would make all packs look unused.
+    func list(_ folder: Folder) throws -> [String: Int] {
+        let malformed = BackupError("\(self.settings.authority) sent a listing that is not S3's")
+        var (sizes, continuation) = ([String: Int](), "")
+        while true {
+            let query = "\(continuation)delimiter=%2F&list-type=2&prefix=\(Self.escaped(self.key(folder)))"
+            let body = try self.request("GET", "", query: query, accepting: [200]).body
+            let (keys, lengths) = (
+                Self.texts(of: "Key", in: body), Self.texts(of: "Size", in: body).compactMap { Int($0) }
+            )
+            guard keys.count == lengths.count, Self.texts(of: "/ListBucketResult", in: body).count == 1 else {
+                throw malformed
+            }
+            for (key, length) in zip(keys, lengths) { sizes[key.cut(atLast: "/")?.after ?? key] = length }
+            if Self.texts(of: "IsTruncated", in: body) == ["false"] { return sizes }
+            let next = Self.texts(of: "NextContinuationToken", in: body).map {
+                "continuation-token=\(Self.escaped($0))&"
+            }
+            guard next.count == 1, next[0] != continuation else { throw malformed }
+            continuation = next[0]
+        }
+    }
+
+    /// Every request may be repeated, because objects never change.
+    private func request(
+        _ method: String, _ key: String, query: String = "", fields: String = "", body: [UInt8] = [], accepting: [Int]
+    ) throws -> HTTPResponse {
+        let path = ([self.settings.bucket] + key.fields("/")).map { "/" + Self.escaped($0) }.joined()
+        var reason = ""
+        for attempt in 0..<Self.attempts {
+            if attempt > 0 { usleep(100_000 << attempt) }
+            let head = self.signer.head(
+                method, path: path, query: query, body: body, host: self.settings.authority, at: time(nil))
+            do throws(ClientError) {
+                let response = try self.exchange("\(head)\(body.count)\r\n\(fields)\r\n", body)
+                if accepting.contains(response.status) { return response }
+                // The rest of an error may quote the request, and so its token.
+                reason =
+                    "HTTP \(response.status) \(Self.texts(of: "Code", in: response.body).joined().prefix(64))".trimmed
+                guard [408, 429, 500, 502, 503, 504].contains(response.status) else { break }
+            } catch { reason = error.description }
+        }
+        throw BackupError("the target failed: \(method) \(self.settings.authority)\(path): \(reason)")
+    }
+
+    private func exchange(_ head: String, _ body: [UInt8]) throws(ClientError) -> HTTPResponse {
+        let socket = try self.connection()
+        try socket.send(Array(head.utf8))
+        // A server that refuses a body may close early, and its answer says why.
+        let isSent = body.isEmpty || (try? socket.send(body)) != nil
+        guard let response = try HTTPResponse.read(from: socket, maxBytes: Self.maxResponseBytes) else {
+            throw ClientError(description: "the response is not HTTP")
+        }
+        if isSent, response.isKeptAlive { self.idle = socket }
+        return response
+    }
+
+    private func connection() throws(ClientError) -> ClientSocket {
+        if let socket = self.idle.take(), socket.isOpen { return socket }
+        let socket = try ClientSocket(
+            host: self.settings.host, port: self.settings.port, timeoutMilliseconds: Self.timeoutMilliseconds)
+        if let tls { try socket.encrypt(tls, host: self.settings.host) }
+        return socket
+    }
+
+    private static func escaped(_ text: String) -> String {
+        text.utf8.map { byte -> String in
+            let isPlain = byte.isLetter || byte.isDigit || "-._~".utf8.contains(byte)
+            return isPlain ? String(UnicodeScalar(byte)) : "%" + Hexadecimal.encode([byte]).uppercased()
+        }.joined()
+    }
+
+    /// The text behind each XML tag of this name.
+    private static func texts(of tag: String, in document: [UInt8]) -> [String] {
+        let opening = Array("\(tag)>".utf8)
+        let entities = [("&lt;", "<"), ("&gt;", ">"), ("&quot;", "\""), ("&apos;", "'"), ("&amp;", "&")]
+        return document.split(separator: UInt8(ascii: "<")).filter { $0.starts(with: opening) }.map { part in
+            entities.reduce(String(decoding: part.dropFirst(opening.count), as: UTF8.self)) {
+                $0.replacing($1.0, with: $1.1)
+            }
+        }
+    }
+}

@@ -1,0 +1,51 @@
+package import AdminAPI
+
+/// The schedule's decisions. Times are seconds since 1970. Two backups at once are safe, and only waste work.
+extension BackupStatus {
+    /// An uploader that has not reported for this long is replaced.
+    package static let silenceSeconds: UInt64 = 30
+    private static let retrySeconds: UInt32 = 60
+
+    /// A new schedule is due at once, and cancels the backup in progress.
+    package func following(_ schedule: Schedule?) -> BackupStatus {
+        var status = BackupStatus()
+        (status.version, status.last_good, status.schedule) = (self.version, self.last_good, schedule)
+        return status
+    }
+
+    /// The status with which an idle node claims the next backup, or nil if none is due.
+    ///
+    /// - Parameters:
+    ///   - peersUp: the other nodes that it hears.
+    ///   - unchangedSeconds: for how long it has seen this version.
+    package func claimed(by node: Int, at now: UInt32, peersUp: [Int], unchangedSeconds: UInt64) -> BackupStatus? {
+        guard let schedule = self.schedule else { return nil }
+        if let uploader = self.running?.node {
+            guard !peersUp.contains(uploader) || unchangedSeconds >= Self.silenceSeconds else { return nil }
+        } else if let due = self.next_due, due > now {
+            // A time further ahead was set by a wrong clock, and must not suspend backups.
+            guard Int(due - now) > Int(schedule.every_seconds) + Int(Self.retrySeconds) else { return nil }
+        }
+        var status = self
+        status.running = Attempt(node: node, target: schedule.target, started: now)
+        return status
+    }
+
+    /// The status with an uploader's progress or outcome, or nil if it has lost its claim.
+    package func reporting(_ attempt: Attempt) -> BackupStatus? {
+        guard let schedule = self.schedule, self.running?.node == attempt.node, self.running?.started == attempt.started
+        else { return nil }
+        var status = self
+        status.running = attempt.ended == nil ? attempt : nil
+        guard let ended = attempt.ended else { return status }
+        // A backup can be good although old ones could not be deleted.
+        status.last_failure = attempt.error == nil ? nil : attempt
+        if attempt.id == nil {
+            status.next_due = ended &+ min(schedule.every_seconds, Self.retrySeconds)
+        } else {
+            status.last_good = attempt
+            status.next_due = attempt.started &+ schedule.every_seconds
+        }
+        return status
+    }
+}

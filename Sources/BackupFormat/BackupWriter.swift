@@ -1,0 +1,121 @@
+package import AdminAPI
+
+/// Writes one backup. It stores only the pieces that the latest backup lacks.
+package final class BackupWriter {
+    private let repository: Repository
+    private let marker: BackupName
+    private var manifest: Manifest
+    /// By tag.
+    private var known: [[UInt8]: (piece: Piece, isUsed: Bool)] = [:]
+    private var pack: Pack
+    private var packed: [UInt8] = []
+
+    package var id: BackupID { self.marker.id }
+
+    /// Makes a backup of what `body` adds. If that fails, its objects are deleted again.
+    ///
+    /// - Parameters:
+    ///   - nonce: random.
+    ///   - isFull: use no piece of an earlier backup.
+    package static func write(
+        to repository: Repository, series: String, started: UInt32, nonce: UInt32, isFull: Bool = false,
+        _ body: (BackupWriter) throws -> Void
+    ) throws -> Manifest {
+        let earlier = try repository.backups()
+        let parent = earlier.last(where: \.isComplete)
+        let id = BackupID(sequence: (earlier.last?.id.sequence ?? 0) &+ 1, nonce: nonce)
+        let marker = BackupName(id: id, series: series, isComplete: false, parent: parent?.id)
+        let writer = BackupWriter(repository, marker: marker, started: started)
+        do {
+            try repository.store.put([], as: "\(marker)", in: .backups)
+            if let base = try parent.flatMap(repository.intactManifest), !isFull { try writer.build(on: base) }
+            try body(writer)
+            try writer.storePack()
+            try writer.checkMarker()
+        } catch {
+            try? repository.store.delete("\(marker)", in: .backups)
+            try? repository.sweep()
+            throw error
+        }
+        return try writer.commit()
+    }
+
+    private init(_ repository: Repository, marker: BackupName, started: UInt32) {
+        self.repository = repository
+        self.marker = marker
+        self.manifest = Manifest(id: "\(marker.id)", started: started)
+        self.pack = Pack(owner: marker.id, number: 0)
+    }
+
+    /// Leaves out packs that are missing or truncated, and those that are mostly unused, so that they can be deleted in time.
+    private func build(on parent: Manifest) throws {
+        let sizes = try self.repository.store.list(.packs)
+        for index in try parent.spaces.flatMap({ try Piece.list(in: $0.index) }) {
+            guard let pieces = try? Piece.list(in: self.repository.load([index])[0]) else { continue }
+            for piece in pieces + [index] {
+                let name = piece.pack.name
+                guard let size = sizes[name], piece.range.upperBound <= size, parent.packs[name] ?? 0 >= size / 2 else {
+                    continue
+                }
+                self.known[piece.tag] = (piece, false)
+            }
+        }
+    }
+
+    /// If `body` throws, the space is not added, and the call may be repeated.
+    ///
+    /// - Parameter progress: is told the size of each piece.
+    package func add(
+        _ definition: SpaceDefinition, progress: @escaping (Int) throws -> Void, _ body: (SpaceWriter) throws -> Void
+    ) throws {
+        let space = SpaceWriter(definition, in: self, progress: progress)
+        try body(space)
+        let finished = try space.finish()
+        self.manifest.spaces.append(finished)
+    }
+
+    package func add(_ users: UserExport) { self.manifest.users = users }
+
+    func store(_ plain: [UInt8]) throws -> Piece {
+        let tag = self.repository.seal.tag(of: plain)
+        let (piece, isUsed) = try self.known[tag] ?? (self.append(plain, tag: tag), false)
+        if !isUsed { self.manifest.packs[piece.pack.name, default: 0] += plain.count }
+        self.known[tag] = (piece, true)
+        return piece
+    }
+
+    private func append(_ plain: [UInt8], tag: [UInt8]) throws -> Piece {
+        if self.packed.count + plain.count > Pack.maxBytes { try self.storePack() }
+        self.packed += self.repository.seal.crypt(plain, tag: tag)
+        return Piece(tag: tag, pack: self.pack, range: self.packed.count - plain.count..<self.packed.count)
+    }
+
+    private func storePack() throws {
+        guard !self.packed.isEmpty else { return }
+        try self.repository.store.put(self.packed, as: self.pack.name, in: .packs)
+        self.manifest.newBytes += self.packed.count
+        self.packed.removeAll(keepingCapacity: true)
+        self.pack.number += 1
+    }
+
+    private var removed: BackupError { BackupError("backup \(self.id) was removed while it was being written") }
+
+    private func checkMarker() throws {
+        guard try self.repository.names().contains(self.marker) else { throw self.removed }
+    }
+
+    /// After an error the marker stays and protects the packs, because the manifest may still arrive.
+    private func commit() throws -> Manifest {
+        let (store, bytes) = (self.repository.store, self.manifest.sealed(by: self.repository.seal))
+        guard bytes.count <= Manifest.maxBytes else { throw BackupError("the backup's manifest exceeds 256 MiB") }
+        let name = BackupName(id: self.id, series: self.marker.series, isComplete: true)
+        try store.put(bytes, as: "\(name)", in: .backups)
+        // 1. This writer pauses before it stores the manifest. 2. Its marker expires, and its packs are swept. 3. It continues.
+        guard try self.repository.names().contains(self.marker) else {
+            try store.delete("\(name)", in: .backups)
+            throw self.removed
+        }
+        try? store.delete("\(self.marker)", in: .backups)
+        return self.manifest
+    }
+}

@@ -1,0 +1,17 @@
+package enum Folder: String, CaseIterable, Sendable {
+    /// Manifests, and the markers of unfinished backups.
+    case backups
+    case packs
+}
+
+/// Where backups are kept. Each call sees the effects of all that returned before it. Objects never change.
+package protocol ObjectStore: AnyObject {
+    /// The object appears whole or not at all, and is durable when this returns.
+    func put(_ bytes: [UInt8], as name: String, in folder: Folder) throws
+    /// Fewer bytes if the object is shorter, and nil if it is missing.
+    func get(_ name: String, in folder: Folder, range: Range<Int>) throws -> [UInt8]?
+    /// Names and sizes.
+    func list(_ folder: Folder) throws -> [String: Int]
+    /// A missing object is no error.
+    func delete(_ name: String, in folder: Folder) throws
+}

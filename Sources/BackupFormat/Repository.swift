@@ -1,0 +1,77 @@
+/// The backups in one target. Any number of processes may use it at once, without a lock or a clock.
+package struct Repository {
+    let store: any ObjectStore
+    package let seal: Seal
+
+    package init(_ store: any ObjectStore, seal: Seal) {
+        self.store = store
+        self.seal = seal
+    }
+
+    /// Oldest first, complete or not.
+    package func backups() throws -> [BackupName] {
+        let names = try self.names()
+        let complete = Set(names.filter(\.isComplete).map(\.id))
+        return names.filter { $0.isComplete || !complete.contains($0.id) }
+    }
+
+    /// Includes the marker that a crash left beside a manifest.
+    func names() throws -> [BackupName] {
+        let names = try self.store.list(.backups).keys.filter { BackupID(owning: $0) != nil }.sorted().map { text in
+            guard let name = BackupName(text) else {
+                throw BackupError("the target holds backups/\(text), which this program does not understand")
+            }
+            return name
+        }
+        return names.sorted { $0.id < $1.id }
+    }
+
+    /// - Parameter id: nil for the latest complete backup.
+    package func find(_ id: String?) throws -> BackupName {
+        guard let name = try self.backups().last(where: { id == nil ? $0.isComplete : id == "\($0.id)" }) else {
+            throw BackupError(
+                id.map { "there is no backup '\($0)': see `kintsugi backup list`" }
+                    ?? "the target holds no complete backup")
+        }
+        return name
+    }
+
+    package func manifest(of name: BackupName) throws -> Manifest {
+        guard name.isComplete else { throw BackupError("backup \(name.id) is unfinished") }
+        guard let manifest = try self.intactManifest(of: name) else {
+            throw BackupError("backup \(name.id) \(Manifest.Refusal.corrupt.rawValue)")
+        }
+        return manifest
+    }
+
+    /// Nil if it is corrupt or gone. Throws if it needs another key or a newer program.
+    package func intactManifest(of name: BackupName) throws -> Manifest? {
+        guard let bytes = try self.store.get("\(name)", in: .backups, range: 0..<Manifest.maxBytes) else { return nil }
+        do throws(Manifest.Refusal) { return try Manifest.open(bytes, of: name.id, by: self.seal) } catch {
+            if error == .corrupt { return nil }
+            throw BackupError("backup \(name.id) \(error.rawValue)")
+        }
+    }
+
+    /// Reads and checks every byte.
+    package func verify(_ space: Manifest.Space, progress: @escaping (Int) throws -> Void) throws {
+        let reader = try SpaceReader(space, in: self, progress: progress)
+        while try reader.next() != nil {}
+    }
+
+    /// - Parameter pieces: adjacent in one pack.
+    func load(_ pieces: [Piece]) throws -> [[UInt8]] {
+        guard let first = pieces.first, let last = pieces.last else { return [] }
+        let (name, range) = (first.pack.name, first.range.lowerBound..<last.range.upperBound)
+        guard let bytes = try self.store.get(name, in: .packs, range: range), bytes.count == range.count else {
+            throw BackupError("packs/\(name) is missing or truncated")
+        }
+        return try pieces.map { piece in
+            let stored = bytes.dropFirst(piece.range.lowerBound - range.lowerBound).prefix(piece.range.count)
+            guard let plain = self.seal.open(Array(stored), tag: piece.tag) else {
+                throw BackupError("packs/\(name) is corrupt near byte \(piece.range.lowerBound)")
+            }
+            return plain
+        }
+    }
+}

@@ -1,0 +1,66 @@
+import Formats
+import Replication
+
+/// A file or a directory as a backup has it. Unlike a write, it keeps its time.
+package struct RestoredEntry: Hashable, Sendable {
+    /// In one command.
+    package static let maxCount = 256
+
+    /// It may exceed S3's limit, because a mount can rename the directories above it.
+    package var key: [UInt8]
+    /// Nil for a directory that is not an object.
+    package var file: FileDescription?
+    package var contents = ContentSource.bytes([])
+
+    package init(key: [UInt8], file: FileDescription?) {
+        self.key = key
+        self.file = file
+    }
+
+    package var encoded: [UInt8] {
+        var out: [UInt8] = []
+        out.append(string: self.key)
+        out.append(self.file == nil ? 0 : 1)
+        if let file { out.append(file) }
+        FilesCommand.encode(self.contents, into: &out)
+        return out
+    }
+
+    init(_ reader: inout ByteReader) throws(MalformedBytes) {
+        self.key = try reader.string()
+        if try reader.flag() { self.file = try reader.file() }
+        self.contents = try FilesCommand.source(&reader)
+    }
+
+    package init(encoded bytes: [UInt8]) throws {
+        self = try bytes.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            let entry = try RestoredEntry(&reader)
+            try reader.end()
+            return entry
+        }
+    }
+}
+
+extension FilesMachine {
+    func restore(_ entries: [RestoredEntry], lastNumber: UInt64) throws(FilesReply.Refusal) -> FilesReply {
+        guard entries.count <= RestoredEntry.maxCount, lastNumber < 1 << 62,
+            entries.allSatisfy({ NameTree.names(in: $0.key).allSatisfy { $0.count <= Self.maxKeyLength } }),
+            entries.allSatisfy({ $0.file == nil ? $0.key.last == NameTree.slash : !$0.key.isEmpty })
+        else { throw .malformed }
+        try self.checkExtents(of: entries.map(\.contents))
+        // An earlier entry could replace the file that a later one refers to.
+        for case .file in entries.map(\.contents) { throw .malformed }
+        self.lastNumber = max(self.lastNumber, lastNumber)
+        for entry in entries {
+            guard let file = entry.file else {
+                _ = self.makeDirectories(above: entry.key + [0])
+                continue
+            }
+            var record = FileRecord()
+            (record.modified, record.tag, record.metadata) = (file.modified, file.tag, file.metadata)
+            _ = self.put(try self.take(entry.contents), record, at: entry.key)
+        }
+        return .done
+    }
+}

@@ -1,0 +1,198 @@
+import AdminAPI
+import ArgumentParser
+import Backup
+import BackupFormat
+import Glibc
+import Terminal
+
+struct BackupCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "backup",
+        abstract: "Back up and restore the whole cluster, in a directory or in S3.",
+        discussion: """
+            A backup holds every space with its number and settings, and the users and S3 keys. An S3 target takes \
+            AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION from the environment.
+              kintsugi backup create /backups --dir /tmp/k
+              kintsugi backup schedule /backups --every 1h --keep 48 --dir /tmp/k
+              kintsugi backup verify /backups
+              kintsugi backup restore /backups --dir /tmp/new
+            """,
+        subcommands: [
+            Create.self, Schedule.self, Unschedule.self, Status.self, List.self, Verify.self, Restore.self, Remove.self,
+        ])
+
+    /// One backup, as the commands print it.
+    struct Summary: Encodable {
+        var id: String
+        /// complete, unfinished, corrupt or removed.
+        var state: String
+        var scheduled: Bool?
+        var started: UInt32?
+        var spaces: [String]?
+        var users: Int?
+        var bytes: Int?
+        var new_bytes: Int?
+        var warnings: [String]?
+    }
+
+    struct Create: BackupSubcommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Back up the cluster now.",
+            discussion: "Stores only what the target's latest backup lacks. No schedule deletes this backup.")
+        @OptionGroup var location: BackupLocation
+        @Flag(help: "Store everything again, and rely on no earlier backup.") var full = false
+        @OptionGroup var rate: BackupRate
+        @OptionGroup var target: Target
+
+        func perform() throws {
+            let (destination, rate) = (try self.location.target(), try self.rate.bytes())
+            let cluster = try self.target.backupClient()
+            var job = try BackupJob(of: cluster, to: destination, maxRate: rate)
+            job.isFull = self.full
+            let manifest = try withBackupProgress { try job.run(progress: $0) }
+            var attempt = BackupStatus.Attempt(node: nil, target: destination.location, started: manifest.started)
+            (attempt.id, attempt.bytes, attempt.ended) = (manifest.id, manifest.bytes, UInt32(clamping: time(nil)))
+            do {
+                try cluster.changeStatus { current in
+                    var status = current
+                    status.last_good = attempt
+                    return .report(status)
+                }
+            } catch { note("The backup is complete, but `backup status` will not show it: \(error).") }
+            let summary = Summary(manifest)
+            let protection = destination.key == nil ? "not encrypted" : "encrypted"
+            print(
+                self.target.json
+                    ? encoded(summary) : "created \(summary.text), \(size(manifest.newBytes)) new, \(protection)")
+        }
+    }
+
+    struct List: BackupSubcommand {
+        static let configuration = CommandConfiguration(
+            abstract: "List a target's backups, oldest first. Needs no cluster.")
+        @OptionGroup var location: BackupLocation
+        @OptionGroup var target: Target
+
+        func perform() throws {
+            let destination = try self.location.target()
+            guard !destination.isDirectory || access(destination.location, F_OK) == 0 else {
+                throw BackupError("\(destination.location): \(String(cString: strerror(errno)))")
+            }
+            let repository = try destination.open()
+            let rows = try repository.backups().map { name in
+                let manifest = name.isComplete ? try repository.intactManifest(of: name) : nil
+                var row =
+                    manifest.map { Summary($0) }
+                    ?? Summary(id: "\(name.id)", state: name.isComplete ? "corrupt" : "unfinished")
+                row.scheduled = name.series != BackupName.manualSeries
+                return row
+            }
+            guard !self.target.json else { return print(encoded(["backups": rows])) }
+            print(
+                rows.isEmpty
+                    ? "No backups." : "id               made by   started              spaces       size        new")
+            for row in rows { print(row.line) }
+        }
+    }
+
+    struct Verify: BackupSubcommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Read and check every byte of a target's backups. Needs no cluster.",
+            discussion: "Exits 1 if one of them cannot be restored.")
+        @OptionGroup var location: BackupLocation
+        @Option(help: "Only this backup.") var id: String?
+        @OptionGroup var target: Target
+
+        func perform() throws {
+            let repository = try self.location.target().open()
+            let chosen = try repository.find(self.id)
+            // A wrong key is one error, and not one for each backup.
+            _ = try repository.intactManifest(of: chosen)
+            var verifier = Verifier(repository)
+            var (rows, failures) = ([Summary](), [String]())
+            for name in self.id == nil ? try repository.backups().filter(\.isComplete) : [chosen] {
+                do {
+                    let manifest = try repository.manifest(of: name)
+                    try withBackupProgress { progress in
+                        try verifier.check(manifest) { try progress("checking \(name.id)", $0) }
+                    }
+                    rows.append(Summary(manifest))
+                    if !self.target.json { print("verified \(Summary(manifest).text)") }
+                } catch {
+                    // The schedule may have deleted it meanwhile.
+                    if try self.id != nil || repository.backups().contains(name) {
+                        failures.append("\(name.id) cannot be restored: \(error)")
+                    }
+                }
+            }
+            guard failures.isEmpty else {
+                throw BackupError(
+                    "\(failures.joined(separator: "; ")). `kintsugi backup create --full` makes one that shares nothing with it"
+                )
+            }
+            if self.target.json { print(encoded(["backups": rows])) }
+        }
+    }
+
+    struct Restore: BackupSubcommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Restore a backup into a running cluster, usually a new one.",
+            discussion: "Checks every byte before it changes anything. Keep applications away until it ends.")
+        @OptionGroup var location: BackupLocation
+        @Option(help: "The backup. Default: the latest.") var id: String?
+        @Option(help: ArgumentHelp("Restore only this space, and no users. May be repeated.", valueName: "name"))
+        var space: [String] = []
+        @Flag(help: "Overwrite spaces and users of the same names.") var replace = false
+        @OptionGroup var target: Target
+
+        func perform() throws {
+            let repository = try self.location.target().open()
+            var manifest = try repository.manifest(of: repository.find(self.id))
+            let job = try RestoreJob(
+                manifest, only: self.space, from: repository, into: self.target.backupClient(), replaces: self.replace)
+            let warnings = try withBackupProgress { try job.run(progress: $0) }
+            manifest.spaces = job.spaces
+            if !self.space.isEmpty { manifest.users = nil }
+            var summary = Summary(manifest)
+            summary.warnings = warnings
+            for warning in warnings { note("Warning: \(warning).") }
+            print(self.target.json ? encoded(summary) : "restored \(summary.text)")
+        }
+    }
+
+    struct Remove: BackupSubcommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Delete a backup, and the data that no other one uses.")
+        @OptionGroup var location: BackupLocation
+        @Option(help: "The backup.") var id: String
+        @OptionGroup var target: Target
+
+        func perform() throws {
+            let repository = try self.location.target().open()
+            try repository.remove(repository.find(self.id))
+            print(self.target.json ? encoded(Summary(id: self.id, state: "removed")) : "removed \(self.id)")
+        }
+    }
+}
+
+extension BackupCommand.Summary {
+    fileprivate init(_ manifest: Manifest) {
+        self.init(
+            id: manifest.id, state: "complete", started: manifest.started,
+            spaces: manifest.spaces.map(\.definition.name),
+            users: manifest.users?.users ?? 0, bytes: manifest.bytes, new_bytes: manifest.newBytes)
+    }
+
+    fileprivate var text: String {
+        func counted(_ count: Int?, _ noun: String) -> String { "\(count ?? 0) \(noun)\(count == 1 ? "" : "s")" }
+        let contents = [counted(self.spaces?.count, "space"), counted(self.users, "user"), size(self.bytes ?? 0)]
+        return "\(self.id) of \(localDate(Int(self.started ?? 0))): \(contents.joined(separator: ", "))"
+    }
+
+    fileprivate var line: String {
+        let start = self.id.padded(to: 17) + (self.scheduled == true ? "schedule" : "hand").padded(to: 10)
+        guard let started, let spaces, let bytes, let new_bytes else { return start + self.state }
+        let sizes = [bytes, new_bytes].map { size($0).leftPadded(to: 11) }.joined()
+        return "\(start)\(localDate(Int(started)))\("\(spaces.count)".leftPadded(to: 8))\(sizes)"
+    }
+}

@@ -1,0 +1,95 @@
+import AdminAPI
+import ArgumentParser
+import Backup
+import BackupFormat
+import ByteText
+import Client
+import FoundationEssentials
+import Glibc
+import LocalCluster
+import Platform
+import Terminal
+
+/// A subcommand of `kintsugi backup`, whose errors become sentences.
+protocol BackupSubcommand: ParsableCommand {
+    func perform() throws
+}
+
+extension BackupSubcommand {
+    func run() throws {
+        do { try self.perform() } catch {
+            if error is CommandFailure || error is ExitCode { throw error }
+            throw CommandFailure(code: 1, message: "backup \(Self._commandName): \(error).")
+        }
+    }
+}
+
+struct BackupLocation: ParsableArguments {
+    @Argument(help: ArgumentHelp("A directory, or s3://bucket/prefix.", valueName: "target")) var location: String
+    @Option(help: ArgumentHelp("A file that holds the backups' encryption key.", valueName: "file")) var keyFile:
+        String?
+
+    func target() throws -> BackupTarget {
+        let isS3 = self.location.hasPrefix("s3://")
+        guard (1...1000).contains(self.location.utf8.count), !self.location.hasControlCharacters,
+            isS3 || !self.location.contains("://")
+        else { throw CommandFailure.usage("The target is a directory or s3://bucket/prefix, in up to 1,000 bytes.") }
+        let key = try self.keyFile.map(Self.key)
+        let location = isS3 ? self.location : LocalCluster.absolute(self.location)
+        do { return try BackupTarget(location, key: key, environment: ProcessInfo.processInfo.environment) } catch {
+            throw CommandFailure.configuration("The target cannot be used: \(error).")
+        }
+    }
+
+    /// The file may be a pipe, as in `--key-file <(pass show backups)`.
+    private static func key(in path: String) throws -> String {
+        guard let file = fopen(path, "r") else {
+            throw CommandFailure.configuration(
+                "The key file \(path) cannot be read: \(String(cString: strerror(errno))).")
+        }
+        defer { fclose(file) }
+        let bytes = [UInt8](unsafeUninitializedCapacity: Seal.maxKeyFileBytes + 1) {
+            $1 = fread($0.baseAddress, 1, $0.count, file)
+        }
+        do { return try Seal.key(inFile: bytes) } catch { throw CommandFailure.configuration("\(path): \(error).") }
+    }
+}
+
+struct BackupRate: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "Read at most this much per second, to spare the clients. 0 is unlimited.", valueName: "size"))
+    var maxRate = "32mb"
+
+    func bytes() throws -> Int {
+        guard let bytes = Quantity.bytes(self.maxRate), bytes == 0 || bytes >= 256 << 10 else {
+            throw CommandFailure.usage("--max-rate is a size of at least 256kb, or 0.")
+        }
+        return bytes
+    }
+}
+
+extension Target {
+    /// Fails at once, in the usual words, if no node answers or the login is refused.
+    func backupClient() throws -> ClusterClient {
+        var view = try self.view()
+        _ = try view.askOne(.space(.list))
+        return try ClusterClient(view)
+    }
+}
+
+/// Shows a backup's progress: on one line of a terminal, and elsewhere every 10 s.
+func withBackupProgress<Value>(_ body: (@escaping BackupProgress) throws -> Value) rethrows -> Value {
+    var (line, current, total, logged) = (Progress(""), "", 0, monotonicNow())
+    defer { line.end() }
+    return try body { activity, bytes in
+        if activity != current {
+            (line, current, total) = (Progress("done, \(activity.escapedForTerminal())"), activity, 0)
+        }
+        total += bytes
+        line.show(total)
+        guard monotonicNow() - logged > 10_000_000_000, isatty(2) != 1 else { return }
+        logged = monotonicNow()
+        note("\(activity): \(size(total))")
+    }
+}

@@ -1,0 +1,34 @@
+import Backup
+import BackupFormat
+import Client
+import Logging
+import Node
+import TLS
+import Telemetry
+
+extension ServerConfiguration {
+    /// After `addConsole`, which makes the monitor.
+    mutating func addBackupScheduler() {
+        guard let monitor = self.monitor else { return }
+        let (openConsole, directory, password, hasTLS) = (self.onOpen, self.directory, self.password, self.tls != nil)
+        self.onOpen = { logger in
+            try await openConsole?(logger)
+            BackupScheduler(monitor: monitor, logger: logger) { authority in
+                var view = try ClusterView(dir: directory, connect: nil)
+                view.access = Access(password: password, tls: hasTLS ? try Self.trust(directory, authority) : nil)
+                return view
+            }.start()
+        }
+    }
+
+    /// A node trusts its own certificate file, and the authority that the schedule names.
+    private static func trust(_ directory: String, _ authority: String?) throws -> ClientTLS {
+        let settings = KeptSettings.read(directory)
+        guard let certificate = settings[.tlsCertificate], let key = settings[.tlsKey] else {
+            throw BackupError("the node has not saved the paths of its certificate yet")
+        }
+        let files = [certificate] + (authority.map { [$0] } ?? [])
+        let context = try TLSContext.client(trusting: files, identity: (certificate, key))
+        return ClientTLS(context: context, checksHost: false, authority: certificate)
+    }
+}

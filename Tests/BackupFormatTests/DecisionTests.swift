@@ -1,0 +1,55 @@
+import AdminAPI
+import BackupFormat
+import Testing
+
+@Suite struct ScheduleTests {
+    private let hourly = BackupStatus().following(.init(target: "/b", every_seconds: 3600, keep: 2, since: 0))
+
+    private func claim(_ status: BackupStatus, by node: Int, at now: UInt32, up: [Int] = [], after: UInt64 = 0)
+        -> BackupStatus?
+    {
+        status.claimed(by: node, at: now, peersUp: up, unchangedSeconds: after)
+    }
+
+    @Test func onlyADeadOrSilentUploaderIsReplaced() throws {
+        let first = try #require(self.claim(self.hourly, by: 1, at: 10))
+        #expect(self.claim(first, by: 2, at: 9999, up: [1], after: 29) == nil)
+        #expect(self.claim(first, by: 2, at: 11, up: [1], after: 30) != nil)
+        let second = try #require(self.claim(first, by: 2, at: 11))
+        #expect(second.reporting(first.running!) == nil)
+    }
+
+    @Test(arguments: [true, false])
+    func aFailureIsRetriedSoonerAndAWrongClockSuspendsNothing(succeeds: Bool) throws {
+        let running = try #require(self.claim(self.hourly, by: 1, at: 10_000))
+        var attempt = running.running!
+        attempt.ended = 10_100
+        if succeeds { attempt.id = "id" } else { attempt.error = "full" }
+        let idle = try #require(running.reporting(attempt))
+        let due: UInt32 = succeeds ? 13_600 : 10_160
+        #expect((succeeds ? idle.last_good : idle.last_failure) == attempt)
+        #expect([5, due - 1, due].map { self.claim(idle, by: 1, at: $0) != nil } == [true, false, true])
+    }
+}
+
+@Suite struct RestorePlanTests {
+    private func cache(_ name: String, _ number: Int) -> SpaceDefinition {
+        var settings = SpaceSettings(strategy: "in-sync", copies: 5, minCopies: 3)
+        settings.number = number
+        return SpaceDefinition(name: name, kind: "cache", settings: settings)
+    }
+
+    @Test func onlySpacesOfTheSameNameAreDroppedAndOnlyOnRequest() throws {
+        let wanted = [self.cache("a", 16), self.cache("b", 17)]
+        let swapped = [self.cache("b", 16), self.cache("a", 17), self.cache("c", 18)]
+        #expect(try RestorePlan(wanted, occupied: swapped, nodes: 5, replaces: true).dropped == ["b", "a"])
+        #expect(throws: BackupError.self) { try RestorePlan(wanted, occupied: swapped, nodes: 5, replaces: false) }
+        #expect(throws: BackupError.self) { try RestorePlan([wanted[0]], occupied: swapped, nodes: 5, replaces: true) }
+    }
+
+    @Test func aSmallerClusterSaysWhatItCannotGive() throws {
+        let plan = try RestorePlan([self.cache("a", 16)], occupied: [], nodes: 1, replaces: false)
+        #expect(plan.warnings.count == 3)
+        #expect(plan.spaces[0].settings.strategy == "consensus")
+    }
+}

@@ -1,0 +1,70 @@
+import BackupFormat
+import Testing
+
+@Suite struct RepositoryTests {
+    private let store = MemoryStore()
+    private var plain: Repository { Repository(self.store, seal: Seal(key: nil)) }
+
+    @Test(arguments: [nil, "key"])
+    func everyFlippedByteAndTruncationIsNoticed(key: String?) throws {
+        let repository = Repository(self.store, seal: Seal(key: key))
+        try repository.save { try $0.write(noise(60)[...], inPiecesOf: 25) }
+        for (folder, objects) in self.store.objects {
+            for (name, bytes) in objects {
+                for at in bytes.indices {
+                    var flipped = bytes
+                    flipped[at] ^= 1
+                    for damaged in [flipped, Array(bytes[..<at])] {
+                        self.store.put(damaged, as: name, in: folder)
+                        #expect(throws: BackupError.self, "\(name) at \(at)") { try repository.contents() }
+                    }
+                }
+                self.store.put(bytes, as: name, in: folder)
+            }
+        }
+        #expect(try repository.contents() == noise(60))
+    }
+
+    @Test func aKeyAcceptsNoPlainBackup() throws {
+        try self.plain.save { try $0.write([1]) }
+        #expect(throws: BackupError.self) { try Repository(self.store, seal: Seal(key: "key")).contents() }
+    }
+
+    @Test func anInsertionStoresOnlyItsNeighborhood() throws {
+        var bytes = noise(1 << 20)
+        try self.plain.save { try $0.write(bytes[...]) }
+        bytes.insert(7, at: 100_000)
+        let second = try self.plain.save { writer in
+            for start in stride(from: 0, to: bytes.count, by: 999) { try writer.write(bytes[start...].prefix(999)) }
+        }
+        #expect(second.newBytes < 128 << 10)
+        #expect(try self.plain.contents() == bytes)
+    }
+
+    @Test func aLostPackIsStoredAgain() throws {
+        try self.plain.save { try $0.write(noise(30_000)[...], inPiecesOf: 10) }
+        self.store.objects[.packs] = [:]
+        try self.plain.save { try $0.write(noise(30_000)[...], inPiecesOf: 10) }
+        #expect(try self.plain.contents() == noise(30_000))
+    }
+
+    @Test func retentionSparesOtherSeriesAndForeignFiles() throws {
+        self.store.put([1], as: "notes.txt", in: .packs)
+        for (at, series) in ["b", "a", "a", "a"].enumerated() {
+            try self.plain.save(series: series) { try $0.write([UInt8(at)]) }
+        }
+        try self.plain.retain(2, of: "a")
+        #expect(try self.plain.backups().map { try self.plain.contents("\($0.id)") } == [[0], [2], [3]])
+        #expect(self.store.list(.packs).count == 4)
+    }
+
+    @Test func aKeyFileIsOneLine() throws {
+        let key = String(repeating: "0f", count: 16)
+        for text in [key, "\u{feff}\(key)\r\n", "\n \(key)\t\n\n"] {
+            #expect(try Seal.key(inFile: Array(text.utf8)) == key)
+        }
+        for bytes in [[], Array("short".utf8), Array("\(key)\n\(key)".utf8), noise(64)] {
+            #expect(throws: BackupError.self) { try Seal.key(inFile: bytes) }
+        }
+    }
+}
