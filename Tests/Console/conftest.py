@@ -49,9 +49,9 @@ class Cluster:
     def url(self, node):
         return f"http://127.0.0.1:{BASE + 400 + node}"
 
-    def get(self, path, node=1, offset=400, method="GET", password=None, **headers):
+    def get(self, path, node=1, offset=400, method="GET", password=None, user="any", **headers):
         if password is not None:
-            headers["Authorization"] = "Basic " + base64.b64encode(f"any:{password}".encode()).decode()
+            headers["Authorization"] = "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
         connection = http.client.HTTPConnection("127.0.0.1", BASE + offset + node, timeout=60)
         connection.request(method, path, headers=headers)
         with connection.getresponse() as response:

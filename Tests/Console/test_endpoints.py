@@ -132,6 +132,11 @@ def test_elsewhere_it_needs_the_password(cluster, tmp_path):
             200,
         ]
     assert cluster.get("/readyz")[0] == 200
+    for right in ["none", "read", "write", "admin"]:
+        word = json.loads(cluster("user", "add", right, "--space", "default", "--can", right, "--json"))["password"]
+        assert [cluster.get("/metrics", user=user, password=word)[0] for user in [right, "any"]] == [200, 401]
+        cluster("user", "remove", right)
+        assert cluster.get("/metrics", user=right, password=word)[0] == 401
 
 
 def test_peers_report_over_tls(cluster, tmp_path):

@@ -7,6 +7,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+from pathlib import Path
 from typing import Any
 
 RIGHTS = ["none", "read", "write", "admin", "root"]
@@ -21,7 +22,8 @@ REQUESTS = {
     "NODE DRAIN 8;NODE RESUME 8;NODE REPLACE 8 WITH 9;QUARANTINE LIST;QUARANTINE SHOW q-9;QUARANTINE REPLAY q-9;"
     "QUARANTINE DROP q-9;FILES KEY LIST;FILES KEY CREATE x read;FILES KEY DROP x;USER LIST;USER ADD ! x read;"
     "USER GRANT x x read;USER PASSWD x;USER DROP-OLD-PASSWD x;USER RULES ! x;USER REMOVE x;USER EXPORT;"
-    "USER IMPORT x;KEY ROTATE;AUDIT",
+    "USER IMPORT x;KEY ROTATE;AUDIT;BACKUP SPACES;BACKUP STATUS;"
+    """BACKUP REPORT '{"version":9}';BACKUP SCHEDULE '{"version":9}' x""",
 }
 COMMANDS = {
     "read": "GET k;KEYS *;EVAL_RO return(1) 0",
@@ -95,6 +97,25 @@ def check_right(cluster: Cluster, right: str, user: Any) -> None:
         assert cluster.s3(user, *text.split()) == ("200" if allowed else "403"), (right, text)
 
 
+def check_mount(cluster: Cluster, right: str, user: Any) -> None:
+    folder, password = Path(cluster.directory + "-mount"), Path(cluster.directory + "-password")
+    folder.mkdir(exist_ok=True)
+    password.write_text(user["password"])
+    login = ["--connect", cluster.node["redis"], "--user", user["user"], "--password-file", str(password)]
+    run(sys.argv[1], "mount", "photos", str(folder), *login)
+    try:
+        assert (run("cat", f"{folder}/a") == "x") == (right != "none"), right
+        run("cp", f"{folder}/a", f"{folder}/{right}")
+    finally:
+        run("fusermount3", "-uz", str(folder))
+    written = cluster.s3(cluster.ask("files", "env"), f"photos/{right}")
+    assert written == ("404" if right in ["none", "read"] else "200"), right
+    # Backups read a bucket's settings, which hold its keys, through the mounts' protocol.
+    request = Path(cluster.directory + "-request")
+    request.write_bytes(bytes([1, 5, 0, 0, 0, 6, 0, 0, 0, 0]))
+    assert (cluster.s3(user, "photos?mount=", "--data-binary", f"@{request}") == "200") == (right == "root"), right
+
+
 def check_rules(cluster: Cluster) -> None:
     assert cluster.redis(None, "ACL SETUSER cart on >secret ~cart:* +@all -incr") == "OK\n"
     cart = {"user": "cart", "password": "secret"}
@@ -122,6 +143,7 @@ def check(first: Cluster, second: Cluster) -> None:
     master = first.ask("files", "env")
     for right, user in users.items():
         check_right(first, right, user)
+        check_mount(first, right, user)
     check_rules(first)
 
     # The administrator has rotated the key. A restarted node needs the new one.
