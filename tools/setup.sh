@@ -4,12 +4,33 @@
 # client libraries of `make clients`, `setup.sh package` also the packaging tools.
 set -euo pipefail
 missing=()
+root=()
+[ "$(id -u)" -eq 0 ] || root=(sudo)
+system=$(. /etc/os-release && echo "$ID ${VERSION_ID:-}")
 # Headers and archives that are linked in.
 for pair in openssl/evp.h:libssl-dev lua5.1/lua.h:liblua5.1-0-dev lua5.1/lua-cjson.h:lua-cjson-dev \
-  sqlite3.h:libsqlite3-dev pcre2.h:libpcre2-dev pg_query.h:libpg-query-dev protobuf-c/protobuf-c.h:libprotobuf-c-dev \
+  sqlite3.h:libsqlite3-dev pcre2.h:libpcre2-dev protobuf-c/protobuf-c.h:libprotobuf-c-dev \
   utf8proc.h:libutf8proc-dev; do
   compgen -G "/usr/include/${pair%%:*}" >/dev/null || missing+=("${pair##*:}")
 done
+if ! grep -qs 'define PG_MAJORVERSION "15"' /usr/include/pg_query.h /usr/local/include/pg_query.h; then
+  case $system in
+    "debian 12") missing+=(libpg-query-dev) ;;
+    "debian 13" | "ubuntu 24.04")
+      echo "installing and holding Debian 12's libpg-query-dev"
+      "${root[@]}" env DEBIAN_MIRROR="${DEBIAN_MIRROR:-}" "$(dirname "$0")/parser.sh" >/dev/null
+      ;;
+    *)
+      echo "setup: $system lacks libpg_query 15 (exactly that version)${missing[*]:+, and ${missing[*]}}." >&2
+      echo "setup: install headers and static libraries by hand, or build on Debian 12, Debian 13 or Ubuntu 24.04" >&2
+      exit 1
+      ;;
+  esac
+fi
+if [ "$system" = "debian 13" ]; then
+  # Its libcrypto needs them; see Package.swift.
+  [ -e /usr/include/zstd.h ] && [ -e /usr/include/zlib.h ] || missing+=(libzstd-dev zlib1g-dev)
+fi
 if [ "${1:-}" = python ]; then
   python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3 python3-venv)
 elif [ "${1:-}" = package ]; then
@@ -30,8 +51,6 @@ elif [ "${1:-}" != build ]; then
   /usr/bin/python3 -c 'import redis' 2>/dev/null || missing+=(python3 python3-redis)
 fi
 [ ${#missing[@]} -eq 0 ] && exit 0
-root=()
-[ "$(id -u)" -eq 0 ] || root=(sudo)
 echo "installing ${missing[*]}"
 log=$(mktemp)
 if ! { "${root[@]}" apt-get update && "${root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends "${missing[@]}"; } >"$log" 2>&1; then

@@ -1,4 +1,5 @@
 // swift-tools-version: 6.2
+import Foundation
 import PackageDescription
 
 // The simulator and what it stands on, of the same sources. Its tests are thousands of runs, which want an optimised build, and
@@ -48,3 +49,13 @@ let package = Package(
     ],
     swiftLanguageModes: [.v6]
 )
+
+// Debian 13's libcrypto.a calls zlib and zstd.
+let cryptoFlags = ["x86_64", "aarch64"].compactMap {
+    try? String(contentsOfFile: "/usr/lib/\($0)-linux-gnu/pkgconfig/libcrypto.pc", encoding: .utf8)
+}
+if cryptoFlags.contains(where: { $0.contains("-lzstd") }) {
+    for target in package.targets where target.name == "Digests" {
+        target.linkerSettings = [.linkedLibrary("zstd"), .linkedLibrary("z")]
+    }
+}
