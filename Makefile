@@ -18,6 +18,7 @@ help:
 	@echo "make build        build the optimized binary, $(BUILD)/kintsugi"
 	@echo "make install      install the binary in PREFIX/bin (/usr/local); it runs without Swift"
 	@echo "make package      write a Debian package and a tarball to dist/"
+	@echo "make containers   check the container files, and run their command lines in namespaces (needs root)"
 	@echo "make apps         run Celery, RQ and others while nodes are killed (SECONDS=600: ten minutes each)"
 	@echo "make clients      kill the node of each Sentinel, Cluster, SQL and S3 client 10 times (FAULT=silent, cut-off)"
 	@echo "make test         run all tests"
@@ -51,6 +52,13 @@ install: build
 package: build
 	@tools/setup.sh package
 	packaging/build.sh $(BUILD)/kintsugi
+
+.PHONY: containers
+containers: $(if $(BINARY),,build) $(PYTHON)
+	hadolint packaging/containers/Containerfile
+	docker-compose --file packaging/containers/compose.yaml config --quiet
+	kubernetes-validate --strict packaging/containers/kubernetes.yaml
+	unshare --net --pid --fork --mount-proc env $(HARNESS) packaging/containers/check.py '$(or $(BINARY),$(BUILD)/kintsugi)'
 
 setup:
 	@tools/setup.sh
@@ -95,6 +103,7 @@ processes: units $(PYTHON)
 	tools/swift-test.sh --skip-build --filter RedisServerTests
 	tools/swift-test.sh --skip-build --no-parallel --filter KintsugiCommandTests
 	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Quotas
+	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Backups
 	@$(MAKE) --no-print-directory console
 
 units:

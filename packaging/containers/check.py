@@ -1,0 +1,166 @@
+"""Runs the command lines, environments and probes of the manifests without a container engine. Usage: check.py BINARY
+
+Each node is process 1 and user 991, with a network namespace and a read-only root of its own. `make containers` runs this
+as root, in namespaces that end with it.
+"""
+
+import importlib
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+
+from harness.nodes import NODES, TIMEOUT, eventually
+
+# PyYAML comes without type annotations.
+yaml = importlib.import_module("yaml")
+HERE = Path(__file__).parent
+BINARY = Path(sys.argv[1]).absolute()
+USER = 991
+PATH = "/app:/usr/sbin:/usr/bin"
+ENTER = f"""
+root=$1/root binary=$2 data=$3 secrets=$4 node=$5; cd "$1"; shift 5
+mount -t tmpfs -o mode=755 root "$root"
+mkdir -p "$root"/{{app,usr,opt,etc,dev,proc,"$data","$secrets"}}
+ln -s usr/lib usr/lib64 "$root"
+touch "$root"/{{app/kintsugi,etc/hosts}}
+for pair in /usr:usr /opt:opt /dev:dev "$binary:app/kintsugi" hosts:etc/hosts "secrets:$secrets"; do
+  mount --bind -o ro "${{pair%:*}}" "$root/${{pair##*:}}"
+done
+mount --bind "$node" "$root/$data"
+mount -t proc proc "$root/proc"
+mount -o remount,ro "$root"
+exec chroot --userspec={USER}:{USER} "$root" "$@"
+"""
+
+
+@dataclass
+class Container:
+    host: str
+    arguments: list[str]
+    environment: dict[str, str]
+    data: str
+    secrets: str
+    probes: list[list[str]]
+
+
+def pod(node: int) -> Container:
+    *_, manifest = yaml.safe_load_all((HERE / "kubernetes.yaml").read_text())
+    spec = manifest["spec"]
+    container = spec["template"]["spec"]["containers"][0]
+    index = str(spec["ordinals"]["start"] + node - 1)
+    fields = {"metadata.labels['apps.kubernetes.io/pod-index']": index}
+    environment = {each["name"]: fields[each["valueFrom"]["fieldRef"]["fieldPath"]] for each in container["env"]}
+    mounts = {mount["name"]: mount["mountPath"] for mount in container["volumeMounts"]}
+    host = f"{manifest['metadata']['name']}-{index}.{spec['serviceName']}"
+    requests = [container[name]["httpGet"] for name in ["livenessProbe", "readinessProbe"]]
+    probes = [["curl", "-fsS", f"http://{host}:{get['port']}{get['path']}"] for get in requests]
+    return Container(host, container["args"], environment, mounts["data"], mounts["secrets"], probes)
+
+
+def service(node: int) -> Container:
+    name, spec = list(yaml.safe_load((HERE / "compose.yaml").read_text())["services"].items())[node - 1]
+    data, probe = spec["volumes"][0].split(":")[1], spec["healthcheck"]["test"][1:]
+    return Container(name, spec["command"], spec["environment"], data, "/run/secrets", [probe])
+
+
+def ip(*commands: str) -> None:
+    for command in commands:
+        subprocess.run(["ip", *command.split()], check=True)
+
+
+class Deployment:
+    last_address = 0
+
+    def __init__(self, folder: Path, containers: list[Container]) -> None:
+        self.folder = folder
+        self.containers = dict(zip(NODES, containers, strict=True))
+        self.addresses: dict[int, int] = {}
+        self.processes: dict[int, subprocess.Popen[bytes]] = {}
+        for name in ["root", "secrets", *map(str, NODES)]:
+            (folder / name).mkdir()
+            os.chown(folder / name, 0, USER)
+            (folder / name).chmod(0o2770)
+        seed = subprocess.check_output([BINARY, "init", "--peers", ",".join(each.host for each in containers)])
+        for name, contents in [("cluster.seed", seed), ("password", b"check")]:
+            (folder / "secrets" / name).write_bytes(contents)
+            (folder / "secrets" / name).chmod(0o440)
+
+    def inside(self, node: int, *words: str) -> list[str]:
+        container = self.containers[node]
+        environment = ["env", "-i", f"PATH={PATH}", *(f"{name}={text}" for name, text in container.environment.items())]
+        namespaces = ["ip", "netns", "exec", f"n{self.addresses[node]}", "unshare", "--pid", "--fork", "--mount"]
+        places = [str(self.folder), str(BINARY), container.data, container.secrets, str(node)]
+        return [*environment, *namespaces, "bash", "-ec", ENTER, "enter", *places, *words]
+
+    def succeeds(self, node: int, *words: str) -> bool:
+        assert self.processes[node].poll() is None, f"node {node} has exited"
+        return (
+            subprocess.run(self.inside(node, *words), capture_output=True, timeout=TIMEOUT, check=False).returncode == 0
+        )
+
+    def run(self, node: int, *words: str) -> str:
+        return subprocess.check_output(self.inside(node, *words), text=True, timeout=TIMEOUT)
+
+    def start(self, node: int) -> None:
+        """With a new address. Until then its name does not resolve, or resolves to the old one."""
+        Deployment.last_address += 1
+        self.addresses[node] = at = Deployment.last_address
+        ip(f"netns add n{at}", f"link add v{at} up master pods type veth peer name eth0 netns n{at}")
+        ip(f"-n n{at} address add 10.99.0.{at}/24 dev eth0", f"-n n{at} link set eth0 up", f"-n n{at} link set lo up")
+        lines = [f"10.99.0.{address} {self.containers[each].host}\n" for each, address in self.addresses.items()]
+        (self.folder / "hosts").write_text("".join(lines))
+        self.processes[node] = subprocess.Popen(self.inside(node, "kintsugi", *self.containers[node].arguments))
+        eventually("the node to start", lambda: any((self.folder / str(node)).iterdir()))
+
+    def await_ready(self) -> None:
+        for node, container in self.containers.items():
+            for probe in container.probes:
+                eventually(" ".join(probe), partial(self.succeeds, node, *probe))
+
+    def stop(self, node: int) -> None:
+        process = self.processes.pop(node)
+        os.kill(int(subprocess.check_output(["pgrep", "--parent", str(process.pid)])), signal.SIGTERM)
+        assert process.wait(30) == 0
+        ip(f"link delete v{self.addresses[node]}")
+
+
+def check(deployment: Deployment) -> None:
+    redis = ["env", "REDISCLI_AUTH=check", "redis-cli", "-p", "7001"]
+    directory = "--dir=/var/lib/kintsugi/node"
+    for node in NODES:
+        deployment.start(node)
+    deployment.await_ready()
+    for kind in ["database", "files"]:
+        deployment.run(1, "kintsugi", "space", "create", kind, "--kind", kind, directory)
+    upload = f"""eval "$(kintsugi files env {directory})"; head -c 200000 /dev/zero | curl -fsS -XPUT --data-binary @- \
+        --aws-sigv4 aws:amz:any:s3 -u "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" \
+        -H x-amz-content-sha256:UNSIGNED-PAYLOAD "$AWS_ENDPOINT_URL/files/object" """
+    for node in NODES:
+        deployment.stop(node)
+        deployment.start(node)
+        deployment.await_ready()
+        assert deployment.run(node, *redis, "incr", "restarts") == f"{node}\n"
+        deployment.run(node, "bash", "-ec", upload)
+    deployment.run(1, "kintsugi", "backup", "create", "/var/lib/kintsugi/backups", directory)
+    for node in NODES:
+        deployment.stop(node)
+
+
+def main() -> None:
+    assert os.getpid() == 1, "run `make containers`"
+    os.umask(0o022)
+    subprocess.run(["mount", "-t", "tmpfs", "run", "/run"], check=True)
+    ip("link add pods up type bridge")
+    for describe in [pod, service]:
+        with tempfile.TemporaryDirectory() as folder:
+            check(Deployment(Path(folder), [describe(node) for node in NODES]))
+    print("both manifests serve, and survive a rolling restart with new addresses")
+
+
+if __name__ == "__main__":
+    main()

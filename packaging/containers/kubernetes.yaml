@@ -1,0 +1,119 @@
+# Three nodes, for Kubernetes 1.32 or later. docs/operating/containers.md says how to make the image and the secret.
+apiVersion: v1
+kind: Service
+metadata:
+  name: kintsugi-peers
+spec:
+  clusterIP: None
+  # Nodes must find each other before any of them is ready.
+  publishNotReadyAddresses: true
+  selector: {app.kubernetes.io/name: kintsugi}
+  ports:
+    - {name: peer, port: 7101}
+    - {name: heartbeats, port: 7101, protocol: UDP}
+    - {name: chunks, port: 7501}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: kintsugi
+spec:
+  selector: {app.kubernetes.io/name: kintsugi}
+  ports:
+    - {name: redis, port: 7001}
+    - {name: postgres, port: 7201}
+    - {name: s3, port: 7301}
+    - {name: console, port: 7401}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: kintsugi
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/name: kintsugi}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: kintsugi
+spec:
+  serviceName: kintsugi-peers
+  replicas: 3
+  # A pod's index is its node's number.
+  ordinals: {start: 1}
+  # No node is ready until the others have started.
+  podManagementPolicy: Parallel
+  minReadySeconds: 10
+  selector:
+    matchLabels: {app.kubernetes.io/name: kintsugi}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: kintsugi}
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 30
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 991
+        runAsGroup: 991
+        fsGroup: 991
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {app.kubernetes.io/name: kintsugi}
+      containers:
+        - name: kintsugi
+          image: kintsugi:0.1.0
+          args:
+            - serve
+            # The volume's root belongs to root, so the node makes a directory of its own.
+            - --dir=/var/lib/kintsugi/node
+            - --seed=/etc/kintsugi/cluster.seed
+            - --password-file=/etc/kintsugi/password
+            - --redis-listen=0.0.0.0:7001
+            - --peer-listen=0.0.0.0:7101
+            # A third of the memory limit.
+            - --max-memory=1365mb
+          env:
+            - name: KINTSUGI_NODE
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
+          ports:
+            - {name: redis, containerPort: 7001}
+            - {name: postgres, containerPort: 7201}
+            - {name: s3, containerPort: 7301}
+            - {name: console, containerPort: 7401}
+          # Fails only if the node is stalled, and not while it loads data or waits for its peers.
+          livenessProbe:
+            httpGet: {path: /livez, port: 7401}
+            periodSeconds: 10
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: 7401}
+            periodSeconds: 2
+            failureThreshold: 2
+          resources:
+            requests: {cpu: "1", memory: 4Gi}
+            limits: {memory: 4Gi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/kintsugi}
+            - {name: secrets, mountPath: /etc/kintsugi, readOnly: true}
+      volumes:
+        - name: secrets
+          secret: {secretName: kintsugi, defaultMode: 0440}
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: {requests: {storage: 20Gi}}
