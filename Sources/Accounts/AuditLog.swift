@@ -41,7 +41,7 @@ package struct AuditEvent: Equatable, Sendable {
     }
 }
 
-/// The latest events. Denials have a limit of their own, so a flood of wrong passwords cannot push out a change.
+/// The latest events. Denials and reads of keys have limits of their own, so neither wrong passwords nor backups push out a change.
 package struct AuditLog: Equatable, Sendable {
     package static let maxEvents = 1000
 
@@ -57,7 +57,13 @@ package struct AuditLog: Equatable, Sendable {
             return
         }
         self.events.append(event)
-        func isAlike(_ other: AuditEvent) -> Bool { (other.outcome == .denied) == (event.outcome == .denied) }
+        enum Kind { case denial, readOfKeys, command }
+        func kind(of event: AuditEvent) -> Kind {
+            if event.outcome == .denied { return .denial }
+            return event.action == "FILES ENV" || event.action == "USER EXPORT" ? .readOfKeys : .command
+        }
+        let own = kind(of: event)
+        func isAlike(_ other: AuditEvent) -> Bool { kind(of: other) == own }
         if self.events.count(where: isAlike) > limit, let oldest = self.events.firstIndex(where: isAlike) {
             self.events.remove(at: oldest)
         }

@@ -59,6 +59,7 @@ package struct BackupJob {
             due = max(due, now - min(now, 100_000_000)) + UInt64(bytes * 1_000_000_000 / self.maxRate)
             if due > now + 10_000_000 { usleep(UInt32(clamping: (due - now) / 1000)) }
         }
+        try pace(0)
         do {
             try backup.add(space, progress: pace) {
                 try self.cluster.contents(of: space).save(to: $0, series: self.series)

@@ -64,7 +64,8 @@ package struct BackupScheduler: Sendable {
                 by: node.id, at: Self.now, peersUp: peers, unchangedSeconds: unchangedSeconds),
             let schedule = claim.schedule, let attempt = claim.running
         else { return }
-        let cluster = try ClusterClient(self.view(schedule.tls_ca))
+        // Without the authority, so that a missing file is reported as the reason.
+        let cluster = try ClusterClient(self.view(nil))
         guard try cluster.changeStatus({ $0.version == claim.version ? .report(claim) : nil }) != nil else { return }
         let (upload, thread) = (Upload(attempt), JoinableThread())
         thread.start(name: "backup") {

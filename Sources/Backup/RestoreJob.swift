@@ -69,7 +69,13 @@ package struct RestoreJob {
 
     private func restoreUsers() throws {
         guard let users else { return }
-        _ = try self.cluster.ask(.user(.import(blob: users.blob, replaces: self.replaces)), for: UserList.self)
+        do {
+            _ = try self.cluster.ask(.user(.import(blob: users.blob, replaces: self.replaces)), for: UserList.self)
+        } catch {
+            throw BackupError(
+                "restoring users: \(error)\(self.replaces ? "" : ". --replace overwrites users, and --space skips them")"
+            )
+        }
     }
 
     private func drop(_ name: String) throws {

@@ -2,6 +2,9 @@ package import AdminAPI
 
 /// Writes one backup. It stores only the pieces that the latest backup lacks.
 package final class BackupWriter {
+    private static let alwaysCheckedBytes = 256 << 20
+    private static let checkingTurns: UInt32 = 24
+
     private let repository: Repository
     private let marker: BackupName
     private var manifest: Manifest
@@ -48,17 +51,23 @@ package final class BackupWriter {
     }
 
     /// Leaves out packs that are missing or truncated, and those that are mostly unused, so that they can be deleted in time.
+    ///
+    /// Corruption would pass from each backup to the next. So a share of the packs is read back, in turns.
     private func build(on parent: Manifest) throws {
-        let sizes = try self.repository.store.list(.packs)
+        var inherited: [Pack: [Piece]] = [:]
         for index in try parent.spaces.flatMap({ try Piece.list(in: $0.index) }) {
             guard let pieces = try? Piece.list(in: self.repository.load([index])[0]) else { continue }
-            for piece in pieces + [index] {
-                let name = piece.pack.name
-                guard let size = sizes[name], piece.range.upperBound <= size, parent.packs[name] ?? 0 >= size / 2 else {
-                    continue
-                }
-                self.known[piece.tag] = (piece, false)
-            }
+            for piece in pieces + [index] { inherited[piece.pack, default: []].append(piece) }
+        }
+        let sizes = try self.repository.store.list(.packs)
+        let turns = parent.bytes <= Self.alwaysCheckedBytes ? 1 : Self.checkingTurns
+        for (pack, pieces) in inherited.sorted(by: { $0.key.name < $1.key.name }) {
+            guard let size = sizes[pack.name], pieces.allSatisfy({ $0.range.upperBound <= size }),
+                parent.packs[pack.name] ?? 0 >= size / 2
+            else { continue }
+            let isDue = (pack.owner.sequence &+ pack.number &+ self.id.sequence).isMultiple(of: turns)
+            if isDue, !self.repository.areIntact(pieces, in: pack) { continue }
+            for piece in pieces { self.known[piece.tag] = (piece, false) }
         }
     }
 

@@ -59,6 +59,13 @@ package struct Repository {
         while try reader.next() != nil {}
     }
 
+    func areIntact(_ pieces: [Piece], in pack: Pack) -> Bool {
+        guard let bytes = try? self.store.get(pack.name, in: .packs, range: 0..<Pack.maxBytes) else { return false }
+        return pieces.allSatisfy {
+            $0.range.upperBound <= bytes.count && self.seal.open(Array(bytes[$0.range]), tag: $0.tag) != nil
+        }
+    }
+
     /// - Parameter pieces: adjacent in one pack.
     func load(_ pieces: [Piece]) throws -> [[UInt8]] {
         guard let first = pieces.first, let last = pieces.last else { return [] }

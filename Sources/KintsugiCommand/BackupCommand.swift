@@ -49,7 +49,13 @@ struct BackupCommand: ParsableCommand {
             let cluster = try self.target.backupClient()
             var job = try BackupJob(of: cluster, to: destination, maxRate: rate)
             job.isFull = self.full
-            let manifest = try withBackupProgress { try job.run(progress: $0) }
+            Interruption.deferFirst()
+            let manifest = try withBackupProgress { progress in
+                try job.run { activity, bytes in
+                    guard !Interruption.hasCome else { throw BackupError("interrupted") }
+                    try progress(activity, bytes)
+                }
+            }
             var attempt = BackupStatus.Attempt(node: nil, target: destination.location, started: manifest.started)
             (attempt.id, attempt.bytes, attempt.ended) = (manifest.id, manifest.bytes, UInt32(clamping: time(nil)))
             do {

@@ -96,6 +96,14 @@ import Testing
         #expect(log.events.map(\.address) == ["0", "2", "3"] && log.events.map(\.count) == [1, 1, 2])
     }
 
+    @Test func readsOfKeysNeverPushOutAChange() {
+        var log = AuditLog()
+        for action in ["USER REMOVE a", "FILES ENV", "USER EXPORT", "FILES ENV"] {
+            log.append(AuditEvent(time: 0, node: 1, user: "", address: "", action: action, outcome: .done), limit: 2)
+        }
+        #expect(log.events.map(\.action) == ["USER REMOVE a", "USER EXPORT", "FILES ENV"])
+    }
+
     @Test func nodesOneStepApartAcceptEachOther() {
         var rings = [KeyRing(key: [1])]
         for new: UInt8 in [2, 3] {

@@ -1,13 +1,14 @@
 import os
 import sqlite3
+import subprocess
 from contextlib import closing
 
 import psycopg
 import pytest
 import redis
-from conftest import PORT, one_node
+from conftest import BINARY, PORT, one_node
 
-from harness.nodes import ENVIRONMENT, HOST
+from harness.nodes import ENVIRONMENT, HOST, eventually
 
 
 @pytest.fixture(scope="module")
@@ -49,6 +50,23 @@ def test_a_bad_backup_changes_nothing(kintsugi, tmp_path, key, files, damage, me
     assert message in kintsugi.refusal("backup", "verify", tmp_path / "b", *key)
     assert message in kintsugi.refusal("backup", "restore", tmp_path / "b", *key, "--replace")
     assert cache().get("state") == "new"
+
+
+def test_corruption_is_not_inherited(kintsugi, tmp_path):
+    cache().set("large", os.urandom(500_000))
+    kintsugi("backup", "create", tmp_path)
+    change_byte(next(tmp_path.glob("packs/*")), 300_000)
+    kintsugi("backup", "verify", tmp_path, "--id", kintsugi("backup", "create", tmp_path)["id"])
+
+
+def test_an_interrupted_backup_leaves_nothing(kintsugi, tmp_path):
+    cache().set("large", os.urandom(3_000_000))
+    words = [BINARY, "backup", "create", tmp_path, "--max-rate", "256kb", *kintsugi.flags]
+    with subprocess.Popen(words, env=ENVIRONMENT) as backup:
+        eventually("the backup to begin", lambda: any(tmp_path.glob("*/*")))
+        backup.terminate()
+    cache().delete("large")
+    assert not any(tmp_path.glob("*/*"))
 
 
 def test_a_backup_is_private(kintsugi, tmp_path, key):

@@ -27,6 +27,8 @@ struct BucketContents: SpaceContents {
         guard case .snapshots(let taken) = try bucket.call(.send(.snapshot(label: label))), let snapshot = taken.first,
             case .settings(let settings) = try bucket.call(.ask(.settings(prefix: [])))
         else { throw BucketClient.unexpectedReply }
+        // A reply holds no more.
+        guard settings.count < 10_000 else { throw BackupError("the bucket has too many keys: drop some") }
         try writer.write(record: Array("\(snapshot.number)".utf8))
         for record in settings.flatMap({ [$0.name, $0.value] }) + [[]] { try writer.write(record: record) }
         try writer.cut()
