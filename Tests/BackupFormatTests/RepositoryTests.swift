@@ -58,6 +58,19 @@ import Testing
         #expect(self.store.list(.packs).count == 4)
     }
 
+    /// A sweeper chose the parent before the writer's marker appeared, and deletes it afterwards.
+    @Test func aWriterKeepsThePiecesOfAParentThatIsDeletedUnderIt() throws {
+        try self.plain.save(series: "b") { try $0.write([1]) }
+        try self.plain.save { try $0.write(noise(500)[...]) }
+        let parent = try self.plain.find(nil)
+        try self.plain.save { writer in
+            self.store.delete("\(parent)", in: .backups)
+            try self.plain.retain(1, of: "b")
+            try writer.write(noise(500)[...])
+        }
+        #expect(try self.plain.contents() == noise(500))
+    }
+
     @Test func aKeyFileIsOneLine() throws {
         let key = String(repeating: "0f", count: 16)
         for text in [key, "\u{feff}\(key)\r\n", "\n \(key)\t\n\n"] {
