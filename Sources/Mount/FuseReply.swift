@@ -51,3 +51,11 @@ struct DirectoryBuffer {
         self.bytes += [UInt8](repeating: 0, count: Self.padded(name.count) - name.count)
     }
 }
+
+extension fuse_open_out {
+    /// The third field's name depends on the version of the kernel's headers.
+    init(fh: UInt64, flags: UInt32) {
+        self.init()
+        (self.fh, self.open_flags) = (fh, flags)
+    }
+}

@@ -34,7 +34,7 @@ extension MountedSpace {
         }
         node.openCount += 1
         return fuse_open_out(
-            fh: self.handles.add(FileHandle()), open_flags: isKept ? UInt32(FOPEN_KEEP_CACHE) : 0, padding: 0)
+            fh: self.handles.add(FileHandle()), flags: isKept ? UInt32(FOPEN_KEEP_CACHE) : 0)
     }
 
     func create(

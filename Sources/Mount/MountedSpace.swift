@@ -161,7 +161,7 @@ package final class MountedSpace: Sendable {
         case .release(let handle):
             self.release(node, handle)
             return .done
-        case .opendir: return .value(fuse_open_out(fh: self.handles.add(DirectoryHandle()), open_flags: 0, padding: 0))
+        case .opendir: return .value(fuse_open_out(fh: self.handles.add(DirectoryHandle()), flags: 0))
         case .readdir(let handle, let offset, let size, let withAttributes):
             let directory = try self.handles.directory(handle)
             return .bytes(try self.readdir(node, directory, offset, min(size, Self.maxWrite), withAttributes))
