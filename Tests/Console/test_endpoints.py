@@ -48,6 +48,8 @@ def test_metrics_rules_dashboard_and_api(cluster, tmp_path):
     eventually(lambda: "All is well." in cluster("top"))
     assert json.loads(cluster("top", "--json")).keys() == cluster.overview().keys()
 
+    cluster("backup", "create", tmp_path / "backups")
+    eventually(lambda: cluster.metric("backup_age_seconds"))
     metrics = cluster.get("/metrics")[1]
     run("promtool", "check", "metrics", input=metrics)
     run("promtool", "test", "rules", EXAMPLES / "alerts-test.yaml")
