@@ -32,6 +32,7 @@ help:
 	@echo "make alter        change a space's strategy 100 times under load, and count lost writes"
 	@echo "make eviction     write ten times max-memory to an evicting cache, through leader kills (MIB=128)"
 	@echo "make soak         run all protocols under mixed faults, for 20 minutes under each strategy"
+	@echo "make postgres     test stock PostgreSQL's repairs; postgres-soak runs 100 kills and partitions (needs root)"
 	@echo "make upgrade      test a rolling upgrade under load (FROM=commit or binary; TO=binary)"
 	@echo "make example      build the library's example outside the checkout, and kill its nodes"
 	@echo "make docs         build the libraries' API reference with DocC"
@@ -104,6 +105,7 @@ processes: units $(PYTHON)
 	tools/swift-test.sh --skip-build --no-parallel --filter KintsugiCommandTests
 	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Quotas
 	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Backups
+	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Postgres/test_failover.py
 	@$(MAKE) --no-print-directory console
 
 units:
@@ -160,6 +162,17 @@ kills: build
 # Some two minutes.
 alter: build
 	@Benchmarks/alter.py --kintsugi $(BUILD)/kintsugi
+
+.PHONY: postgres postgres-soak
+postgres: setup $(PYTHON)
+	swift build --product kintsugi
+	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Postgres
+
+POSTGRES_SOAK = $(HARNESS) tools/soak/postgres.py --kintsugi '$(or $(BINARY),$(BUILD)/kintsugi)'
+postgres-soak: setup $(if $(BINARY),,build) $(PYTHON)
+	for strategy in consensus in-sync primary-backup; do \
+		$(POSTGRES_SOAK) --strategy $$strategy --faults kill && $(POSTGRES_SOAK) --strategy $$strategy --rounds 30 || exit; \
+	done
 
 .PHONY: eviction
 eviction: $(if $(BINARY),,build) $(PYTHON)

@@ -72,6 +72,8 @@ let package = Package(
         layer("PostgresLanguage", ["CPgQuery", "SQLText"]),
         layer("AdminAPI", []),
         layer("BackupFormat", ["AdminAPI", "ByteText", "COpenSSL", "Digests", "Formats"]),
+        layer("PostgresFailover", ["AdminAPI", "ByteText", "Replication"]),
+        layer("PostgresSimulation", ["PostgresFailover", "Replication"]),
         layer("Linearizability", ["Replication"]),
         layer(
             "Simulation",
@@ -127,6 +129,16 @@ let package = Package(
             ] + nio),
         .systemLibrary(name: "CSQLite", providers: [.apt(["libsqlite3-dev"])]),
         layer("Database", ["CSQLite", "CKintsugi", "Pages", "Formats", "Replication", "SQLText"]),
+        .target(name: "CSpawn"),
+        layer(
+            "StockPostgres",
+            [
+                "AdminAPI", "ByteText", "CSpawn", "Catalog", "Database", "Digests", "Formats", "Journal", "Listening",
+                "Node",
+                "NodeCore", "Platform", "PostgresFailover", "PostgresServer", "Replication", "SQLText", "Telemetry",
+                "TLS",
+                logging,
+            ] + nio),
         layer(
             "PostgresServer",
             [
@@ -171,6 +183,7 @@ let package = Package(
                 "Backup", "BackupFormat", "Digests", "Drill",
                 "Formats", "Journal", "Listening", "LocalCluster", "Mount", "Node", "Platform", "PostgresServer",
                 "RedisServer", "Replication", "S3Server", "Simulation", "Telemetry", "Terminal", "TLS", logging,
+                "PostgresSimulation", "StockPostgres",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ]),
         .executableTarget(name: "kintsugi", dependencies: ["KintsugiCommand"], swiftSettings: settings),
@@ -200,6 +213,7 @@ let package = Package(
                 logging,
             ] + nio),
         tests(of: "PostgresLanguage"),
+        tests(of: "PostgresFailover", ["Replication"]),
         tests(of: "Journal", ["Eventually", "Formats", "PageStore", "Platform", "Replication", "CKintsugi"]),
         tests(of: "Node", ["Cache", "Client", "Formats", "PostgresServer", "RedisServer", "Replication", "S3Server"]),
         tests(of: "TLS"),

@@ -47,6 +47,7 @@ elif [ "${1:-}" != build ]; then
     chromium-headless-shell:chromium-headless-shell promtool:prometheus haproxy:haproxy pgrep:procps; do
     PATH=$PATH:/usr/sbin:/sbin command -v "${pair%%:*}" >/dev/null || missing+=("${pair##*:}")
   done
+  compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || missing+=(postgresql)
   # The system's own Python: the client library comes as a package for that one.
   /usr/bin/python3 -c 'import redis' 2>/dev/null || missing+=(python3 python3-redis)
 fi
@@ -60,7 +61,7 @@ if ! { "${root[@]}" apt-get update && "${root[@]}" env DEBIAN_FRONTEND=nonintera
 fi
 rm -f "$log"
 # Debian starts servers of its own; the tests start theirs.
-for server in redis-server prometheus haproxy; do
+for server in redis-server prometheus haproxy postgresql; do
   if printf '%s\n' "${missing[@]}" | grep -qx $server; then
     "${root[@]}" service $server stop >/dev/null 2>&1 || true
   fi

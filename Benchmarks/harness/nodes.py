@@ -81,8 +81,8 @@ class Cluster:
         address = self.address(min(self._processes), "redis")
         return json.loads(self.run(*words, "--connect", address, *self._login, "--json"))
 
-    def start(self, *nodes: int) -> None:
-        """Returns when all running nodes are up."""
+    def start(self, *nodes: int, waits: bool = True) -> None:
+        """Returns when all running nodes are up, if it waits."""
         seed = self.folder / "cluster.seed"
         if not seed.exists():
             seed.touch(0o600)
@@ -96,7 +96,8 @@ class Cluster:
                 self._processes[node] = subprocess.Popen(
                     words, cwd=self.folder, env=ENVIRONMENT, stdout=log, stderr=log
                 )
-        eventually("the nodes to be up", self._is_up)
+        if waits:
+            eventually("the nodes to be up", self._is_up)
 
     def _is_up(self) -> bool:
         for node, process in self._processes.items():

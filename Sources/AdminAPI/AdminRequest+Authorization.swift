@@ -17,6 +17,9 @@ extension AdminRequest {
         // A user gets the key of the password that it logged in with.
         case .files(.environment): .anyUser
         case .space(.copy(let space)), .files(.listSnapshots(let space)): .reader(space: space)
+        // These reach beyond the space: they load code, and take the machine's memory.
+        case .space(.alter(_, let settings)) where settings.extensions != nil || settings.parameters != nil:
+            .administrator
         case .space(.alter(let space, _)), .files(.check(let space)), .files(.takeSnapshot(let space, _)),
             .files(.dropSnapshot(let space, _)):
             .spaceAdministrator(space: space)

@@ -53,7 +53,7 @@ extension AdminRequest {
 
 extension SpaceRequest {
     package static let usage = AdminError.refused(
-        "usage: KINTSUGI SPACE LIST | DROP name | COPY name | RECOVER name nodes | ALTER name [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds] | CREATE name [KIND k] [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds]; the last two with [MAXMEMORY bytes] [MAXMEMORY-POLICY p]"
+        "usage: KINTSUGI SPACE LIST | DROP name | COPY name | RECOVER name nodes | ALTER name [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds] | CREATE name [KIND k] [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds]; the last two with [MAXMEMORY bytes] [MAXMEMORY-POLICY p] [EXTENSION name]… [SET name=value]…"
     )
 
     fileprivate init(words: [String]) throws(AdminError) {
@@ -86,6 +86,8 @@ extension SpaceRequest {
             case ("MIN-COPIES", let copies?): settings.minCopies = copies
             case ("MAXMEMORY", let bytes?): settings.maxMemory = bytes
             case ("MAXMEMORY-POLICY", _): settings.maxMemoryPolicy = value
+            case ("EXTENSION", _): settings.extensions = (settings.extensions ?? []) + [value]
+            case ("SET", _): settings.parameters = (settings.parameters ?? []) + [value]
             case ("MAX-LAG", _):
                 let parts = value.split(separator: ",").compactMap { UInt64($0) }
                 guard parts.count == 3 else { throw Self.usage }
@@ -118,6 +120,8 @@ extension SpaceSettings {
         if let minCopies { words += ["MIN-COPIES", "\(minCopies)"] }
         if let maxMemory { words += ["MAXMEMORY", "\(maxMemory)"] }
         if let maxMemoryPolicy { words += ["MAXMEMORY-POLICY", maxMemoryPolicy] }
+        for name in self.extensions ?? [] { words += ["EXTENSION", name] }
+        for parameter in self.parameters ?? [] { words += ["SET", parameter] }
         if let maxLag { words += ["MAX-LAG", "\(maxLag.writes),\(maxLag.bytes),\(maxLag.milliseconds)"] }
         return words
     }

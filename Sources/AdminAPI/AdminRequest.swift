@@ -24,7 +24,7 @@ package enum AdminRequest: Codable, Equatable, Sendable {
 
 package enum SpaceRequest: Codable, Equatable, Sendable {
     case list
-    /// `kind` is cache, database or files; nil means cache.
+    /// `kind` is cache, database, postgres or files; nil means cache.
     case create(name: String, kind: String?, settings: SpaceSettings)
     case alter(name: String, settings: SpaceSettings)
     case drop(name: String)
@@ -58,6 +58,10 @@ package struct SpaceSettings: Codable, Equatable, Sendable {
     package var maxMemoryPolicy: String?
     /// The number that a restored cache had. Only when it is created.
     package var number: Int?
+    /// For the kind `postgres`: extensions to install.
+    package var extensions: [String]?
+    /// For the kind `postgres`: each is `name=value`, or `name=` for the default.
+    package var parameters: [String]?
 
     package init(
         strategy: String? = nil, copies: Int? = nil, minCopies: Int? = nil, maxLag: Lag? = nil, maxMemory: Int? = nil,

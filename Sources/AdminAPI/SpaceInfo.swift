@@ -45,6 +45,7 @@ package struct SpaceInfo: Codable, Equatable, Sendable {
     package var maxmemory_used: Int?
     /// Of a cache.
     package var maxmemory_policy: String?
+    package var postgres: PostgresInfo?
 
     package init(
         name: String, kind: String, number: Int? = nil, strategy: String, copies: Int, min_copies: Int, nodes: [Int],

@@ -408,9 +408,14 @@ package final class CatalogMachine: StateMachine, DigestedState {
 
     /// The ledger as the command line prints it, oldest first.
     /// - Parameter seenHere: what one node sees. It comes last, without a number, where the ledger does not have it.
-    package func incidentsJSON(into out: inout [UInt8], seenHere: [Incident] = [], latest: Int = .max) {
+    package func incidentsJSON(
+        into out: inout [UInt8], seenHere: [Incident] = [], latest: Int = .max, walLosses: [GroupID: [WALLoss]] = [:]
+    ) {
+        func loss(_ group: GroupID, _ term: Term) -> DiagnosedFault.Loss {
+            walLosses[group]?.first { $0.term == term }.map { DiagnosedFault.Loss($0) } ?? self.loss(group, term)
+        }
         let rows = self.faults(latest: latest, seenHere: seenHere).map {
-            $0.json(name: { self.spaces[$0]?.name ?? "\($0)" }, loss: self.loss)
+            $0.json(name: { self.spaces[$0]?.name ?? "\($0)" }, loss: loss)
         }
         out.append(contentsOf: "{\"incidents\":[\(rows.joined(separator: ","))]}".utf8)
     }

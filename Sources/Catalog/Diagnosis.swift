@@ -144,7 +144,8 @@ struct LedgerRecord {
             // A run ends only once. But a new disk counts its runs from the start, so the number alone proves nothing.
             return isSameRun && [.killed, .restarted, .stopped].contains(other.cause)
                 && self.span.starts(with: other.span) && self.span.gap(to: other.span) < .milliseconds(100)
-        case .silent, .rot, .diverged, .rolledBack, .diskReadOnly, .diskError, .clock, .noAnswer, .slowLink, .chunkPort:
+        case .silent, .rot, .diverged, .rolledBack, .diskReadOnly, .diskError, .clock, .noAnswer, .slowLink, .chunkPort,
+            .postgresFailed, .corruptPage:
             return false
         }
     }

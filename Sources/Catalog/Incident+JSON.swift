@@ -8,6 +8,7 @@ extension DiagnosedFault {
         var max: UInt64 = 0
         /// Of the item that has them.
         var quarantine: UInt64?
+        var wal: WALLoss?
 
         static var none: Loss { Loss(writes: 0) }
     }
@@ -34,7 +35,7 @@ extension DiagnosedFault {
             return """
                 {"group":"\(name(change.group))","from":\(change.from),"to":\(change.to),"era":\(change.term.era),\
                 "term":\(change.term.numberInEra),"writes_lost":\(loss.writes.map { "\($0)" } ?? "null"),\
-                "writes_lost_max":\(loss.max),"quarantine":\(loss.quarantine.map { "\"q-\($0)\"" } ?? "null")}
+                "writes_lost_max":\(loss.max)\(loss.walJSON),"quarantine":\(loss.quarantine.map { "\"q-\($0)\"" } ?? "null")}
                 """
         }
         let recovery = self.outage.map { "[\(milliseconds($0)),\(milliseconds($0 &+ authority.window))]" } ?? "null"
@@ -72,6 +73,8 @@ extension Incident.Cause {
         case .diskError: "i/o error"
         case .diskStuck: "stuck disk"
         case .clock: "wrong clock"
+        case .postgresFailed: "postgres failed"
+        case .corruptPage: "corrupt page"
         default: "\(self)"
         }
     }

@@ -41,6 +41,9 @@ package struct Incident: Sendable, Equatable {
         case diskStuck = 35
         /// Its machine's clock is not what a majority's are.
         case clock = 36
+        // Of its copy of a space of kind `postgres`.
+        case postgresFailed = 40
+        case corruptPage = 41
     }
 
     package struct GroupChange: Sendable, Equatable, BitwiseCopyable {

@@ -60,6 +60,7 @@ package struct SpaceTable: Equatable, Sendable {
 
     mutating func create(_ wish: Wish, version: UInt16 = .max) throws(CatalogRefusal) -> Space {
         guard self[wish.name] == nil else { throw CatalogRefusal("there is a space '\(wish.name)' already") }
+        guard wish.kind != .postgres || version >= 7 else { throw CatalogRefusal("the command does not read") }
         guard Self.isName(wish.name, of: wish.kind) else {
             throw CatalogRefusal(
                 wish.kind == .files

@@ -24,6 +24,7 @@ extension DrillCommand {
         @Option(
             help: ArgumentHelp("Use the 700 ports above this one. Default: free ones from 7000.", valueName: "port"))
         var basePort: Int?
+        @Flag(help: "Add spaces of kind postgres. PostgreSQL must be installed.") var postgres = false
         @Flag(help: "Print the result as one JSON object.") var json = false
 
         func run() throws {
@@ -46,6 +47,7 @@ extension DrillCommand {
             let drill = DrillRun(scenario, seed: self.seed ?? .random(in: 0 ... .max)) {
                 self.json ? note($0) : print($0)
             }
+            drill.usesPostgres = self.postgres
             let result = try drill.run(in: directory, basePort: self.basePort, seconds: self.seconds)
             print(self.json ? encoded(result) : result.text)
             try self.write(report: Assets.reportPage(result))

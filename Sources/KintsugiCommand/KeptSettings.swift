@@ -15,7 +15,7 @@ enum KeptSettings {
     private static let never: [Setting] = [.dir, .seed, .config]
     private static let ofTLS: [Setting] = [.tls, .tlsCertificate, .tlsKey, .tlsClientAuthority]
 
-    private static let files: [Setting] = [.passwordFile, .tlsCertificate, .tlsKey, .tlsClientAuthority]
+    private static let files: [Setting] = [.postgresBin, .passwordFile, .tlsCertificate, .tlsKey, .tlsClientAuthority]
 
     private static func paths(in directory: String) -> [String] {
         ["", ".copy"].map { LocalNode.settingsPath(in: directory) + $0 }

@@ -14,6 +14,7 @@ import PostgresServer
 import RedisServer
 import Replication
 import S3Server
+import StockPostgres
 import TLS
 import Terminal
 
@@ -136,10 +137,13 @@ struct ServeCommand: AsyncParsableCommand {
             redisListen: redis.host, advertised: given?.host, peer: moved.flatMap(HostPort.init)?.host ?? kept?.host)
         let advertised = (host: hosts.host(forListener: redis.host), port: given?.port ?? redis.port)
         let maxMemory = settings.bytes(.maxMemory) ?? Self.halfOfMemory()
+        let stock = StockPostgresService(
+            programs: settings.text(.postgresBin).map(KeptSettings.anchored),
+            address: settings.text(.postgresPeerListen).flatMap(HostPort.init).map { ($0.host, $0.port) })
         let services: [any Service] = [
             RedisService(address: (redis.host, redis.port), maxClients: Self.clients(settings.number(.maxClients)))
                 .withDiscovery(settings, hosts: hosts),
-            PostgresService(address: listener(.postgresListen, 200)),
+            PostgresService(address: listener(.postgresListen, 200), router: stock.router), stock,
             FilesService(
                 s3: listener(.s3Listen, 300),
                 // Always the same port, for whoever has a firewall to open.

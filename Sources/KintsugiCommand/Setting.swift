@@ -24,6 +24,8 @@ enum Setting: String, CaseIterable, Sendable {
     case peerListen = "peer.listen"
     case postgresListen = "postgres.listen"
     case s3Listen = "s3.listen"
+    case postgresBin = "postgres.bin"
+    case postgresPeerListen = "postgres.peer-listen"
     case s3Domain = "s3.domain"
     case filesListen = "files.listen"
     case consoleListen = "console.listen"
@@ -73,11 +75,11 @@ enum Setting: String, CaseIterable, Sendable {
         case .sentinelName: .name
         case .sentinelMaster: .choice(SentinelMaster.allCases.map(\.rawValue))
         case .s3Domain: .domain
-        case .dir, .seed, .config, .passwordFile, .tlsCertificate, .tlsKey, .tlsClientAuthority: .text
+        case .dir, .seed, .config, .passwordFile, .tlsCertificate, .tlsKey, .tlsClientAuthority, .postgresBin: .text
         case .peerEncryption: .choice(PeerEncryption.allCases.map(\.rawValue))
         case .tls: .choice(["required", "optional", "off"])
         case .redisListen, .redisAdvertise, .peerListen, .peerAdvertise, .postgresListen, .s3Listen,
-            .filesListen, .consoleListen:
+            .filesListen, .consoleListen, .postgresPeerListen:
             .address
         case .maxMemory: .bytes((16 << 20)...(1 << 46))
         case .filesMemory: .bytes((16 << 20)...(1 << 40))
@@ -100,7 +102,8 @@ enum Setting: String, CaseIterable, Sendable {
         switch self {
         case .node, .dir, .seed, .config, .passwordFile, .tls, .tlsCertificate, .tlsKey, .tlsClientAuthority,
             .redisListen, .redisAdvertise, .peerListen, .peerAdvertise, .sentinelListen, .clusterListen,
-            .peerFind, .maxMemory, .filesMemory, .postgresListen, .s3Listen, .s3Domain, .filesListen, .consoleListen:
+            .peerFind, .maxMemory, .filesMemory, .postgresListen, .s3Listen, .s3Domain, .filesListen, .consoleListen,
+            .postgresBin, .postgresPeerListen:
             nil
         case .sentinelName: "mymaster"
         case .sentinelMaster: "sticky"
@@ -152,6 +155,10 @@ enum Setting: String, CaseIterable, Sendable {
             "The domain for virtual-hosted buckets: with s3.example.com, photos.s3.example.com is the bucket photos; `none` clears it. Default: the first label of any host name, if there is such a bucket."
         case .consoleListen:
             "Address for the console, the probes and the metrics. Default: the Redis host, and its port + 400 if that is free."
+        case .postgresBin:
+            "The directory of PostgreSQL's programs, for spaces of kind postgres. Default: /usr/lib/postgresql/*/bin, /usr/pgsql-*/bin, then PATH."
+        case .postgresPeerListen:
+            "The address for PostgreSQL's traffic between nodes, open once a space of kind postgres exists. Default: peer.listen, port + 700."
         case .filesListen:
             "The address for chunk transfers between nodes. Default: peer.listen, port + 400."
         case .peerAdvertise:

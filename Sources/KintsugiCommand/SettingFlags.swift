@@ -52,6 +52,9 @@ struct SettingFlags: ParsableArguments {
     @Option(name: Setting.peerListen.flag, help: Setting.peerListen.help) var peerListen: String?
     @Option(name: Setting.postgresListen.flag, help: Setting.postgresListen.help) var postgresListen: String?
     @Option(name: Setting.s3Listen.flag, help: Setting.s3Listen.help) var s3Listen: String?
+    @Option(name: Setting.postgresBin.flag, help: Setting.postgresBin.help) var postgresBin: String?
+    @Option(name: Setting.postgresPeerListen.flag, help: Setting.postgresPeerListen.help)
+    var postgresPeerListen: String?
     @Option(name: Setting.s3Domain.flag, help: Setting.s3Domain.help) var s3Domain: String?
     @Option(name: Setting.filesListen.flag, help: Setting.filesListen.help) var filesListen: String?
     @Option(name: Setting.consoleListen.flag, help: Setting.consoleListen.help) var consoleListen: String?
@@ -81,6 +84,7 @@ struct SettingFlags: ParsableArguments {
             .sentinelListen: self.sentinelListen, .sentinelName: self.sentinelName,
             .sentinelMaster: self.sentinelMaster, .clusterListen: self.clusterListen,
             .postgresListen: self.postgresListen,
+            .postgresBin: self.postgresBin, .postgresPeerListen: self.postgresPeerListen,
             .s3Listen: self.s3Listen, .s3Domain: self.s3Domain, .filesListen: self.filesListen,
             .consoleListen: self.consoleListen, .peerAdvertise: self.peerAdvertise,
             .maxMemory: self.maxMemory, .filesMemory: self.filesMemory, .maxClients: self.maxClients,

@@ -59,6 +59,10 @@ struct SimulateCommand: ParsableCommand {
             default unless --seed, --strategy, --workload, --faults or --planted is given.
             """)
     var draw = false
+    @Flag(
+        help: "Simulate spaces of kind postgres, on a model of PostgreSQL. Takes --seed, --runs, --strategy, --planted."
+    )
+    var postgres = false
     @Flag(help: "Continue after a failure.") var keepGoing = false
     @Flag(help: "Do not look for a shorter schedule.") var noShrink = false
     @Flag(help: "Print one JSON object, on one line.") var json = false
@@ -67,6 +71,7 @@ struct SimulateCommand: ParsableCommand {
 
     func run() throws {
         if self.worker { return SimulationWorker.serve() }
+        if self.postgres { return try self.simulatePostgres() }
         if self.showLists() { return }
         let options = try self.options()
         let runs = self.runs ?? (self.seed == nil ? 100 : 1)
@@ -130,7 +135,7 @@ struct SimulateCommand: ParsableCommand {
         return true
     }
 
-    private func show(_ rows: [(name: String, explanation: String)]) {
+    func show(_ rows: [(name: String, explanation: String)]) {
         if self.json { return print(encoded(Dictionary(uniqueKeysWithValues: rows.map { ($0.name, $0.explanation) }))) }
         let width = rows.map(\.name.count).max() ?? 0
         for row in rows {

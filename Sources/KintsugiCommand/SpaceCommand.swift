@@ -30,6 +30,7 @@ struct SpaceCommand: ParsableCommand {
             abstract: "Create a space, and wait until it serves.",
             discussion: """
                   kintsugi space create sessions --dir /tmp/k
+                  kintsugi space create shop --kind postgres --dir /tmp/k
                   kintsugi space create carts --strategy in-sync --copies 2 --dir /tmp/k
                   kintsugi space create clicks --strategy primary-backup \\
                     --max-lag 1000,1mb,100ms --dir /tmp/k
@@ -38,7 +39,7 @@ struct SpaceCommand: ParsableCommand {
                 """)
 
         @Argument(help: "1 to 63 of a-z 0-9 . _ -") var name: String
-        @Option(help: "cache, database or files.") var kind = "cache"
+        @Option(help: "cache, database (embedded), postgres (stock PostgreSQL) or files.") var kind = "cache"
         @Option(
             help: """
                 The replication strategy. consensus: a write is acknowledged once a majority of the replicas have it. \
@@ -47,7 +48,10 @@ struct SpaceCommand: ParsableCommand {
                 quarantine`).
                 """)
         var strategy = "consensus"
-        @Option(help: "Number of replicas of a cache; all nodes serve it. Default: 3, or all nodes if there are fewer.")
+        @Option(
+            help:
+                "Number of replicas of a cache or of PostgreSQL; all nodes serve it. Default: 3, or all nodes if there are fewer."
+        )
         var copies: Int?
         @Option(help: "Writes stop below this many replicas. The default depends on the strategy.") var minCopies: Int?
         @Option(
@@ -55,11 +59,12 @@ struct SpaceCommand: ParsableCommand {
                 "How far a backup may lag behind, under primary-backup.", valueName: "entries,bytes,time"))
         var maxLag: String?
         @OptionGroup var limits: SpaceLimitFlags
+        @OptionGroup var postgres: PostgresFlags
         @OptionGroup var target: Target
 
         func validate() throws {
-            guard ["cache", "database", "files"].contains(self.kind) else {
-                throw ValidationError("--kind is cache, database or files, not '\(self.kind)'.")
+            guard ["cache", "database", "postgres", "files"].contains(self.kind) else {
+                throw ValidationError("--kind is cache, database, postgres or files, not '\(self.kind)'.")
             }
             guard self.copies ?? 1 > 0, self.minCopies ?? 1 > 0 else {
                 throw ValidationError("--copies and --min-copies are 1 or more.")
@@ -70,10 +75,11 @@ struct SpaceCommand: ParsableCommand {
         }
 
         func run() throws {
-            let settings = SpaceSettings(
+            var settings = SpaceSettings(
                 strategy: self.strategy, copies: self.copies, minCopies: self.minCopies,
                 maxLag: try self.maxLag.map(SpaceCommand.maxLag), maxMemory: self.limits.quota,
                 maxMemoryPolicy: self.limits.maxmemoryPolicy)
+            self.postgres.add(to: &settings)
             var view = try self.target.view()
             let (json, node) = try view.askOne(.space(.create(name: self.name, kind: self.kind, settings: settings)))
             guard !self.target.json else { return print(json) }
@@ -91,7 +97,7 @@ struct SpaceCommand: ParsableCommand {
                     (access.tls == nil ? "" : " --tls --cacert CA_FILE") + (access.password == nil ? "" : " --askpass")
                 return "redis-cli -h \(node.host.shellQuoted) -p \(node.port) -n \(number)\(options)"
             }
-            guard space.kind == "database" else {
+            guard space.kind == "database" || space.kind == "postgres" else {
                 let options = [
                     ("dir", self.target.dir), ("connect", self.target.connect),
                     ("password-file", self.target.passwordFile), ("tls-ca", self.target.trust.authority),
@@ -116,12 +122,14 @@ struct SpaceCommand: ParsableCommand {
                   kintsugi space alter clicks --strategy in-sync --dir /tmp/k
                   kintsugi space alter sessions --copies 5 --dir /tmp/k
                   kintsugi space alter clicks --max-lag 100,64kb,20ms --dir /tmp/k
+                  kintsugi space alter shop --set work_mem=64MB --dir /tmp/k
                   kintsugi space alter jobs --maxmemory 500mb --dir /tmp/k
                 """)
 
         @Argument(help: "The space's name.") var name: String
         @Option(help: "consensus, in-sync or primary-backup.") var strategy: String?
-        @Option(help: "Number of replicas of a cache. Waits until the new ones are in sync.") var copies: Int?
+        @Option(help: "Number of replicas of a cache or of PostgreSQL. Waits until the new ones are in sync.")
+        var copies: Int?
         @Flag(help: "Proceed even if fault tolerance drops.") var force = false
         @Option(help: "Writes stop below this many replicas.") var minCopies: Int?
         @Option(
@@ -129,6 +137,7 @@ struct SpaceCommand: ParsableCommand {
                 "How far a backup may lag behind, under primary-backup.", valueName: "entries,bytes,time"))
         var maxLag: String?
         @OptionGroup var limits: SpaceLimitFlags
+        @OptionGroup var postgres: PostgresFlags
         @OptionGroup var target: Target
 
         func run() throws {
@@ -136,13 +145,14 @@ struct SpaceCommand: ParsableCommand {
                 throw CommandFailure.usage("--strategy is consensus, in-sync or primary-backup, not '\(strategy)'.")
             }
             if let copies { try self.check(copies) }
-            let settings = SpaceSettings(
+            var settings = SpaceSettings(
                 strategy: self.strategy, copies: self.copies, minCopies: self.minCopies,
                 maxLag: try self.maxLag.map(SpaceCommand.maxLag), maxMemory: self.limits.quota,
                 maxMemoryPolicy: self.limits.maxmemoryPolicy)
+            self.postgres.add(to: &settings)
             guard settings != SpaceSettings() else {
                 throw CommandFailure.usage(
-                    "Say what to change: --strategy, --copies, --min-copies, --max-lag, --maxmemory or --maxmemory-policy."
+                    "Say what to change: --strategy, --copies, --min-copies, --max-lag, --set, --extensions, --maxmemory or --maxmemory-policy."
                 )
             }
             var answer = try ask(.alter(name: self.name, settings: settings), self.target)
@@ -250,7 +260,7 @@ struct SpaceCommand: ParsableCommand {
                 + (space.number.map { "\($0)" } ?? "-").padded(to: 8) + space.strategy.padded(to: 16)
                 + "\(space.copies)".padded(to: 8) + (space.leader.map { "\($0)" } ?? "-").padded(to: 6)
                 + (space.keys.map { "\($0)" } ?? "-").leftPadded(to: 12) + "\(space.bytes)".leftPadded(to: 14)
-                + "\(space.survives)".leftPadded(to: 10) + "  \(space.place)\(space.limits)"
+                + "\(space.survives)".leftPadded(to: 10) + "  \(space.place)\(space.limits)\(space.postgresProblems)"
         }
         return ([heading] + rows).joined(separator: "\n")
     }

@@ -94,7 +94,7 @@ extension ClusterView {
             for (node, address) in self.addresses where (node == 0 || node != excluded) && asked.insert(node).inserted {
                 // Who does not answer a PING is not waited for as long as a change may take.
                 guard Self.answers(address, as: self.access) else { continue }
-                let reply = Self.ask(address, request, as: self.access, patience: 15_000)
+                let reply = Self.ask(address, request, as: self.access, patience: request.timeoutMilliseconds)
                 if let refusal = Self.refusal(reply) {
                     self.note(refusal)
                     throw self.silence

@@ -21,6 +21,7 @@ extension Runtime {
 
     /// Services refer to the node, so it has to release them before it can be freed.
     func detachServices() {
+        self.supervisor?.stop()
         for server in self.servers { server.stop() }
         (self.services, self.servers, self.clients) = ([], [], nil)
     }

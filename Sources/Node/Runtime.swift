@@ -315,6 +315,11 @@ final class Runtime {
     // MARK: The end
 
     func stop() {
+        guard let supervisor else { return self.stopCore() }
+        supervisor.prepareToStop(self.stopCore)
+    }
+
+    private func stopCore() {
         self.begin()
         self.core.stop()
         self.monitoring.isStopping = true

@@ -181,7 +181,9 @@ extension NodeCore {
     /// - Parameter withOwn: also what this node alone knows of, as where no majority takes it into the ledger.
     package func incidentsJSON(withOwn: Bool = false, latest: Int = .max) -> [UInt8] {
         var out: [UInt8] = []
-        self.catalog.incidentsJSON(into: &out, seenHere: withOwn ? self.incidents.unfinished : [], latest: latest)
+        self.catalog.incidentsJSON(
+            into: &out, seenHere: withOwn ? self.incidents.unfinished : [], latest: latest,
+            walLosses: self.supervised.mapValues(\.losses))
         return out
     }
 }

@@ -10,6 +10,8 @@ package struct Topology: Sendable {
         /// Drained, or being removed.
         package var isDrained = false
         package var hasCopy = true
+        /// False if its process is known to be gone, rather than silent.
+        package var isConnected = true
 
         package init(_ id: NodeID) { self.id = id }
     }
@@ -42,6 +44,7 @@ extension NodeCore {
             node.isAvailable = isAvailable
             node.isDrained = self.register[id]?.part == .drained || self.register.isLeaving(id)
             node.hasCopy = voters.contains { $0.node == id }
+            node.isConnected = self.peers.first { $0.member.node == id }?.isConnected ?? true
             return node
         }
         var nodes = self.peers.map {

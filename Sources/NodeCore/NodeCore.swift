@@ -80,6 +80,7 @@ package final class NodeCore {
     var ownReturn = OwnReturn.starting
     var diskAccount: OwnFaultAccount
     var clockAccount: OwnFaultAccount
+    var supervised: [GroupID: SupervisedSpace] = [:]
     var clockCheck = ClockCheck()
     /// This disk is an older copy of itself, and what to do about that is not decided yet.
     var rollback: Rollback?
@@ -340,7 +341,7 @@ package final class NodeCore {
         guard !self.isStopping else { return }
         self.isStopping = true
         self.stopBegan = self.now
-        let led = self.groups.filter { $0.isLeader && !$0.isOnlyCopy }.map { ($0.id, $0.replica.term) }
+        let led = self.groups.filter { $0.leadsItsSpace && !$0.isOnlyCopy }.map { ($0.id, $0.replica.term) }
         if !self.hasLeft {
             self.incidents.plannedStop(
                 run: self.configuration.run, led: self.peers.isEmpty ? [] : led, now: self.now, wall: self.wall)

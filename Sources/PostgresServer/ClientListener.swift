@@ -4,15 +4,15 @@ import NIOCore
 import Platform
 
 /// The listening socket, with a thread that accepts clients and notices whose connection ends while their own threads work.
-final class ClientListener: Sendable {
-    let port: Int
+package final class ClientListener: Sendable {
+    package let port: Int
     private let socket: Int32
     private let poller: Int32
     private let thread = JoinableThread()
 
     /// Listens; `start` begins to accept.
     /// - Throws: `IOError`, where the port is taken.
-    init(host: String, port: Int) throws {
+    package init(host: String, port: Int) throws {
         // In numbers it is taken as it stands: looked up, one of IPv6 is refused on a machine that has none but the loopback's.
         let address =
             try (try? SocketAddress(ipAddress: host, port: port)) ?? .makeAddressResolvingHost(host, port: port)
@@ -43,7 +43,7 @@ final class ClientListener: Sendable {
     /// - Parameters:
     ///   - accept: takes a connected socket.
     ///   - ended: the other end has closed the connection that `watch` was given this number for.
-    func start(accept: @escaping @Sendable (Int32) -> Void, ended: @escaping @Sendable (UInt32) -> Void) {
+    package func start(accept: @escaping @Sendable (Int32) -> Void, ended: @escaping @Sendable (UInt32) -> Void) {
         _ = kintsugi_poll_watch(self.poller, self.socket, 0, 0, 0)
         self.thread.start(name: "postgres") {
             var event = kintsugi_ready()
@@ -73,7 +73,7 @@ final class ClientListener: Sendable {
     /// - Parameter number: above 0.
     func watch(_ client: Int32, as number: UInt32) { _ = kintsugi_poll_watch_end(self.poller, client, number) }
 
-    func stop() {
+    package func stop() {
         shutdown(self.socket, Int32(SHUT_RDWR))
         self.thread.join()
     }

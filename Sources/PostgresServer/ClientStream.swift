@@ -228,6 +228,12 @@ final class ClientStream: @unchecked Sendable {
         }
     }
 
+    /// For a router, which reads and writes the socket from here on. `close` still closes it.
+    func lend() -> RoutedClient.Connection {
+        defer { self.received = 0..<0 }
+        return (self.socket, self.encryption.withLock { $0 }, Array(self.buffer[self.received]))
+    }
+
     /// Ends the connection from another thread: its own finds it closed.
     func shutDown() {
         self.isOpen.withLock { isOpen in

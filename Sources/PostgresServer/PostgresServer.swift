@@ -23,6 +23,7 @@ package final class PostgresServer: Sendable {
         /// Nil: clients speak plain text.
         package var tls: ServerTLS?
         package var monitor: NodeMonitor?
+        package var router: (any SessionRouter)?
         package var maxClients = 1000
         /// How long a client has to log in, from when it connects.
         package var loginMilliseconds = 60_000
@@ -115,6 +116,7 @@ package final class PostgresServer: Sendable {
 
     /// A client asks, on a connection of its own, that another one's statement ends.
     func cancel(_ id: Int32, key: Int32) {
+        self.options.router?.cancel(process: id, key: key)
         guard let client = self.state.withLock({ $0.clients[id] }), client.key == key else { return }
         client.cancellation.cancel(.asked)
     }

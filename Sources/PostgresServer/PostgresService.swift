@@ -9,11 +9,15 @@ package import Replication
 package struct PostgresService: Service {
     package let kind = SpaceKind.database
     package let ports: [ServicePort]
+    private let router: (any SessionRouter)?
 
     /// It never gives out a number twice, so all nodes of a process may share it.
     private static let views = DatabaseViews()
 
-    package init(address: (host: String, port: Int)) { self.ports = [ServicePort("postgres", address, for: .clients)] }
+    package init(address: (host: String, port: Int), router: (any SessionRouter)? = nil) {
+        self.ports = [ServicePort("postgres", address, for: .clients)]
+        self.router = router
+    }
 
     package func open(_ context: ServiceContext) -> OpenService {
         let (configuration, identity) = (context.configuration, context.directory.identity)
@@ -21,12 +25,13 @@ package struct PostgresService: Service {
         return OpenService(
             makeMachine: { _ in DatabaseMachine(Self.views, cache: pages) },
             attach: { _ in
-                RunningDatabases(
-                    PostgresSpaces(
-                        loop: context.loop, serverLoop: context.serverLoop, views: Self.views, node: identity.node,
-                        instance: identity.run, password: configuration.password,
-                        authenticator: configuration.authenticator, tls: configuration.tls,
-                        maxMemory: configuration.maxMemory, monitor: configuration.monitor, logger: context.logger))
+                let spaces = PostgresSpaces(
+                    loop: context.loop, serverLoop: context.serverLoop, views: Self.views, node: identity.node,
+                    instance: identity.run, password: configuration.password,
+                    authenticator: configuration.authenticator, tls: configuration.tls,
+                    maxMemory: configuration.maxMemory, monitor: configuration.monitor, logger: context.logger)
+                spaces.router = self.router
+                return RunningDatabases(spaces)
             })
     }
 }

@@ -305,7 +305,7 @@ final class PostgresSession {
 
     // MARK: Start
 
-    /// - Returns: false where the connection was not for a session.
+    /// - Returns: false where the connection was not for a session here.
     private func startUp() throws -> Bool {
         self.stream.allowance = .init(
             end: .after(milliseconds: self.server.options.loginMilliseconds), bytes: Self.maxLoginBytes)
@@ -353,7 +353,7 @@ final class PostgresSession {
                     parameters[name] = try reader.string()
                 }
                 try self.begin(parameters, version)
-                return true
+                return self.sql != nil
             default: throw PostgresError("0A000", "unsupported frontend protocol: this server speaks 3.0")
             }
         }
@@ -383,8 +383,11 @@ final class PostgresSession {
         try self.authenticate()
         self.stream.allowance = nil
         let name = parameters["database"] ?? user
+        if try self.route(to: name, parameters) { return }
         let found: Database?
         do { found = try self.server.databases.database(named: name) } catch { throw PostgresError(error) }
+        // This node may have heard of the space only just now.
+        if found == nil, try self.route(to: name, parameters) { return }
         // libpq tries its next host only for a 57P03 before this message. HAProxy's check names no database, and reads only this.
         self.out.message("R") { $0.int32(0) }
         guard let database = found else {

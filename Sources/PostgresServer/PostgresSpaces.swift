@@ -19,6 +19,7 @@ package final class PostgresSpaces: SpaceServer {
     private let tls: ServerTLS?
     private let monitor: NodeMonitor?
     private let logger: Logger
+    var router: (any SessionRouter)?
     private var running: (server: PostgresServer, databases: SpaceDatabases)?
 
     /// - Parameters:
@@ -50,6 +51,7 @@ package final class PostgresSpaces: SpaceServer {
         let databases = SpaceDatabases(gateway, spaces, loop: self.loop, views: self.views, me: self.me)
         var options = PostgresServer.Options(host: host, port: port, password: self.password)
         options.authenticator = self.authenticator
+        options.router = self.router
         options.tls = self.tls
         options.monitor = self.monitor
         let server = PostgresServer(databases, on: self.serverLoop, options: options, logger: self.logger)

@@ -19,6 +19,8 @@ import Testing
         "NodeCore": [],
         "PageStore": ["Synchronization"],
         "Pages": ["CKintsugi", "Glibc", "Synchronization"],
+        "PostgresFailover": [],
+        "PostgresSimulation": [],
         "PostgresLanguage": ["CPgQuery", "Glibc"],
         "Replication": [],
         "SQLText": [],

@@ -200,7 +200,7 @@ components:
       required: [name, kind, strategy, nodes, bytes, failures_tolerated]
       properties:
         name: {type: string}
-        kind: {type: string, enum: [cache, database, files]}
+        kind: {type: string, enum: [cache, database, files, postgres]}
         strategy: {type: string, enum: [consensus, in-sync, primary-backup]}
         nodes: {type: array, items: {type: integer}}
         leader: {type: integer}

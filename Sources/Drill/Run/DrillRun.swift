@@ -10,6 +10,8 @@ import Terminal
 
 /// `kintsugi drill run`: injects one fault at a time into a cluster of its own, under clients of all protocols.
 package final class DrillRun {
+    /// Adds spaces of kind `postgres`, which need PostgreSQL to be installed.
+    package var usesPostgres = false
     let proxy = PeerProxy()
     var cluster = LocalCluster(nodes: [])
     var workload = Workload([], on: [])
@@ -76,13 +78,15 @@ package final class DrillRun {
         }
     }
 
-    /// One space for each protocol and strategy, with a client on each node. Files cannot use `primary-backup`.
+    /// One space for each protocol and strategy, with a client on each node. `primary-backup` is for the kinds whose lost
+    /// writes the ledger counts.
     private func createSpaces() throws -> [Writer.Plan] {
         var plans: [Writer.Plan] = []
-        for (client, kind) in [("redis", "cache"), ("postgres", "database"), ("s3", "files")] {
+        let stock = self.usesPostgres ? [("postgres", "postgres")] : []
+        for (client, kind) in [("redis", "cache"), ("postgres", "database"), ("s3", "files")] + stock {
             for strategy in ["consensus", "in-sync", "primary-backup"]
-            where (kind, strategy) != ("files", "primary-backup") {
-                let name = "\(client)-\(strategy)"
+            where strategy != "primary-backup" || kind == "cache" || kind == "database" {
+                let name = "\(kind == "postgres" ? "stock" : client)-\(strategy)"
                 let space = try waitFor("the space \(name)") { try self.create(name, kind: kind, strategy: strategy) }
                 let plan = Writer.Plan(
                     space: space, pauseMilliseconds: kind == "cache" ? 30 : 200, writesPerRead: 5, readsElsewhere: true)
@@ -102,7 +106,8 @@ package final class DrillRun {
             return nil
         }
         if let number = space.number { return .cache(number: number) }
-        if kind == "database" {
+        if kind == "postgres", space.leader == nil || space.settled != true { return nil }
+        if kind == "database" || kind == "postgres" {
             try SQLLists(self.cluster.node(1), database: name).createTable()
             return .database(name: name)
         }

@@ -12,6 +12,7 @@ extension AdminService {
             guard case .success(let space) = outcome else { return reply(outcome) }
             self.setLimits(settings, of: space, reply)
         }
+        if self.handleSupervised(request, completion) { return }
         switch request {
         case .list: self.list(completion)
         case .drop(let name): self.node.change(.drop(name: name), reply)
@@ -56,7 +57,7 @@ extension AdminService {
         if self.core.reachesMajority { self.node.catchUp(answer) } else { answer(isCurrent: false) }
     }
 
-    private func list(_ spaces: [Space]) -> AdminResponse { .spaces(SpaceList(spaces: spaces.map(self.info))) }
+    func list(_ spaces: [Space]) -> AdminResponse { .spaces(SpaceList(spaces: spaces.map(self.info))) }
 
     /// By this node's copy of the catalog, which may be behind.
     package var knownSpaces: [SpaceInfo] { self.core.spaces.map(self.info) }
@@ -91,6 +92,7 @@ extension AdminService {
         let cache = space.kind == .cache ? self.core.memoryUse(of: space.group.id) : nil
         (info.maxmemory, info.maxmemory_policy) = (cache?.quota ?? space.quota, cache?.policy.rawValue)
         if info.maxmemory != nil { info.maxmemory_used = self.core.quotaUsed(by: space.group.id) }
+        if space.kind == .postgres { self.node.supervisor?.amend(&info, of: space.group.id) }
         return info
     }
 

@@ -12,9 +12,14 @@ extension AdminService {
         let (node, spaces, contents) = (self.node, self.core.spaces, self.core.contentsProgress)
         let names = Dictionary(spaces.map { ($0.group.id, $0.name) }) { first, _ in first }
         let groups = self.core.groupStatus.map { group in
-            NodeStatus.Group(
+            var status = NodeStatus.Group(
                 group: names[group.id] ?? "\(group.id)", role: group.roleName, era: group.term.era,
                 term: group.term.numberInEra, commit: group.commit, applied: group.applied)
+            if let space = self.core.supervision(of: group.id) {
+                status.role = space.isServing && space.primary == node.identity.node ? "primary" : "follower"
+                status.term = space.term.numberInEra
+            }
+            return status
         }
         let peers = self.core.peerStatus.map { peer in
             NodeStatus.Peer(
@@ -46,6 +51,7 @@ extension AdminService {
         if self.core.disk.fault != nil || self.core.contentsProgress.isDiskFull { return "sick" }
         if self.node.hasServed, !self.core.reachesMajority || self.core.outage.isCutOff { return "cut-off" }
         if self.core.groupStatus.contains(where: \.isRecovering) { return "recovering" }
+        if self.node.hasServed, !self.core.hasSupervisedCopies(self.node.identity.node) { return "recovering" }
         return self.node.hasServed && self.core.isReadyForOthers ? "up" : "starting"
     }
 
@@ -72,13 +78,15 @@ extension AdminService {
                 bytes: UInt64(clamping: $0.totalBytes))
         }
         let (checked, total) = (shown?.checkedBytes ?? 0, shown?.totalBytes ?? 0)
-        return ScrubStatus(
+        var status = ScrubStatus(
             id: self.node.identity.node.number, state: state, interval_seconds: progress.interval / 1_000_000_000,
             pass: progress.running?.number, wanted_pass: wanted ?? progress.wanted,
             checked_bytes: UInt64(clamping: checked), total_bytes: UInt64(clamping: total), last_pass: last,
             oldest_unverified: progress.oldestUnverified.map(date),
             oldest_unverified_seconds: progress.oldestUnverified.map { age($0) / 1_000_000_000 },
             damaged: counts.found, repaired: counts.repaired, open: counts.open)
+        self.node.supervisor?.amend(&status, startsPass: startsPass)
+        return status
     }
 }
 

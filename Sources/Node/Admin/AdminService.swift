@@ -54,6 +54,9 @@ package struct AdminService {
         guard let group = groups.first(where: { self.node.name(of: $0) == name }) else {
             return .failure(.refused("no group is called '\(name)'"))
         }
+        if self.core.supervision(of: group) != nil, let supervisor = self.node.supervisor {
+            return supervisor.transfer(group, to: number)
+        }
         if let number {
             guard self.node.nodes.nodes.contains(where: { $0.node.number == number }) else {
                 return .failure(.refused("no node has the number '\(number)'"))

@@ -4,7 +4,9 @@ import Replication
 
 extension NodeCore {
     func groups(ledBy node: NodeID) -> [(group: GroupID, term: Term)] {
-        self.groups.filter { $0.replica.leader?.node == node }.map { ($0.id, $0.replica.term) }
+        let led = self.groups.filter { $0.replica.leader?.node == node && $0.kind != .postgres }
+        let own: [(group: GroupID, term: Term)] = led.map { ($0.id, $0.replica.term) }
+        return own + self.supervisedGroups(ledBy: node)
             + self.guests.filter { $0.lastHost == node && self.groups[$0.id] == nil }.map { ($0.id, $0.term) }
     }
 
@@ -24,6 +26,7 @@ extension NodeCore {
     }
 
     func noteLeadership(of group: Group) {
+        guard group.kind != .postgres else { return }
         if group.isLeader {
             if group.replica.hasCommittedInTerm {
                 self.incidents.committed(in: group.id, term: group.replica.term, now: self.now)
@@ -92,7 +95,7 @@ extension NodeCore {
         guard peer.isConnected, !peer.isUnreachable, !peer.isStale, self.isInPlace(peer.member) else {
             return false
         }
-        guard self.hasContents(peer.member.node) else { return false }
+        guard self.hasContents(peer.member.node), self.hasSupervisedCopies(peer.member.node) else { return false }
         return self.groups.allSatisfy { group in
             !group.isLeader || group.placement?.isLeaving(peer.member.node) ?? false
                 || (group.replica.matchIndex(of: peer.member) + 1000 >= group.replica.lastIndex
@@ -122,7 +125,8 @@ extension NodeCore {
             serving: serving, all: self.countedPeers + 1,
             isBack: { self.isBack($0, from: $1) },
             isLeading: { node, id, term in
-                self.groups[id].map { $0.replica.term == term && $0.replica.leader?.node == node }
+                if let space = self.supervised[id] { return space.isServing && space.term == term }
+                return self.groups[id].map { $0.replica.term == term && $0.replica.leader?.node == node }
                     ?? self.guests[id].map { $0.term == term && $0.host == node } ?? false
             },
             leadsSystem: system.isLeader, now: self.now)

@@ -96,6 +96,9 @@ extension NodeCore {
 
     /// Says how many copies a new space has, and which nodes may keep them.
     package func place(_ wish: inout SpaceTable.Wish) throws(SpaceRefusal) {
+        guard wish.kind != .postgres || self.agreedVersion >= 7 else {
+            throw SpaceRefusal(.refused, "the kind postgres needs all nodes to be upgraded: see `kintsugi node list`")
+        }
         let nodes = wish.members.count
         if let refusal = self.refusal(ofCopies: wish.copies == 0 ? nodes : Int(wish.copies), under: wish.strategy) {
             throw SpaceRefusal(.refused, refusal)

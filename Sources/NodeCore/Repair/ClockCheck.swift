@@ -65,7 +65,7 @@ extension NodeCore {
         if hasChanged {
             self.effects.events.append(.clock(ahead: self.clockCheck.ahead))
             if let ahead = self.clockCheck.ahead, self.agreedVersion >= Self.firstVersion {
-                let led = self.groups.filter(\.isLeader).map { ($0.id, $0.replica.term) }
+                let led = self.groups.filter(\.leadsItsSpace).map { ($0.id, $0.replica.term) }
                 let began = Instant(nanoseconds: self.now.nanoseconds - min(ClockCheck.patience, self.now.nanoseconds))
                 let wall = WallTime(nanoseconds: self.wall.nanoseconds &- UInt64(bitPattern: ahead))
                 self.clockAccount.failed(.clock, lastGood: began, led: led, now: self.now, wall: wall)

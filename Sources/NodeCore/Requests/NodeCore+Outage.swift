@@ -82,6 +82,7 @@ extension NodeCore {
     /// The spaces that this node cannot serve just now, for whatever reason.
     package var unservedSpaces: [Space] {
         self.spaces.filter { space in
+            if space.kind == .postgres, self.supervised[space.group.id]?.isServing != true { return true }
             guard let entrance = self.guests[space.group.id] ?? self.groups[space.group.id] as Entrance? else {
                 return true
             }

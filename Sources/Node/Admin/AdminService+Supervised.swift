@@ -1,0 +1,58 @@
+import AdminAPI
+import Catalog
+import NodeCore
+import Replication
+
+/// Requests about the spaces of a `SupervisingService`.
+extension AdminService {
+    /// Returns false if the request is about another kind of space, or the same for all kinds.
+    func handleSupervised(_ request: SpaceRequest, _ completion: @escaping AdminCompletion) -> Bool {
+        guard let supervisor = self.node.supervisor else { return false }
+        func space(_ name: String) -> Space? { self.core.spaces.first { $0.name == name && $0.kind == .postgres } }
+        switch request {
+        case .list, .drop: return false
+        case .create(let name, let kind, let settings):
+            guard kind == "\(SpaceKind.postgres)" else { return Self.refusePostgresOptions(settings, completion) }
+            self.create(name, settings, with: supervisor, completion)
+        case .alter(let name, let settings):
+            guard let space = space(name) else { return Self.refusePostgresOptions(settings, completion) }
+            supervisor.configure(space.group.id, settings, isNew: false) { error in
+                completion(error.map { .failure($0) } ?? .success(self.list([space])))
+            }
+        case .copy(let name):
+            guard let space = space(name) else { return false }
+            completion(.success(.spaceCopy(supervisor.copy(of: space.group.id))))
+        case .recover(let name, _):
+            guard let space = space(name) else { return false }
+            supervisor.recover(space.group.id, completion)
+        }
+        return true
+    }
+
+    private static func refusePostgresOptions(_ settings: SpaceSettings, _ completion: AdminCompletion) -> Bool {
+        guard settings.extensions != nil || settings.parameters != nil else { return false }
+        completion(.failure(.refused("--extensions and --set need a space of kind postgres")))
+        return true
+    }
+
+    /// A space that cannot be set up is dropped again.
+    private func create(
+        _ name: String, _ settings: SpaceSettings, with supervisor: any SupervisingService,
+        _ completion: @escaping AdminCompletion
+    ) {
+        if let refusal = supervisor.refusal(toCreate: name, settings) { return completion(.failure(.refused(refusal))) }
+        self.node.create(self.node.wish(name, .postgres)) { outcome in
+            switch outcome {
+            case .failure(let refusal): completion(.failure(AdminError(refusal)))
+            case .success(let space):
+                supervisor.configure(space.group.id, settings, isNew: true) { error in
+                    guard let error else { return completion(.success(self.list([space]))) }
+                    guard error.kind == .refused, !self.core.hasDropped(space.group.id) else {
+                        return completion(.failure(error))
+                    }
+                    self.node.change(.drop(name: name)) { _ in completion(.failure(error)) }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,52 @@
+package import AdminAPI
+package import Catalog
+import Formats
+package import NodeCore
+package import Replication
+
+/// The service of spaces whose data another program keeps. It has their strategy, copies and primary in its own state machine,
+/// so the node passes requests about them on. Their groups run `consensus` on every node.
+package protocol SupervisingService: RunningService {
+    /// Why such a space cannot be created.
+    func refusal(toCreate name: String, _ settings: SpaceSettings) -> String?
+    /// Sets up a space whose group is new, or changes one. Completes with nil on success.
+    func configure(_ space: GroupID, _ settings: SpaceSettings, isNew: Bool, _ done: @escaping (AdminError?) -> Void)
+    func transfer(_ space: GroupID, to node: Int?) -> Result<AdminResponse, AdminError>
+    func copy(of space: GroupID) -> SpaceCopy
+    func recover(_ space: GroupID, _ completion: @escaping AdminCompletion)
+    func amend(_ info: inout SpaceInfo, of space: GroupID)
+    func amend(_ status: inout ScrubStatus, startsPass: Bool)
+    /// Gives up its primaries, while the node still serves.
+    func prepareToStop(_ done: @escaping () -> Void)
+    /// Returns when the other program has left the data directory.
+    func stop()
+}
+
+extension Runtime {
+    var supervisor: (any SupervisingService)? { self.service(for: .postgres) as? any SupervisingService }
+}
+
+extension ServiceHost {
+    package var directory: any SpaceDirectory { self.node }
+    /// Without spares.
+    package var voters: [NodeID] { self.node.core.nodes.map(\.node) }
+
+    package func supervise(_ group: GroupID, as space: SupervisedSpace?) { self.input.supervise(group, as: space) }
+    package func copyFailed(_ cause: Incident.Cause) { self.input.supervisedCopyFailed(cause) }
+
+    package func copyRepaired(_ cause: Incident.Cause, action: String) {
+        self.input.supervisedCopyRepaired(cause, action: action)
+    }
+
+    /// A client has waited this long for the space's primary.
+    package func noteWaiting(for group: GroupID, _ wait: Nanoseconds) {
+        let now = Clock.now.nanoseconds
+        self.input.noteWaiting(forSupervised: group, since: Instant(nanoseconds: now - min(now, wait)))
+    }
+
+    private var input: NodeCore {
+        self.node.begin()
+        self.node.scheduleTurn()
+        return self.node.core
+    }
+}

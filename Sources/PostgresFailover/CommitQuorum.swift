@@ -1,0 +1,22 @@
+/// Which copies must have a commit before a client hears of it. All three strategies are such quorums.
+package struct CommitQuorum: Codable, Equatable, Sendable {
+    /// Node numbers in ascending order, including the primary's.
+    package var members: [Int]
+    /// How many of them.
+    package var size: Int
+    /// Bytes of WAL that they may lack. 0 except under `primary-backup`.
+    package var lag: LSN
+
+    package init(members: [Int], size: Int, lag: LSN = 0) {
+        self.members = members
+        self.size = size
+        self.lag = lag
+    }
+
+    /// Any this many members include one that has each commit, and leave too few to acknowledge another.
+    package var witnesses: Int { self.members.count - self.size + 1 }
+
+    var isValid: Bool { self.size >= 1 && self.size <= self.members.count }
+
+    func isMet(by has: (Int) -> Bool) -> Bool { self.members.count(where: has) >= self.size }
+}

@@ -1,0 +1,53 @@
+import AdminAPI
+package import Replication
+
+/// Keeps a `FailoverRecord` in the space's group. A command is answered with one byte, 1 if it took effect. Any read is answered
+/// with the term.
+package final class FailoverMachine: StateMachine {
+    package struct Malformed: Error {}
+
+    package private(set) var record = FailoverRecord()
+    private let onChange: () -> Void
+    private var checkpoint: ArraySlice<UInt8> = []
+    private var restoring: [UInt8] = []
+
+    package init(onChange: @escaping () -> Void = {}) { self.onChange = onChange }
+
+    package static func encode(_ command: FailoverCommand) -> [UInt8] { AdminJSON.encode(command) }
+    package static func reply(forTerm term: Int) -> [UInt8] { withUnsafeBytes(of: term.littleEndian) { Array($0) } }
+
+    package func apply(_ command: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {
+        let command = AdminJSON.decode(FailoverCommand.self, from: String(decoding: command, as: UTF8.self))
+        let tookEffect = command.map { self.record.apply($0) } ?? false
+        call.reply.append(tookEffect ? 1 : 0)
+        if tookEffect { self.onChange() }
+        return .done
+    }
+
+    package func read(_ query: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {
+        call.reply += Self.reply(forTerm: self.record.term)
+        return .done
+    }
+
+    /// A failover goes on when memory or disks are full.
+    package func growth(by command: UnsafeRawBufferPointer) -> Int { 0 }
+    package func freesDisk(_ command: UnsafeRawBufferPointer) -> Bool { true }
+
+    package func needs(_ member: MemberID) -> Bool { self.record.keeps(Int(member.node.rawValue)) }
+
+    package func beginCheckpoint() { self.checkpoint = AdminJSON.encode(self.record)[...] }
+
+    package func nextBlock(maxBytes: Int) -> CheckpointBlock {
+        let block = self.checkpoint.prefix(maxBytes)
+        self.checkpoint.removeFirst(block.count)
+        return CheckpointBlock(Array(block), isLast: self.checkpoint.isEmpty)
+    }
+
+    package func restore(_ block: UnsafeRawBufferPointer, isLast: Bool) throws {
+        self.restoring += block
+        guard isLast else { return }
+        guard let record = AdminJSON.decode(FailoverRecord.self, from: String(decoding: self.restoring, as: UTF8.self))
+        else { throw Malformed() }
+        (self.record, self.restoring) = (record, [])
+    }
+}

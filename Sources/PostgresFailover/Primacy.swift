@@ -1,0 +1,113 @@
+package import Replication
+
+/// The primary's side of one term: which replies may leave (rule 5), and how the quorum changes (rule 7).
+///
+/// A quorum changes as in Raft's joint consensus:
+///
+/// 1. Replies begin to wait for the new quorum as well as the recorded one.
+/// 2. The new quorum flushes all that was released before.
+/// 3. The record takes the new quorum. Whichever of the two a failover finds there has every acknowledged commit.
+package struct Primacy: Sendable {
+    private struct Change {
+        let quorum: CommitQuorum
+        let mark: LSN
+        /// From then on it may take effect at any time, until the epoch changes.
+        var isProposed = false
+    }
+
+    /// Under `in-sync` and `primary-backup`, a standby that is one to two of these behind leaves the quorum.
+    private static let sampleInterval = Nanoseconds.seconds(1)
+
+    package let term: Int
+    private let me: Int
+    /// Anything beyond it belongs to this term.
+    private let fork: LSN
+    private var quorum: CommitQuorum
+    private var epoch: Int
+    private var isServing = false
+    private var change: Change?
+    /// Of the standbys that stream this term's timeline.
+    private var flushed: [Int: LSN] = [:]
+    /// Beyond the fork from the start, so that the term serves only when a quorum has a record of it (rule 4).
+    private var released: LSN
+    /// The greatest position that a reply has waited for: now, at the last sample, and at the one before.
+    private var demand: (now: LSN, recent: LSN, old: LSN) = (0, 0, 0)
+    private var sampledAt = Instant(nanoseconds: 0)
+
+    package init(_ record: FailoverRecord, fork: LSN) {
+        (self.term, self.me, self.fork) = (record.term, record.primary, fork)
+        (self.quorum, self.epoch, self.released) = (record.quorum, record.epoch, fork + 1)
+    }
+
+    /// A standby counts once it has replayed a record of this term, because only then does it report this term when fenced.
+    package mutating func standby(_ node: Int, flushed: LSN, replayed: LSN) {
+        if replayed > self.fork { self.flushed[node] = flushed }
+    }
+
+    package mutating func standbyLeft(_ node: Int) { self.flushed[node] = nil }
+    package func counts(_ node: Int) -> Bool { self.flushed[node] != nil }
+    package var isChanging: Bool { self.change != nil }
+
+    /// Whether a reply may leave that was complete when the primary had flushed up to `lsn`.
+    package mutating func release(_ lsn: LSN) -> Bool {
+        self.demand.now = max(self.demand.now, lsn)
+        guard self.isServing, self.acknowledges(self.quorum, lsn) else { return false }
+        if let change, !self.acknowledges(change.quorum, lsn) { return false }
+        self.released = max(self.released, lsn)
+        return true
+    }
+
+    /// Follows the record, and returns the change that it needs next.
+    package mutating func next(_ record: FailoverRecord, in surroundings: Surroundings, now: Instant)
+        -> FailoverCommand?
+    {
+        guard record.term == self.term, record.epoch >= self.epoch, let specification = record.specification else {
+            return nil
+        }
+        if record.epoch > self.epoch { (self.quorum, self.epoch, self.change) = (record.quorum, record.epoch, nil) }
+        self.isServing = record.phase == .serving
+        if now - self.sampledAt >= Self.sampleInterval {
+            (self.demand, self.sampledAt) = ((self.demand.now, self.demand.now, self.demand.recent), now)
+        }
+        if let change, change.isProposed { return .count(epoch: self.epoch, quorum: change.quorum) }
+
+        let holders = record.placement(of: specification, in: surroundings)
+        if holders != record.holders, !holders.isEmpty { return .place(epoch: self.epoch, holders: holders) }
+        guard let wanted = self.wantedQuorum(record, in: surroundings), wanted != self.quorum || !self.isServing else {
+            self.change = nil
+            return nil
+        }
+        if wanted != self.change?.quorum { self.change = Change(quorum: wanted, mark: self.released) }
+        guard let mark = self.change?.mark, wanted.isMet(by: { self.has($0, mark) }) else { return nil }
+        self.change?.isProposed = true
+        return .count(epoch: self.epoch, quorum: wanted)
+    }
+
+    /// Nil if too few copies are present for any.
+    package func wantedQuorum(_ record: FailoverRecord, in surroundings: Surroundings) -> CommitQuorum? {
+        guard let specification = record.specification else { return nil }
+        func keepsUp(_ node: Int) -> Bool {
+            let mark = self.quorum.members.contains(node) ? self.demand.old : self.demand.recent
+            return node == self.me || surroundings.available.contains(node) && self.has(node, mark)
+        }
+        // A copy that is to go counts until those that replace it do.
+        let isFilling = record.holders.contains {
+            !self.quorum.members.contains($0) && surroundings.available.contains($0)
+        }
+        let staying = self.quorum.members.filter {
+            (isFilling || record.holders.contains($0)) && (specification.strategy == .consensus || keepsUp($0))
+        }
+        let members = Set([self.me] + staying + record.holders.filter(keepsUp)).sorted()
+        let quorum = specification.quorum(of: members)
+        return members.count >= specification.needed(of: record.holders.count) && quorum.isMet(by: keepsUp)
+            ? quorum : nil
+    }
+
+    private func acknowledges(_ quorum: CommitQuorum, _ lsn: LSN) -> Bool {
+        quorum.isMet { self.has($0, lsn - min(lsn, quorum.lag)) }
+    }
+
+    private func has(_ node: Int, _ lsn: LSN) -> Bool {
+        node == self.me || self.flushed[node].map { $0 >= lsn } ?? false
+    }
+}

@@ -1,0 +1,87 @@
+package import AdminAPI
+package import Replication
+
+/// What the operator has asked for.
+package struct Specification: Codable, Equatable, Sendable {
+    package static let maxExtensions = 64
+    package static let maxSettings = 128
+
+    private var strategyName = Strategy.consensus.name
+    /// PostgreSQL's major version.
+    package var version: Int
+    package var copies: Int
+    package var minCopies: Int?
+    package var maxLagBytes = MaxLag().bytes
+    package var extensions: [String] = []
+    package var settings: [String: String] = [:]
+    /// Counts changes of `settings`.
+    package var settingsVersion = 0
+
+    package init(version: Int, copies: Int) {
+        self.version = version
+        self.copies = copies
+    }
+
+    package var strategy: Strategy {
+        get { Strategy(name: self.strategyName) ?? .consensus }
+        set { self.strategyName = newValue.name }
+    }
+
+    /// Of so many copies: below how many the space stops.
+    package func needed(of copies: Int) -> Int {
+        self.strategy == .consensus ? max(self.minCopies ?? 0, copies / 2 + 1) : self.minCopies ?? (copies + 1) / 2
+    }
+
+    func quorum(of members: [Int]) -> CommitQuorum {
+        switch self.strategy {
+        case .consensus: CommitQuorum(members: members, size: self.needed(of: members.count))
+        case .inSync: CommitQuorum(members: members, size: members.count)
+        case .primaryBackup: CommitQuorum(members: members, size: members.count, lag: self.maxLagBytes)
+        }
+    }
+
+    /// - Parameter nodes: how many the cluster has.
+    package func changed(by change: SpaceSettings, nodes: Int) throws(AdminError) -> Specification {
+        var changed = self
+        guard change.maxMemory == nil, change.maxMemoryPolicy == nil else {
+            throw .refused("a space of kind postgres has no quota and does not evict")
+        }
+        changed.strategyName = change.strategy ?? self.strategyName
+        changed.copies = change.copies ?? self.copies
+        changed.minCopies = change.minCopies ?? self.minCopies
+        changed.maxLagBytes = change.maxLag?.bytes ?? self.maxLagBytes
+        changed.extensions = Set(self.extensions + (change.extensions ?? [])).sorted()
+        for text in change.parameters ?? [] {
+            let setting = try PostgresSetting(text)
+            changed.settings[setting.name] = setting.value
+        }
+        if changed.settings != self.settings { changed.settingsVersion += 1 }
+        guard change.copies ?? nodes <= nodes else {
+            throw .refused("\(changed.copies) copies need as many nodes, and there are \(nodes): add one first")
+        }
+        guard change.maxLag == nil || changed.strategy == .primaryBackup else {
+            throw .refused("\(changed.strategyName) has no max-lag: nothing is lost under it")
+        }
+        try changed.validate()
+        return changed
+    }
+
+    private func validate() throws(AdminError) {
+        guard Strategy(name: self.strategyName) != nil else {
+            throw .refused("the strategy is consensus, in-sync or primary-backup")
+        }
+        guard self.copies >= 1, (1...self.copies).contains(self.minCopies ?? 1) else {
+            throw .refused("a space has at least one copy, and min-copies is not more than copies")
+        }
+        guard self.strategy == .consensus || self.copies > 1 else {
+            throw .refused("\(self.strategyName) needs two copies or more")
+        }
+        guard self.maxLagBytes > 0 else { throw .refused("max-lag cannot be 0: in-sync is for that") }
+        guard self.extensions.allSatisfy(PostgresSetting.isName) else {
+            throw .refused("an extension's name has 1 to 63 of a-z 0-9 . _ -")
+        }
+        guard self.extensions.count <= Self.maxExtensions, self.settings.count <= Self.maxSettings else {
+            throw .refused("a space has at most \(Self.maxExtensions) extensions and \(Self.maxSettings) settings")
+        }
+    }
+}

@@ -1,0 +1,24 @@
+/// A breach of one rule of decision 0045, in the order of the rules. The simulator must catch each.
+package enum FailoverBug: String, CaseIterable, Sendable {
+    case reportsWhileReceiving = "reports-while-receiving"
+    case ignoresTimelines = "ignores-timelines"
+    case reusesTimeline = "reuses-timeline"
+    case restartsAsPrimary = "restarts-as-primary"
+    case repliesAtOnce = "replies-at-once"
+    case readsUnconfirmed = "reads-unconfirmed"
+    case changesQuorumAtOnce = "changes-quorum-at-once"
+    case trustsHalfRewound = "trusts-half-rewound"
+
+    package var explanation: String {
+        switch self {
+        case .reportsWhileReceiving: "a standby reports its WAL's end while it still follows the old primary"
+        case .ignoresTimelines: "the greatest LSN is promoted, whatever its timeline"
+        case .reusesTimeline: "the timeline of a primary that never served is given out again"
+        case .restartsAsPrimary: "a crashed primary restarts as one, and shows all that is on its disk"
+        case .repliesAtOnce: "a reply does not wait for the standbys"
+        case .readsUnconfirmed: "a reply does not wait for the term to be confirmed"
+        case .changesQuorumAtOnce: "a new quorum is recorded before it has caught up"
+        case .trustsHalfRewound: "a copy whose rewind was interrupted starts and reports"
+        }
+    }
+}

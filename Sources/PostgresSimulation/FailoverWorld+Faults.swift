@@ -1,0 +1,67 @@
+import PostgresFailover
+import Replication
+
+extension FailoverWorld {
+    private enum Fault: CaseIterable {
+        case nodeCrash, serverCrash, cutOff, lag, suspicion, lostProposals, wipe, corruptPage, transfer, alter, drain
+    }
+
+    mutating func injectFault() {
+        let node = self.random.chance(1, in: 2) ? self.record.primary : self.pick(Array(self.copies.indices))
+        for other in self.copies.indices where self.random.chance(1, in: 2) { self.restore(other) }
+        self.quiet = self.random.chance(1, in: 3) ? self.record.primary : nil
+        switch self.pick(Fault.allCases + [.nodeCrash, .cutOff, .lag, .lag, .alter, .suspicion]) {
+        case .nodeCrash:
+            self.stopServer(node)
+            self.copies[node].isUp = false
+        case .serverCrash:
+            self.stopServer(node)
+            if self.bug == .restartsAsPrimary { self.resume(node) }
+        case .cutOff: self.cutOff.append(node)
+        case .lag: self.lagging.append(node)
+        case .suspicion: self.proposals.append(.depose(term: self.record.term))
+        case .lostProposals: self.proposals = []
+        case .wipe: if self.survivesLoss { self.replaceData(of: node, with: nil) }
+        case .corruptPage: if self.survivesLoss { self.copies[node].needs.repair = true }
+        case .transfer: self.proposals.append(.handOver(term: self.record.term, successor: node))
+        case .alter: self.alter()
+        case .drain: self.drained = self.drained == nil ? node : nil
+        }
+    }
+
+    /// One copy at a time loses its data, and only while the others can make up for it.
+    private var survivesLoss: Bool {
+        self.record.phase == .serving && self.record.quorum.size > 1
+            && self.copies[self.record.primary].primacy?.isChanging == false
+            && self.record.quorum.members.allSatisfy {
+                let copy = self.copies[$0]
+                return copy.end.timeline == self.record.term && !copy.isHalfRewound && !copy.needs.repair
+            }
+    }
+
+    private mutating func alter() {
+        guard let old = self.record.specification else { return }
+        var new = old
+        new.copies = self.pick(Array(2...self.copies.count))
+        if old.strategy != .primaryBackup { new.strategy = self.pick([old.strategy, .consensus, .inSync]) }
+        self.proposals.append(.alter(from: old, to: new))
+    }
+
+    private mutating func resume(_ node: Int) {
+        let copy = self.copies[node]
+        guard copy.wasPrimary, copy.view.term == copy.end.timeline, let fork = copy.ancestors.last else { return }
+        self.copies[node].state = .primary(term: copy.view.term, ancestors: copy.ancestors)
+        self.copies[node].primacy = Primacy(copy.view, fork: fork.lsn)
+        self.copies[node].resumedAt = copy.wal?.count
+    }
+
+    private mutating func restore(_ node: Int) {
+        self.cutOff.removeAll { $0 == node }
+        self.lagging.removeAll { $0 == node }
+        guard !self.copies[node].isUp else { return }
+        (self.copies[node].isUp, self.copies[node].view) = (true, self.record)
+        self.copies[node].supervisor = Supervisor(node: node)
+    }
+
+    mutating func heal() { for node in self.copies.indices { self.restore(node) } }
+}

@@ -1,0 +1,178 @@
+import PostgresFailover
+package import Replication
+
+/// One run of the real `FailoverRecord`, `Supervisor` and `Primacy` against a model of PostgreSQL, determined by its seed.
+///
+/// The group's log is taken as correct, which the main simulator checks. Here its commands are delayed, reordered and lost, and
+/// each node sees it late.
+package struct FailoverWorld {
+    package struct Violation: Error, CustomStringConvertible {
+        package var description: String
+        package var isOfSafety = true
+    }
+
+    private static let faultySteps = 6000
+    private static let healingSteps = 20_000
+
+    let bug: FailoverBug?
+    var random: Random
+    var now = Instant(nanoseconds: 0)
+    var record = FailoverRecord()
+    var proposals: [FailoverCommand] = []
+    /// By node number.
+    var copies: [ModelCopy] = []
+    /// These nodes cannot reach the group, but may still exchange WAL.
+    var cutOff: [Int] = []
+    /// These receive no WAL.
+    var lagging: [Int] = []
+    var drained: Int?
+    /// Its clients only read.
+    var quiet: Int?
+    /// The longest history that a client has heard of.
+    var acknowledged: [ModelRecord] = []
+    var lastID = 0
+    package internal(set) var replies = 0
+    package var terms: Int { self.record.term - 1 }
+
+    /// - Parameter strategy: to begin with; nil draws one.
+    package init(seed: UInt64, strategy: Strategy? = nil, bug: FailoverBug? = nil) {
+        (self.random, self.bug) = (Random(seed: seed), bug)
+        let nodes = Array(0..<self.pick([3, 3, 4, 5]))
+        var specification = Specification(version: 15, copies: 3)
+        specification.strategy = strategy ?? self.pick([.consensus, .consensus, .inSync, .primaryBackup])
+        specification.maxLagBytes = 4
+        self.record.apply(.create(specification: specification, holders: [0, 1, 2], founder: 0))
+        self.copies = nodes.map { ModelCopy(supervisor: Supervisor(node: $0), view: self.record) }
+    }
+
+    package mutating func run() throws(Violation) {
+        try self.settle()
+        let interval = self.pick([60, 150, 300] as [UInt64])
+        for _ in 0..<Self.faultySteps {
+            if self.random.chance(1, in: interval) { self.injectFault() }
+            try self.step()
+        }
+        self.heal()
+        try self.settle()
+    }
+
+    /// Until the space serves, and all its copies count.
+    private mutating func settle() throws(Violation) {
+        let before = self.replies
+        for _ in 0..<Self.healingSteps {
+            try self.step()
+            if self.replies > before + 10, self.record.phase == .serving,
+                self.record.quorum.members == self.record.holders,
+                self.record.holders.allSatisfy(self.record.isInService)
+            {
+                return
+            }
+        }
+        throw Violation(
+            description: "no full service without faults: \(self.copies.map(\.state)) under \(self.record)",
+            isOfSafety: false)
+    }
+
+    private mutating func step() throws(Violation) {
+        self.now = self.now + .milliseconds(5)
+        let node = Int(self.random.below(UInt64(self.copies.count)))
+        guard self.copies[node].isUp else { return }
+        switch self.random.below(10) {
+        case 0, 1: try self.commitProposal()
+        case 2: if !self.cutOff.contains(node) { self.copies[node].view = self.record }
+        case 3, 4, 5: try self.supervise(node)
+        case 6, 7: try self.stream(to: node)
+        default: try self.serve(at: node)
+        }
+    }
+
+    // MARK: The group
+
+    var surroundings: Surroundings {
+        Surroundings(
+            available: self.copies.indices.filter { self.copies[$0].isUp && !self.cutOff.contains($0) },
+            eligible: self.copies.indices.filter { $0 != self.drained })
+    }
+
+    mutating func propose(_ command: FailoverCommand, at node: Int) {
+        if !self.cutOff.contains(node), !self.proposals.contains(command) { self.proposals.append(command) }
+    }
+
+    private mutating func commitProposal() throws(Violation) {
+        guard !self.proposals.isEmpty else {
+            if !self.surroundings.available.contains(self.record.primary) {
+                self.proposals.append(.depose(term: self.record.term))
+            }
+            return
+        }
+        switch (self.proposals.remove(at: self.pick(Array(self.proposals.indices))), self.bug) {
+        case (.fenced(let term, let node, let end, let awaited), .ignoresTimelines):
+            self.record.apply(
+                .fenced(term: term, node: node, end: WALPosition(timeline: 1, lsn: end.lsn), awaited: awaited))
+        case (.depose(let term), .reusesTimeline) where self.record.phase != .serving:
+            if self.record.apply(.depose(term: term)) { self.record.term = term }
+        case (let command, _): self.record.apply(command)
+        }
+        try self.checkRecord()
+    }
+
+    /// Finds a loss before a client could.
+    private func checkRecord() throws(Violation) {
+        guard let last = self.acknowledged.indices.last else { return }
+        func isCompleteOrWiped(_ node: Int) -> Bool {
+            self.copies[node].wal.map { $0.count > last && $0[last] == self.acknowledged[last] } ?? true
+        }
+        guard self.record.quorum.members.count(where: isCompleteOrWiped) >= self.record.quorum.size else {
+            throw Violation(description: "the recorded quorum lacks an acknowledged commit")
+        }
+        guard isCompleteOrWiped(self.record.primary) else {
+            throw Violation(description: "the appointed primary lacks an acknowledged commit")
+        }
+    }
+
+    // MARK: Clients
+
+    private mutating func serve(at node: Int) throws(Violation) {
+        guard let term = self.copies[node].primacy?.term else { return }
+        if self.copies[node].replies.count < 6 {
+            for _ in 0..<(node == self.quiet ? 0 : self.pick([0, 1, 1, 1, 2, 30])) {
+                self.append(at: node, timeline: term)
+            }
+            let reply = ModelCopy.Reply(seen: self.copies[node].wal ?? [], acknowledgedBefore: self.acknowledged.count)
+            self.copies[node].replies.append(reply)
+        }
+        let confirms = self.bug == .readsUnconfirmed || self.record.term == term && !self.cutOff.contains(node)
+        var held: [ModelCopy.Reply] = []
+        for var reply in self.copies[node].replies {
+            reply.isConfirmed = reply.isConfirmed || confirms
+            let skipsQuorum = self.bug == .repliesAtOnce || reply.seen.count <= self.copies[node].resumedAt ?? 0
+            if reply.isConfirmed, skipsQuorum || self.copies[node].primacy?.release(LSN(reply.seen.count)) == true {
+                try self.deliver(reply)
+            } else {
+                held.append(reply)
+            }
+        }
+        self.copies[node].replies = held
+    }
+
+    /// Under `primary-backup`, the last `max-lag` of what a client hears may be lost, and no more.
+    private mutating func deliver(_ reply: ModelCopy.Reply) throws(Violation) {
+        self.replies += 1
+        guard reply.seen.count >= reply.acknowledgedBefore else { throw Violation(description: "a read was stale") }
+        let promised = reply.seen.dropLast(Int(self.record.quorum.lag))
+        let common = min(promised.count, self.acknowledged.count)
+        guard common == 0 || promised[common - 1] == self.acknowledged[common - 1] else {
+            throw Violation(description: "an acknowledged commit was lost")
+        }
+        if promised.count > common { self.acknowledged = Array(promised) }
+    }
+
+    mutating func append(at node: Int, timeline: Int) {
+        self.lastID += 1
+        self.copies[node].wal?.append(ModelRecord(timeline: timeline, id: self.lastID))
+    }
+
+    mutating func pick<Element>(_ choices: [Element]) -> Element {
+        choices[Int(self.random.below(UInt64(choices.count)))]
+    }
+}

@@ -1,0 +1,40 @@
+import PostgresFailover
+import SQLText
+
+extension CopyDirectory {
+    /// `--set` overrides these.
+    private static let defaults = [
+        "max_connections": "200", "jit": "off", "wal_keep_size": "512MB", "client_connection_check_interval": "2s",
+        "timezone": "UTC",
+        "log_timezone": "UTC", "default_text_search_config": "pg_catalog.english",
+    ]
+
+    /// There is no `synchronous_standby_names`: the `CommitGate` waits for the standbys, and a client cannot cancel that.
+    private static let fixed = [
+        "data_directory": "\(ChildProcess.home)/data", "hba_file": "\(ChildProcess.home)/pg_hba.conf",
+        "listen_addresses": "", "unix_socket_directories": "\(ChildProcess.home)/run", "port": "\(Self.serverPort)",
+        "restart_after_crash": "off", "superuser_reserved_connections": "10", "max_wal_senders": "32",
+        "max_logical_replication_workers": "0", "wal_retrieve_retry_interval": "25ms",
+        "wal_receiver_status_interval": "1s", "wal_receiver_timeout": "15s", "wal_sender_timeout": "15s",
+    ]
+
+    /// The files lie outside `data`, so neither a clone nor a rewind brings another node's.
+    func configure(_ settings: [String: String], primary: Uplink?) throws {
+        var all = Self.defaults.merging(settings) { $1 }.merging(Self.fixed) { $1 }
+        all["primary_conninfo"] = primary?.connectionString ?? ""
+        let lines = all.sorted { $0.key < $1.key }.map { name, value in
+            let escaped = value.utf8.flatMap { $0 == UInt8(ascii: "\\") ? [$0, $0] : [$0] }
+            return "\(name) = \(literal(String(decoding: escaped, as: UTF8.self)))\n"
+        }
+        let notice = "# Written by Kintsugi. Change settings with `kintsugi space alter --set`.\n"
+        try self.write(notice + lines.joined(), to: "postgresql.conf", durably: false)
+    }
+
+    /// While the directory is locked, so no process owns the lock files.
+    func prepareStandby() throws {
+        for name in ["data/postmaster.pid", "data/promote", "data/postgresql.auto.conf"] { self.remove(name) }
+        try self.makeEmpty("run")
+        try self.write("local all all trust\nlocal replication all trust\n", to: "pg_hba.conf", durably: false)
+        try self.write("", to: "data/standby.signal", durably: false)
+    }
+}

@@ -1,0 +1,119 @@
+import AdminAPI
+import NIOCore
+import Node
+import PostgresFailover
+import Replication
+
+extension RunningPostgres: SupervisingService {
+    private static let maxSpaces = 32
+
+    func refusal(toCreate name: String, _ settings: SpaceSettings) -> String? {
+        if ["postgres", "template0", "template1"].contains(name) { return "PostgreSQL reserves the name '\(name)'" }
+        if self.spaces.count >= Self.maxSpaces {
+            return "a cluster has at most \(Self.maxSpaces) spaces of kind postgres"
+        }
+        do { _ = try Specification(settings, nodes: self.host.voters.count) } catch { return error.message }
+        return nil
+    }
+
+    func configure(_ group: GroupID, _ settings: SpaceSettings, isNew: Bool, _ done: @escaping (AdminError?) -> Void) {
+        self.followCatalog()
+        guard let space = self.spaces[group], !space.shared.value.isConfiguring else {
+            return done(.timedOut("another change of the space is under way: try again"))
+        }
+        self.refresh(space)
+        space.shared.quietly { $0.isConfiguring = true }
+        let done = NIOLoopBound(done, eventLoop: self.node.context.loop)
+        let change = SpaceChange(space: space, settings: settings, nodes: self.host.voters.count)
+        self.node.startThread("pg-change") {
+            let error = change.run(isNew: isNew)
+            space.shared.quietly { $0.isConfiguring = false }
+            space.node.onCoreLoop { _ in done.value(error) }
+        }
+    }
+
+    func transfer(_ group: GroupID, to node: Int?) -> Result<AdminResponse, AdminError> {
+        let name = self.host.name(of: group)
+        guard let shared = self.spaces[group]?.shared.value, case let record = shared.record, record.phase == .serving
+        else {
+            return .failure(AdminError(.noQuorum, "'\(name)' has no primary"))
+        }
+        if node != record.primary {
+            guard let successor = record.successors(in: shared.view.surroundings).first(where: { $0 == node ?? $0 })
+            else {
+                return .failure(.refused("'\(name)' has no current standby\(node.map { " on node \($0)" } ?? "")"))
+            }
+            self.host.gateway.write(
+                FailoverMachine.encode(.handOver(term: record.term, successor: successor)), to: group
+            ) { _ in }
+        }
+        return .success(.transfer(TransferOutcome(group: name, from: record.primary, to: node)))
+    }
+
+    func copy(of group: GroupID) -> SpaceCopy {
+        let record = self.spaces[group]?.record ?? FailoverRecord()
+        let end = record.fenced[self.node.me]
+        return SpaceCopy(
+            leads: record.hasPrimary && record.primary == self.node.me, term: UInt64(clamping: end?.timeline ?? 0),
+            index: end?.lsn ?? 0, whole: end != nil)
+    }
+
+    func recover(_ group: GroupID, _ completion: @escaping AdminCompletion) {
+        let command = FailoverCommand.recover(term: self.spaces[group]?.record.term ?? 0, node: self.node.me)
+        self.host.gateway.write(FailoverMachine.encode(command), to: group) { answer in
+            guard case .reply(let reply) = answer else {
+                return completion(.failure(.timedOut("no leader accepted the request: try again")))
+            }
+            guard reply == [1] else {
+                return completion(.failure(.refused("the space has a primary, or this node has no copy")))
+            }
+            completion(.success(.spaceRecovered(SpaceRecovery(aside: []))))
+        }
+    }
+
+    func amend(_ info: inout SpaceInfo, of group: GroupID) {
+        guard let shared = self.spaces[group]?.shared.value, let specification = shared.record.specification else {
+            return (info.leader, info.survives, info.settled) = (nil, 0, false)
+        }
+        let (record, available) = (shared.record, shared.view.surroundings.available)
+        let serving = record.holders.filter { record.isInService($0) && available.contains($0) }
+        info.asked = SpaceInfo.Desired(strategy: specification.strategy.name, copies: specification.copies)
+        info.strategy = record.strategy.name
+        (info.copies, info.min_copies) = (record.holders.count, specification.needed(of: record.holders.count))
+        (info.nodes, info.wanted) = (Set(record.holders + record.quorum.members).sorted(), record.holders)
+        info.leader = record.isServing(with: available) ? record.primary : nil
+        info.bytes = record.nodes[record.primary]?.bytes ?? 0
+        info.survives = max(0, min(info.survives, serving.count - info.min_copies))
+        info.settled = record.quorum.members == record.holders
+        let unsettled = Set(record.holders).symmetricDifference(record.quorum.members).sorted()
+        info.awaits = unsettled.contains(where: available.contains) ? [] : unsettled
+
+        func state(of node: Int) -> String {
+            if !available.contains(node) { return "down" }
+            if record.nodes[node]?.isDamaged == true { return "damaged" }
+            return node == info.leader
+                ? "primary" : record.isInService(node) && node != record.primary ? "standby" : "recovering"
+        }
+        var postgres = PostgresInfo()
+        (postgres.version, postgres.timeline) = (specification.version, record.term)
+        (postgres.extensions, postgres.settings) = (specification.extensions, specification.settings)
+        postgres.copies = info.nodes.map {
+            PostgresInfo.Copy(node: $0, state: state(of: $0), problem: record.nodes[$0]?.problem)
+        }
+        info.postgres = postgres
+    }
+
+    func amend(_ status: inout ScrubStatus, startsPass: Bool) {
+        for space in self.spaces.values {
+            if startsPass { space.shared.change { $0.scrubs.asked += 1 } }
+            let shared = space.shared.value
+            // A pass that was asked for has not ended before these copies are verified.
+            if shared.scrubs.asked > shared.scrubs.done || shared.verdict == .damaged {
+                (status.state, status.last_pass) = ("running", nil)
+            }
+            status.damaged? += shared.damage.found
+            status.repaired? += shared.damage.repaired
+            status.open? += shared.damage.found - shared.damage.repaired
+        }
+    }
+}

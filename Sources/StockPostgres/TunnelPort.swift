@@ -1,0 +1,138 @@
+import AdminAPI
+import Database
+import Digests
+import Glibc
+import Listening
+import NIOCore
+import PostgresFailover
+import PostgresServer
+import Replication
+import Synchronization
+import TLS
+
+/// What a node wants of the primary of a term.
+struct TunnelRequest: Codable {
+    enum Purpose: String, Codable {
+        /// A client's, whose replies pass the `CommitGate`.
+        case session
+        /// A standby's, whose acknowledgements count.
+        case stream
+        /// For clones, rewinds and cancel requests.
+        case direct
+    }
+
+    var space: UInt64
+    var term: Int
+    var node: Int
+    var purpose: Purpose
+    var encrypts = false
+}
+
+/// PostgreSQL listens only on a Unix socket. Other nodes reach it through this port, with the cluster's key. The wire format page
+/// has the handshake.
+final class TunnelPort: Sendable {
+    /// Returns nil to refuse, or else what serves the connection.
+    typealias Handler = @Sendable (TunnelRequest) -> ((Wire) throws -> Void)?
+
+    private static let maxConnections = 4096
+    private static let handshakeTimeout = Nanoseconds.seconds(3)
+    private static let contexts = (
+        dialler: TLSContext.secret(isServer: false), acceptor: TLSContext.secret(isServer: true)
+    )
+
+    private let host: String
+    private let ports: [Int]
+    private let keys: PeerKeys
+    private let encryption: PeerEncryption
+    private let handler: Handler
+    private let listener = Mutex<ClientListener?>(nil)
+    private let connections = Atomic(0)
+
+    /// - Parameter ports: it takes the first that is free.
+    init(host: String, ports: [Int], keys: PeerKeys, encryption: PeerEncryption, handler: @escaping Handler) {
+        (self.host, self.ports, self.keys, self.encryption, self.handler) = (host, ports, keys, encryption, handler)
+    }
+
+    /// Returns the port's number. Only the first call opens it.
+    func open() throws -> Int {
+        try self.listener.withLock { listener in
+            for port in self.ports where listener == nil {
+                listener = try? ClientListener(host: self.host, port: port)
+                listener?.start(accept: { self.accept($0) }, ended: { _ in })
+            }
+            guard let listener else {
+                throw Failure(
+                    "cannot listen on \(self.host):\(self.ports[0]): choose another address with --postgres-peer-listen"
+                )
+            }
+            return listener.port
+        }
+    }
+
+    func close() { self.listener.withLock { $0.take() }?.stop() }
+
+    func dial(_ peer: CopyReport, _ request: TunnelRequest, while isWanted: @escaping KeepWaiting) throws -> Wire {
+        guard (1...65535).contains(peer.port) else { throw Failure("the primary has no port for its peers") }
+        let keepWaiting = within(Self.handshakeTimeout, while: isWanted)
+        let address =
+            try (try? SocketAddress(ipAddress: peer.host, port: peer.port))
+            ?? .makeAddressResolvingHost(peer.host, port: peer.port)
+        let wire = try Wire(to: address, keepWaiting)
+        wire.tuneTCP()
+        var request = request
+        request.encrypts = self.encryption == .on || self.encryption == .auto && !address.isLoopback
+        let (key, hello) = (self.keys.own, Self.nonce() + AdminJSON.encode(request))
+        let greeting = try wire.read(33, keepWaiting)
+        try wire.write(Message.packet(hello) + Self.code("dial", greeting + hello, key), keepWaiting)
+        guard areEqualInConstantTime(try wire.read(32, keepWaiting), Self.code("accept", greeting + hello, key)) else {
+            throw Failure("\(peer.host):\(peer.port) does not have the cluster's key")
+        }
+        if request.encrypts || greeting[0] == 1 {
+            try wire.encrypt(
+                TLSConnection(Self.contexts.dialler, secret: Self.code("secret", greeting + hello, key)), keepWaiting)
+        }
+        return wire
+    }
+
+    private func accept(_ socket: Int32) {
+        let isStarted =
+            self.connections.add(1, ordering: .relaxed).newValue <= Self.maxConnections
+            && startThread(stackBytes: 1 << 20) {
+                try? self.serve(Wire(socket: socket))
+                self.connections.subtract(1, ordering: .relaxed)
+            }
+        guard !isStarted else { return }
+        self.connections.subtract(1, ordering: .relaxed)
+        Glibc.close(socket)
+    }
+
+    private func serve(_ wire: Wire) throws {
+        let keepWaiting = within(Self.handshakeTimeout)
+        wire.tuneTCP()
+        let isLocal = (try? SocketAddress(ipAddress: self.host, port: 0))?.isLoopback ?? false
+        let encrypts = self.encryption == .on || self.encryption == .auto && !isLocal
+        let greeting = [encrypts ? 1 : 0] + Self.nonce()
+        try wire.write(greeting, keepWaiting)
+        let (hello, proof) = (try wire.readPacket(keepWaiting), try wire.read(32, keepWaiting))
+        guard
+            let key = self.keys.accepted.first(where: {
+                areEqualInConstantTime(proof, Self.code("dial", greeting + hello, $0))
+            }),
+            let request = AdminJSON.decode(
+                TunnelRequest.self, from: String(decoding: hello.dropFirst(32), as: UTF8.self)),
+            let serve = self.handler(request)
+        else { return }
+        try wire.write(Self.code("accept", greeting + hello, key), keepWaiting)
+        if request.encrypts || encrypts {
+            try wire.encrypt(
+                TLSConnection(Self.contexts.acceptor, secret: Self.code("secret", greeting + hello, key)), keepWaiting)
+        }
+        try serve(wire)
+    }
+
+    private static func nonce() -> [UInt8] { (0..<8).flatMap { _ in Message.bytes(.random(in: .min ... .max)) } }
+
+    private static func code(_ use: String, _ transcript: [UInt8], _ key: [UInt8]) -> [UInt8] {
+        HMACSHA256.code(of: Message.strings(["kintsugi postgres " + use]) + transcript, key: key)
+    }
+}

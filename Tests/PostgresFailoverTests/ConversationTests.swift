@@ -1,0 +1,37 @@
+import PostgresFailover
+import Testing
+
+@Suite struct ConversationTests {
+    /// Each is a kind and a body.
+    func bytes(_ messages: [String]) -> [UInt8] {
+        messages.flatMap { message -> [UInt8] in
+            let text = Array(message.utf8)
+            return [text[0], 0, 0, 0, UInt8(text.count + 3)] + text.dropFirst()
+        }
+    }
+
+    @Test(arguments: [
+        ["CINSERT 0 1\0", "ZI"], ["CINSERT 0 1\0"], ["CCOMMIT\0", "CBEGIN\0", "ZT"], ["CUPDATE 0\0", "ZT"],
+        ["CUPDATE 1\0", "ZI", "CBEGIN\0", "ZT"], ["Drow", "CUPDATE 1\0", "ZT"], ["Eerror", "ZE"], ["Anotification"],
+    ])
+    func theseRepliesAreHeld(messages: [String]) throws {
+        var conversation = Conversation()
+        #expect(try conversation.serverSent(self.bytes(messages)) == true)
+    }
+
+    @Test func aChangeInAnOpenTransactionIsNotHeld() throws {
+        var conversation = Conversation()
+        #expect(try conversation.serverSent(self.bytes(["2", "CUPDATE 10\0", "ZT"])) == false)
+    }
+
+    @Test func theOutcomeIsOpenUntilTheLastByteOfTheLastReply() throws {
+        var conversation = Conversation()
+        for byte in self.bytes(["Qcommit", "Pparse", "Eexecute", "S"]) { try conversation.clientSent([byte]) }
+        for byte in self.bytes(["CCOMMIT\0", "ZI", "1", "ZI"]) {
+            #expect(!conversation.isIdle)
+            try conversation.serverSent([byte])
+        }
+        #expect(conversation.isIdle)
+        #expect(throws: MessageScanner.Malformed.self) { try conversation.clientSent([81, 0, 0, 0, 3]) }
+    }
+}

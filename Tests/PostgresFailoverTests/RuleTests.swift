@@ -1,0 +1,124 @@
+import PostgresFailover
+import Replication
+import Testing
+
+/// The schedules of decision 0045. A is the primary of term 2, which began at 10.
+@Suite struct RuleTests {
+    let (a, b, c, d) = (1, 2, 3, 4)
+    let all = Surroundings(available: [1, 2, 3, 4], eligible: [1, 2, 3, 4])
+    let now = Instant(nanoseconds: 0)
+    var record = FailoverRecord()
+
+    init() {
+        self.record.apply(
+            .create(specification: Specification(version: 15, copies: 3), holders: [a, b, c], founder: a))
+        self.fence(a, at: 1, 10)
+        self.record.apply(.promoted(term: 2, ancestors: [WALPosition(timeline: 1, lsn: 10)]))
+        self.record.apply(.count(epoch: 0, quorum: CommitQuorum(members: [a, b, c], size: 2)))
+    }
+
+    mutating func depose() { self.record.apply(.depose(term: self.record.term)) }
+
+    mutating func fence(_ node: Int, at timeline: Int, _ lsn: LSN) {
+        let end = WALPosition(timeline: timeline, lsn: lsn)
+        self.record.apply(.fenced(term: self.record.term, node: node, end: end, awaited: []))
+    }
+
+    mutating func failOverToB() {
+        self.depose()
+        self.fence(c, at: 2, 20)
+        self.fence(b, at: 2, 30)
+        self.record.apply(.promoted(term: 3, ancestors: [WALPosition(timeline: 2, lsn: 30)]))
+    }
+
+    func step(of node: Int, _ copy: CopyState) -> SupervisorStep {
+        var supervisor = Supervisor(node: node)
+        return supervisor.next(self.record, copy, in: self.all, now: self.now)
+    }
+
+    func fenced(_ timeline: Int, _ lsn: LSN) -> CopyState {
+        .fenced(end: WALPosition(timeline: timeline, lsn: lsn), received: 0)
+    }
+
+    func releases(_ primacy: inout Primacy, _ lsn: LSN) -> Bool { primacy.release(lsn) }
+
+    @Test mutating func rule1NobodyIsPromotedWhileAStandbyStillFollows() {
+        self.depose()
+        self.fence(b, at: 2, 20)
+        #expect(self.record.phase == .fencing)
+        #expect(self.step(of: c, .following(term: 2)) == .fence)
+        #expect(self.step(of: c, .replaying) == .wait)
+        self.fence(c, at: 2, 20)
+        #expect(self.record.phase == .promoting)
+    }
+
+    @Test mutating func rule2TheGreatestTimelineAndThenLSNWins() {
+        self.failOverToB()
+        #expect(self.record.primary == b)
+        self.depose()
+        self.fence(a, at: 2, 90)
+        self.fence(c, at: 3, 40)
+        #expect(self.record.primary == c)
+    }
+
+    @Test mutating func rule3ATimelineThatNobodySawIsNotGivenOutAgain() {
+        self.failOverToB()
+        self.depose()
+        self.fence(a, at: 2, 30)
+        self.fence(c, at: 2, 20)
+        #expect(self.record.term == 4)
+        self.record.apply(.promoted(term: 4, ancestors: [WALPosition(timeline: 2, lsn: 30)]))
+        #expect(self.step(of: b, self.fenced(3, 31)) == .clone)
+    }
+
+    @Test mutating func rule4ARestartNeedsANewTermAndTheTermAQuorum() {
+        #expect(self.step(of: a, .stopped) == .propose(.depose(term: 2)))
+        self.failOverToB()
+        var primacy = Primacy(self.record, fork: 30)
+        primacy.standby(c, flushed: 31, replayed: 30)
+        #expect(primacy.next(self.record, in: self.all, now: self.now) == nil)
+        #expect(!self.releases(&primacy, 30))
+        primacy.standby(c, flushed: 31, replayed: 31)
+        #expect(primacy.next(self.record, in: self.all, now: self.now) == .count(epoch: 2, quorum: self.record.quorum))
+    }
+
+    @Test func rule5AReplyWaitsForAMember() {
+        var primacy = Primacy(self.record, fork: 10)
+        _ = primacy.next(self.record, in: self.all, now: self.now)
+        primacy.standby(b, flushed: 19, replayed: 19)
+        primacy.standby(d, flushed: 20, replayed: 20)
+        #expect(!self.releases(&primacy, 20))
+        primacy.standby(b, flushed: 20, replayed: 19)
+        #expect(self.releases(&primacy, 20))
+    }
+
+    @Test mutating func rule7AQuorumIsRecordedOnlyWhenItHasAllCommits() {
+        var primacy = Primacy(self.record, fork: 10)
+        _ = primacy.next(self.record, in: self.all, now: self.now)
+        primacy.standby(b, flushed: 50, replayed: 50)
+        #expect(self.releases(&primacy, 50))
+        self.record.specification?.copies = 4
+        self.record.apply(.place(epoch: 1, holders: [a, b, c, d]))
+        for node in [c, d] { primacy.standby(node, flushed: 20, replayed: 20) }
+        #expect(primacy.next(self.record, in: self.all, now: self.now) == nil)
+        primacy.standby(d, flushed: 50, replayed: 50)
+        let quorum = CommitQuorum(members: [a, b, c, d], size: 3)
+        #expect(primacy.next(self.record, in: self.all, now: self.now) == .count(epoch: 2, quorum: quorum))
+        primacy.standby(b, flushed: 60, replayed: 60)
+        #expect(!self.releases(&primacy, 60), "the record may have the new quorum already")
+    }
+
+    @Test mutating func rule8TheLastPrimarySufficesOnlyUntilItHasASuccessor() {
+        var alone = self
+        alone.depose()
+        alone.fence(a, at: 2, 90)
+        #expect(alone.record.phase == .promoting)
+
+        self.failOverToB()
+        #expect(self.step(of: a, self.fenced(2, 90)) == .rewind(from: WALPosition(timeline: 2, lsn: 90)))
+        self.depose()
+        #expect(self.step(of: a, .missing) == .wait)
+        self.fence(a, at: 2, 90)
+        #expect(self.record.phase == .fencing)
+    }
+}

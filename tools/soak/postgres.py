@@ -1,0 +1,217 @@
+#!/usr/bin/env python3
+"""Runs bank transfers and list appends on a space of kind postgres, through kills or partitions. Needs root, and
+Benchmarks on PYTHONPATH. Exits with 1 if an acknowledged transaction is lost, or the history has an anomaly."""
+
+import argparse
+import importlib
+import itertools
+import os
+import random
+import shutil
+import signal
+import statistics
+import sys
+import tempfile
+import threading
+import time
+from pathlib import Path
+from typing import Any
+
+import psycopg
+
+from cluster import NODES, PASSWORD, POSTGRES_PORT, Cluster, address, wait_until
+
+# It has no type annotations.
+appends = importlib.import_module("appends")
+
+ACCOUNTS = 20
+TUNNEL_PORT = 7800
+FAULTS = ["kill", "freeze", "stop", "kill-two", "kill-all", "isolate", "cut", "deafen", "cut-votes", "cut-wal"]
+SCHEMA = f"""
+    create table account as select generate_series(0, {ACCOUNTS - 1}) as id, 0 as balance;
+    create table transfer (id int primary key, source int, target int);
+    create table list (key int primary key, items int[])"""
+APPEND = "insert into list values (%s, array[%s]) on conflict (key) do update set items = list.items || excluded.items"
+UNBALANCED = """select id from account a where balance <>
+    (select count(*) from transfer where target = a.id) - (select count(*) from transfer where source = a.id)"""
+
+
+def connect(node: int) -> psycopg.Connection[Any]:
+    url = f"postgresql://soak:{PASSWORD}@{address(node)}:{POSTGRES_PORT}/bank"
+    return psycopg.connect(url, autocommit=True, options="-c default_transaction_isolation=serializable")
+
+
+class Workload:
+    """Two clients at each node."""
+
+    def __init__(self) -> None:
+        self.numbers = itertools.count()
+        self.history: list[Any] = []
+        self.transfers: set[int] = set()
+        self.commit_times: list[float] = []
+        self.problems: list[str] = []
+        self.is_running = True
+        self.threads = [threading.Thread(target=self.run, args=[node], daemon=True) for node in NODES * 2]
+        for thread in self.threads:
+            thread.start()
+
+    def run(self, node: int) -> None:
+        while self.is_running:
+            try:
+                with connect(node) as connection:
+                    while self.is_running:
+                        self.transact(connection)
+                        time.sleep(random.uniform(0, 0.1))
+            except psycopg.OperationalError:
+                time.sleep(0.02)
+            except psycopg.Error as error:
+                self.problems.append(f"unexpected: {error!r}")
+
+    def transact(self, connection: psycopg.Connection[Any]) -> None:
+        number = next(self.numbers)
+        keys = [number // 100 + random.randrange(4) for _ in range(2)]
+        writes = random.random() < 0.7
+        transaction = appends.Transaction([], time.monotonic(), outcome="undone")
+        self.history.append(transaction)
+        try:
+            connection.execute("begin")
+            row = connection.execute("select items from list where key = %s", [keys[0]]).fetchone()
+            transaction.steps.append(("read", keys[0], row[0] if row else []))
+            if writes:
+                transaction.steps.append(("append", keys[1], number))
+                connection.execute(APPEND, [keys[1], number])
+                source, target = sorted(random.sample(range(ACCOUNTS), 2))
+                connection.execute("update account set balance = balance - 1 where id = %s", [source])
+                connection.execute("update account set balance = balance + 1 where id = %s", [target])
+                connection.execute("insert into transfer values (%s, %s, %s)", [number, source, target])
+            elif connection.execute("select sum(balance) from account").fetchone() != (0,):
+                self.problems.append("the balances do not add up")
+            transaction.outcome = "unknown"
+            connection.execute("commit")
+        except (psycopg.errors.SerializationFailure, psycopg.errors.DeadlockDetected, psycopg.errors.AdminShutdown):
+            # These errors promise that nothing was committed.
+            transaction.outcome = "undone"
+            connection.execute("rollback")
+            return
+        transaction.outcome, transaction.ended = "committed", time.monotonic()
+        if writes:
+            self.transfers.add(number)
+            self.commit_times.append(transaction.ended)
+
+    def await_commits(self) -> None:
+        wanted = len(self.commit_times) + 10
+        wait_until("commits", lambda: len(self.commit_times) >= wanted)
+
+    def longest_gap(self, since: int) -> float:
+        return max(later - earlier for earlier, later in itertools.pairwise(sorted(self.commit_times[since:])))
+
+    def judge(self, may_lose: bool) -> list[str]:
+        self.is_running = False
+        for thread in self.threads:
+            thread.join()
+        with connect(1) as connection:
+            lists = dict(connection.execute("table list").fetchall())
+            lost = self.transfers - {number for (number,) in connection.execute("select id from transfer")}
+            self.problems += [f"account {number} is wrong" for (number,) in connection.execute(UNBALANCED)]
+        unknown = sum(transaction.outcome == "unknown" for transaction in self.history)
+        print(f"{len(self.transfers)} writes acknowledged, {len(lost)} lost, {unknown} outcomes unknown")
+        if not may_lose:
+            self.problems += [f"transfer {number} is lost" for number in lost] + appends.judge(self.history, lists)
+        return self.problems
+
+
+def await_primary(cluster: Cluster) -> int:
+    """Once all copies serve."""
+    states: dict[str, int] = {}
+
+    def is_whole() -> bool:
+        states.clear()
+        states.update((c["state"], c["node"]) for c in cluster.ask("space", "list")["spaces"][1]["postgres"]["copies"])
+        return set(states) == {"primary", "standby"}
+
+    wait_until("all copies to serve", is_whole)
+    return states["primary"]
+
+
+def inject(cluster: Cluster, workload: Workload, fault: str, primary: int) -> None:
+    """Also heals the fault."""
+    others = random.sample([node for node in NODES if node != primary], 2)
+    sent, received = f"ip saddr {address(primary)}", f"ip daddr {address(primary)}"
+    cuts = {
+        "isolate": [sent, received],
+        "cut": [f"{sent} ip daddr {address(others[0])}", f"{received} ip saddr {address(others[0])}"],
+        "deafen": [received],
+        "cut-votes": [f"{sent} th sport != {TUNNEL_PORT}", f"{received} th dport != {TUNNEL_PORT}"],
+        "cut-wal": [f"{sent} th sport {TUNNEL_PORT}"],
+    }
+    if fault in cuts:
+        cluster.drop(*cuts[fault])
+        time.sleep(random.uniform(0.5, 4))
+        cluster.drop()
+    elif fault == "freeze":
+        cluster.processes[primary].send_signal(signal.SIGSTOP)
+        workload.await_commits()
+        cluster.processes[primary].send_signal(signal.SIGCONT)
+    else:
+        victims = [primary, *others][: {"kill-two": 2, "kill-all": 3}.get(fault, 1)]
+        for node in victims:
+            cluster.stop(node, signal.SIGTERM if fault == "stop" else signal.SIGKILL)
+            # The next one dies during the failover.
+            time.sleep(random.uniform(0, 0.3))
+        if len(victims) == 1:
+            workload.await_commits()
+        for node in victims:
+            cluster.start(node)
+    workload.await_commits()
+
+
+def soak(cluster: Cluster, strategy: str, faults: list[str], rounds: int) -> list[str]:
+    cluster.insist("space", "create", "bank", "--kind", "postgres", "--strategy", strategy)
+    with connect(1) as connection:
+        connection.execute(SCHEMA)
+    workload = Workload()
+    gaps: dict[str, list[float]] = {}
+    for number, fault in zip(range(rounds), itertools.cycle(faults)):
+        primary = await_primary(cluster)
+        workload.await_commits()
+        since = len(workload.commit_times) - 1
+        inject(cluster, workload, fault, primary)
+        gaps.setdefault(fault, []).append(workload.longest_gap(since))
+        print(f"{number + 1}: {fault} node {primary}: {gaps[fault][-1]:.3f} s", flush=True)
+    await_primary(cluster)
+    for fault, seen in gaps.items():
+        print(
+            f"{fault}: {len(seen)} times, write downtime median {statistics.median(seen):.3f} s, worst {max(seen):.3f} s"
+        )
+    groups = [group for incident in cluster.ask("incidents")["incidents"] for group in incident["groups"]]
+    reported = sum(group.get("wal_bytes_lost") or 0 for group in groups)
+    print(f"the ledger reports {reported} bytes of WAL lost")
+    return workload.judge(may_lose=strategy == "primary-backup" and reported > 0)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--kintsugi", type=Path, required=True)
+    parser.add_argument("--strategy", default="consensus")
+    parser.add_argument("--faults", nargs="+", choices=FAULTS, default=FAULTS)
+    parser.add_argument("--rounds", type=int, default=100)
+    parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
+    options = parser.parse_args()
+    if not options.inside:
+        os.execvp("unshare", ["unshare", "--net", "--mount", sys.executable, "-B", *sys.argv, "--inside"])
+    directory = Path(tempfile.mkdtemp(prefix="kintsugi-postgres-"))
+    print(f"{options.strategy}; a failure leaves the nodes' files in {directory}", flush=True)
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    cluster = Cluster(options.kintsugi.absolute(), directory)
+    try:
+        problems = soak(cluster, options.strategy, options.faults, options.rounds)
+    finally:
+        cluster.close()
+    if problems:
+        sys.exit("\n".join(problems[:20]))
+    shutil.rmtree(directory, ignore_errors=True)
+    print("passed")
+
+
+if __name__ == "__main__":
+    main()
