@@ -62,8 +62,8 @@ def cost_of_rights(cluster: Cluster) -> None:
     """By the CPU time of all nodes, which varies less than the rate."""
 
     def nanoseconds() -> int:
-        files = [file for node in NODES for file in Path(f"/proc/{cluster.pid(node)}/task").glob("*/schedstat")]
-        return sum(int(file.read_text().split()[0]) for file in files)
+        # The clock that clock_getcpuclockid(3) returns.
+        return sum(time.clock_gettime_ns(~cluster.pid(node) << 3 | 2) for node in NODES)
 
     password = cluster.ask("user", "add", "app", "--space", "default", "--can", "read")["password"]
     count, costs = 200_000, {"default": list[float](), "app": list[float]()}
