@@ -58,7 +58,7 @@ def cost_to_writers(cluster: Cluster, target: str, rounds: int) -> None:
             load.kill()
 
 
-def cost_of_rights(cluster: Cluster) -> None:
+def cost_of_rights(cluster: Cluster, count: int) -> None:
     """By the CPU time of all nodes, which varies less than the rate."""
 
     def nanoseconds() -> int:
@@ -66,7 +66,7 @@ def cost_of_rights(cluster: Cluster) -> None:
         return sum(time.clock_gettime_ns(~cluster.pid(node) << 3 | 2) for node in NODES)
 
     password = cluster.ask("user", "add", "app", "--space", "default", "--can", "read")["password"]
-    count, costs = 200_000, {"default": list[float](), "app": list[float]()}
+    costs = {"default": list[float](), "app": list[float]()}
     for user in ["default", "app", "app", "default"] * 8:
         before = nanoseconds()
         subprocess.check_output(benchmark(cluster, f"--user {user} -a {password} -t get -r 1000000 -P 16 -n {count}"))
@@ -97,7 +97,7 @@ def main() -> None:
             timed(cluster, "restore", target)
             assert client(cluster).dbsize() == keys + 1
             assert cluster.ask("files", "df")["spaces"][0]["bytes"] == files * FILE_BYTES
-            cost_of_rights(cluster)
+            cost_of_rights(cluster, keys // 5)
 
 
 if __name__ == "__main__":

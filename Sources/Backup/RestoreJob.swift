@@ -39,14 +39,19 @@ package struct RestoreJob {
         // First if they can be refused, and last if they may replace the caller's own password.
         if !self.replaces { try self.restoreUsers() }
         for name in plan.dropped { try self.drop(name) }
+        // One space that fails must not cost the others, which may have been dropped already.
+        var failures: [String] = []
         for (space, definition) in zip(self.spaces, plan.spaces) {
             do { try self.restore(space, as: definition, progress) } catch {
                 let reason = (error as? CommandFailure).map { String($0.message.dropLast()) } ?? "\(error)"
-                throw BackupError(
-                    "restoring '\(definition.name)': \(reason). The restore is incomplete: repeat it with --replace")
+                failures.append("restoring '\(definition.name)': \(reason)")
             }
         }
         if self.replaces { try self.restoreUsers() }
+        guard failures.isEmpty else {
+            let advice = "Other spaces are restored. Remove the cause, and repeat with --replace --space NAME"
+            throw BackupError("\(failures.joined(separator: "; ")). \(advice)")
+        }
         return plan.warnings
     }
 

@@ -6,7 +6,6 @@ import ByteText
 import Client
 import FoundationEssentials
 import Glibc
-import LocalCluster
 import Platform
 import Terminal
 
@@ -35,7 +34,7 @@ struct BackupLocation: ParsableArguments {
             isS3 || !self.location.contains("://")
         else { throw CommandFailure.usage("The target is a directory or s3://bucket/prefix, in up to 1,000 bytes.") }
         let key = try self.keyFile.map(Self.key)
-        let location = isS3 ? self.location : LocalCluster.absolute(self.location)
+        let location = isS3 ? self.location : KeptSettings.anchored(self.location)
         do { return try BackupTarget(location, key: key, environment: ProcessInfo.processInfo.environment) } catch {
             throw CommandFailure.configuration("The target cannot be used: \(error).")
         }

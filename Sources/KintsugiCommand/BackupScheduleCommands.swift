@@ -4,7 +4,6 @@ import Backup
 import BackupFormat
 import ByteText
 import Glibc
-import LocalCluster
 import Terminal
 
 extension BackupCommand {
@@ -33,7 +32,7 @@ extension BackupCommand {
                 target: destination.location, every_seconds: UInt32(interval / 1000), keep: UInt32(self.keep),
                 since: UInt32(clamping: time(nil)))
             (schedule.encrypted, schedule.max_rate) = (destination.key != nil, try self.rate.bytes())
-            schedule.tls_ca = self.target.trust.authority.map(LocalCluster.absolute)
+            schedule.tls_ca = self.target.trust.authority.map(KeptSettings.anchored)
             let cluster = try self.target.backupClient()
             try BackupJob(of: cluster, to: destination, maxRate: 0).checkTarget()
             let secrets = String(decoding: AdminJSON.encode(destination), as: UTF8.self)

@@ -61,6 +61,7 @@ extension SpaceCommand {
                     guard fflush(out) == 0, fsync(fileno(out)) == 0 else { throw Self.failure(part) }
                     return
                 } catch let error as ClientError {
+                    if error.description.hasPrefix("NOPERM") { throw CommandFailure(refusal: error.description) }
                     reasons.append("node \(node): \(error.description)")
                 }
             }

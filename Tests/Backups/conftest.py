@@ -16,7 +16,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from harness.nodes import ENVIRONMENT, HOST, NODES, TIMEOUT, Cluster, eventually
 
-BINARY = Path(os.environ.get("KINTSUGI", Path(__file__).parents[2] / ".build/debug/kintsugi"))
+BINARY = Path(os.environ.get("KINTSUGI", Path(__file__).parents[2] / ".build/debug/kintsugi")).absolute()
 PORT = int(os.environ.get("BASE_PORT", "24020"))
 
 

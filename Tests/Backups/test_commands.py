@@ -91,6 +91,25 @@ def test_only_replace_overwrites_and_only_the_chosen_space(kintsugi, tmp_path):
     assert [cache(number).get("state"), cache().get("state")] == ["first", "second"]
 
 
+def test_a_space_that_does_not_fit_does_not_stop_the_others(kintsugi, tmp_path, monkeypatch):
+    for name, count in [("large", 24), ("small", 0)]:
+        client = cache(kintsugi("space", "create", name)["spaces"][0]["number"])
+        for at in range(count):
+            client.setrange(str(at), 1_000_000, "x")
+    kintsugi("backup", "create", tmp_path / "b")
+    kintsugi("space", "drop", "large")
+    monkeypatch.setitem(ENVIRONMENT, "KINTSUGI_MAX_MEMORY", "16mb")
+    with one_node(tmp_path / "k", PORT + 10) as other:
+        assert "'large': OOM" in other.refusal("backup", "restore", tmp_path / "b")
+        assert other("space", "list")["spaces"][-1]["name"] == "small"
+
+
+def test_an_export_without_the_right_says_so(kintsugi, tmp_path):
+    (tmp_path / "password").write_text(kintsugi("user", "add", "guest", "--space", "x", "--can", "read")["password"])
+    login = ["--user", "guest", "--password-file", tmp_path / "password"]
+    assert kintsugi.refusal("space", "export", "default", tmp_path / "rdb", *login).startswith("This user has no")
+
+
 def test_an_imported_cache_gets_its_number_again(kintsugi, tmp_path):
     number = kintsugi("space", "create", "jobs")["spaces"][0]["number"]
     cache(number).set("who", "jobs")

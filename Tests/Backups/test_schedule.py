@@ -49,9 +49,11 @@ def test_another_node_takes_over_and_only_scheduled_backups_expire(tmp_path, vau
             assert secret not in str([*shown, cluster.log(1), cluster.log(2), cluster.log(3)])
 
 
-def test_a_failing_target_is_reported_and_tried_again(tmp_path):
+def test_a_failing_target_is_reported_and_tried_again(tmp_path, monkeypatch):
     with one_node(tmp_path / "k", PORT) as kintsugi:
-        kintsugi("backup", "schedule", tmp_path / "unmounted/backups", "--every", "1s")
+        monkeypatch.chdir(tmp_path)
+        schedule = kintsugi("backup", "schedule", "unmounted/backups", "--every", "1s")["schedule"]
+        assert schedule["target"] == str(tmp_path / "unmounted/backups")
         eventually("the failure", lambda: "\nkintsugi_backup_failing 1" in metrics(1))
         assert "No such file or directory" in kintsugi.status()["last_failure"]["error"]
         assert redis.Redis(HOST, PORT + 1).set("still", "served")
