@@ -18,6 +18,7 @@ help:
 	@echo "make build        build the optimized binary, $(BUILD)/kintsugi"
 	@echo "make install      install the binary in PREFIX/bin (/usr/local); it runs without Swift"
 	@echo "make package      write a Debian package and a tarball to dist/"
+	@echo "make backups      back up a cluster under load, delete its disks, restore it and compare"
 	@echo "make containers   check the container files, and run their command lines in namespaces (needs root)"
 	@echo "make apps         run Celery, RQ and others while nodes are killed (SECONDS=600: ten minutes each)"
 	@echo "make clients      kill the node of each Sentinel, Cluster, SQL and S3 client 10 times (FAULT=silent, cut-off)"
@@ -53,6 +54,11 @@ install: build
 package: build
 	@tools/setup.sh package
 	packaging/build.sh $(BUILD)/kintsugi
+
+.PHONY: backups
+backups: setup $(PYTHON)
+	swift build --product kintsugi
+	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Backups
 
 .PHONY: containers
 containers: $(if $(BINARY),,build) $(PYTHON)
@@ -104,7 +110,7 @@ processes: units $(PYTHON)
 	tools/swift-test.sh --skip-build --filter RedisServerTests
 	tools/swift-test.sh --skip-build --no-parallel --filter KintsugiCommandTests
 	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Quotas
-	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Backups
+	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Backups --ignore Tests/Backups/test_disaster.py
 	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Postgres/test_failover.py
 	@$(MAKE) --no-print-directory console
 
