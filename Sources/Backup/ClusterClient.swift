@@ -76,7 +76,7 @@ package final class ClusterClient {
         -> Response
     {
         let node = try node ?? self.preferred()
-        let reply = ClusterView.ask(node.redis, request, as: self.access, patience: 15_000)
+        let reply = ClusterView.ask(node.redis, request, as: self.access, patience: request.timeoutMilliseconds)
         if let response = reply?.decoded(type) { return response }
         guard case .error(let text)? = reply else { throw ClientError(description: "node \(node.id) does not answer") }
         let reason = String(text.drop { $0 != " " }.dropFirst())

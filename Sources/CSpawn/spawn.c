@@ -13,8 +13,8 @@ static int become(uid_t user, gid_t group) {
                             syscall(SYS_setresuid, user, user, user) == 0);
 }
 
-pid_t kintsugi_spawn(char *const *arguments, char *const *environment, int input, int output, int directory, uid_t user,
-                     gid_t group) {
+pid_t kintsugi_spawn(char *const *arguments, char *const *environment, int input, int output, int errors, int directory,
+                     uid_t user, gid_t group) {
   sigset_t all, none, before;
   sigfillset(&all);
   sigemptyset(&none);
@@ -26,7 +26,7 @@ pid_t kintsugi_spawn(char *const *arguments, char *const *environment, int input
   if (child == 0) {
     for (int number = 1; number < NSIG; number++) signal(number, SIG_DFL);
     // A change of user clears the signal for the parent's death, so it comes first.
-    if (setsid() >= 0 && dup2(input, 0) >= 0 && dup2(output, 1) >= 0 && dup2(output, 2) >= 0 && dup2(directory, 3) >= 0 &&
+    if (setsid() >= 0 && dup2(input, 0) >= 0 && dup2(output, 1) >= 0 && dup2(errors, 2) >= 0 && dup2(directory, 3) >= 0 &&
         chdir("/") == 0 && become(user, group) && prctl(PR_SET_PDEATHSIG, SIGQUIT) == 0 && getppid() == parent) {
       syscall(SYS_close_range, 4u, ~0u, 0u);
       sigprocmask(SIG_SETMASK, &none, NULL);

@@ -6,7 +6,8 @@ package final class PostgresClient {
 
     /// - Throws: `ClientError`, with the SQLSTATE where the server refuses.
     package init(
-        host: String, port: Int, database: String, access: Access, timeoutMilliseconds: Int
+        host: String, port: Int, database: String, access: Access, timeoutMilliseconds: Int,
+        parameters: [String: String] = [:]
     ) throws(ClientError) {
         self.socket = try ClientSocket(host: host, port: port, timeoutMilliseconds: timeoutMilliseconds)
         if let tls = access.tls {
@@ -18,6 +19,7 @@ package final class PostgresClient {
             try self.socket.encrypt(tls, host: host)
         }
         var start: [UInt8] = [0, 3, 0, 0]
+        for (name, value) in parameters { start += "\(name)\0\(value)\0".utf8 }
         for word in ["user", access.user ?? "kintsugi", "database", database, ""] { start += Array(word.utf8) + [0] }
         try self.socket.send(Self.length(of: start) + start)
         while true {

@@ -18,17 +18,6 @@ struct PostgresFlags: ParsableArguments {
     }
 }
 
-extension AdminRequest {
-    /// Longer if the node has to set up or restart PostgreSQL.
-    var timeoutMilliseconds: Int {
-        switch self {
-        case .space(.create(_, "postgres", _)): 150_000
-        case .space(.alter(_, let settings)) where settings.extensions != nil || settings.parameters != nil: 150_000
-        default: 15_000
-        }
-    }
-}
-
 extension SpaceInfo {
     /// A line for each copy that is not in service.
     var postgresProblems: String {

@@ -86,6 +86,8 @@ extension SpaceCommand {
     static func mustBeCache(_ space: SpaceInfo) throws(CommandFailure) {
         switch space.kind {
         case "cache": return
+        case "postgres":
+            throw CommandFailure(code: 1, message: "\(space.name) is in PostgreSQL: use `kintsugi backup`, or pg_dump.")
         case "database":
             throw CommandFailure(
                 code: 1, message: "\(space.name) is a database: see `kintsugi database --help` for its files.")

@@ -11,6 +11,8 @@ package protocol SupervisingService: RunningService {
     func refusal(toCreate name: String, _ settings: SpaceSettings) -> String?
     /// Sets up a space whose group is new, or changes one. Completes with nil on success.
     func configure(_ space: GroupID, _ settings: SpaceSettings, isNew: Bool, _ done: @escaping (AdminError?) -> Void)
+    /// With which a restore would create it. Empty while they are not known.
+    func settings(of space: GroupID) -> SpaceSettings
     func transfer(_ space: GroupID, to node: Int?) -> Result<AdminResponse, AdminError>
     func copy(of space: GroupID) -> SpaceCopy
     func recover(_ space: GroupID, _ completion: @escaping AdminCompletion)

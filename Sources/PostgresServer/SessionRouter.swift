@@ -18,6 +18,7 @@ package struct RoutedClient {
     /// Of the startup message.
     package var parameters: [String: String]
     package var mayWrite: Bool
+    package var isAdministrator: Bool
     /// False once the client is gone, or its user has lost a right.
     package var isWelcome: () -> Bool
 }
@@ -34,7 +35,7 @@ extension PostgresSession {
         router.relay(
             RoutedClient(
                 connection: self.stream.lend(), database: name, parameters: parameters,
-                mayWrite: account?.has(.write, in: name) ?? true,
+                mayWrite: account?.has(.write, in: name) ?? true, isAdministrator: self.isAdministrator,
                 isWelcome: { !self.cancellation.isGone && (try? self.checkLogin()) != nil }))
         return true
     }

@@ -18,16 +18,17 @@ final class ChildProcess {
     private let id: pid_t
     private var status: Int32?
 
-    init(_ arguments: [String], input: Int32, output: Int32, home: Int32) throws {
+    init(_ arguments: [String], input: Int32, output: Int32, errors: Int32? = nil, home: Int32) throws {
         let environment = ["PATH=/usr/bin:/bin", "LC_ALL=C", "PGOPTIONS=" + AdminSession.options]
         let lists = [arguments, environment].map { $0.map { strdup($0) } + [nil] }
-        let descriptors = [input, output, home].map { fcntl($0, F_DUPFD_CLOEXEC, 4) }
+        let descriptors = [input, output, errors ?? output, home].map { fcntl($0, F_DUPFD_CLOEXEC, 4) }
         defer {
             for text in lists.joined() { free(text) }
             for descriptor in descriptors { close(descriptor) }
         }
         let id = kintsugi_spawn(
-            lists[0], lists[1], descriptors[0], descriptors[1], descriptors[2], Self.user.id, Self.user.group)
+            lists[0], lists[1], descriptors[0], descriptors[1], descriptors[2], descriptors[3], Self.user.id,
+            Self.user.group)
         guard id > 0 else { throw Failure(call: arguments[0], -id) }
         self.id = id
     }

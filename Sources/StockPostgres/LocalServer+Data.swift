@@ -154,9 +154,13 @@ extension LocalServer {
         let segments = [start, next].map(CopyDirectory.segment).prefix { self.directory.has("data/pg_wal/" + $0) }
         guard !segments.isEmpty else { return false }
         let options = ["--path=\(Self.data)/pg_wal", "--start=\(start.lsn.postgresText)", "--limit=1"]
-        return try self.run("pg_waldump", options + segments, accepting: 0...1, keepWaiting).contains {
-            $0.hasPrefix("rmgr:")
-        }
+        let output = try self.run("pg_waldump", options + segments, accepting: 0...1, keepWaiting).joined(
+            separator: " ")
+        if output.contains("rmgr:") { return true }
+        // WAL is deleted on this answer, so a failure of the tool must not pass for it.
+        let absences = ["could not find a valid record", "error in WAL record", "WAL segment size"]
+        guard absences.contains(where: { output.contains($0) }) else { throw Failure("pg_waldump failed: \(output)") }
+        return false
     }
 
     private func checkpointTimeline(_ keepWaiting: KeepWaiting) throws -> Int {

@@ -83,7 +83,7 @@ final class PostgresSpace: Sendable {
 
     /// If the primary is this node, the caller has to use the gate itself.
     func connect(_ purpose: TunnelRequest.Purpose, _ record: FailoverRecord) throws -> Wire {
-        guard record.primary != self.node.me else { return try self.directory.connect() }
+        guard record.primary != self.node.me || purpose == .archive else { return try self.directory.connect() }
         let request = TunnelRequest(space: self.group.rawValue, term: record.term, node: self.node.me, purpose: purpose)
         return try self.node.port.dial(record.nodes[record.primary] ?? CopyReport(), request) { self.isIn(record.term) }
     }
@@ -99,6 +99,7 @@ final class PostgresSpace: Sendable {
             let isWanted = { (request.purpose == .stream || gate.isOpen) && !self.hasLost(request.node) }
             var relay = Relay(client: client, server: server, isWanted: isWanted)
             switch request.purpose {
+            case .archive: try Archive(space: self, gate: gate, client: client, keepWaiting: isWanted).serve()
             case .direct: relay.run()
             case .stream: try gate.stream(to: request.node, relay)
             case .session:

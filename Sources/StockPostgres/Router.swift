@@ -52,6 +52,7 @@ final class Router: SessionRouter {
             return .fatal(
                 "0A000", "replication connections are not supported", hint: "Use pg_dump or `kintsugi backup`.")
         }
+        if client.parameters[Archive.parameter] != nil { return self.relayArchive(client, wire) }
         guard let space = self.space(named: client.database), let backend = self.awaitPrimary(of: space, for: client)
         else {
             return .fatal(
@@ -78,6 +79,17 @@ final class Router: SessionRouter {
             : .fatal(
                 "08007", "the outcome of the request is unknown, because \(reason)",
                 hint: "Connect again, and check whether it has committed.")
+    }
+
+    private func relayArchive(_ client: RoutedClient, _ wire: Wire) -> Message? {
+        guard client.isAdministrator else {
+            return .fatal("42501", "permission denied: backups need an administrator", hint: "Use pg_dump.")
+        }
+        guard let space = self.space(named: client.database), case let record = space.record,
+            let primary = try? space.connect(.archive, record)
+        else { return .fatal("57P03", "this node reaches no primary of the database", hint: "Try again.") }
+        Relay(client: wire, server: primary, isWanted: { client.isWelcome() && space.isIn(record.term) }).run()
+        return nil
     }
 
     /// Returns what the client has sent and been told.

@@ -32,6 +32,17 @@ extension RunningPostgres: SupervisingService {
         }
     }
 
+    func settings(of group: GroupID) -> SpaceSettings {
+        guard let wanted = self.spaces[group]?.record.specification else { return SpaceSettings() }
+        var settings = SpaceSettings(strategy: wanted.strategy.name, copies: wanted.copies, minCopies: wanted.minCopies)
+        if wanted.strategy == .primaryBackup {
+            settings.maxLag = SpaceSettings.Lag(writes: 0, bytes: wanted.maxLagBytes, milliseconds: 0)
+        }
+        settings.extensions = wanted.extensions
+        settings.parameters = wanted.settings.map { "\($0.key)=\($0.value)" }.sorted()
+        return settings
+    }
+
     func transfer(_ group: GroupID, to node: Int?) -> Result<AdminResponse, AdminError> {
         let name = self.host.name(of: group)
         guard let shared = self.spaces[group]?.shared.value, case let record = shared.record, record.phase == .serving

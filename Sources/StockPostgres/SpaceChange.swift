@@ -76,12 +76,28 @@ struct SpaceChange {
         let record = self.space.record
         let gate = self.space.gate(of: record.term)
         let statements = extensions.map { "CREATE EXTENSION IF NOT EXISTS \(quoted($0)) CASCADE;" }
-        try AdminSession(self.space.connect(.session, record), database: self.space.name).run(statements.joined()) {
+        try AdminSession(self.space.connect(.session, record), database: self.space.name).run(
+            statements.joined() + Self.restorable
+        ) {
             .now < self.deadline
         }
         try gate?.hold()
         try self.propose(.alter(from: configured, to: new))
     }
+
+    /// Lets the owner use the extensions' schemas, and restore what a dump has of them: their tables' rows, and no comments.
+    private static let restorable = """
+        SET search_path = pg_catalog;
+        DO $$ DECLARE statement text; BEGIN
+          FOR statement IN
+            SELECT format('COMMENT ON EXTENSION %I IS NULL', extname) FROM pg_extension
+            UNION SELECT format('GRANT SELECT, INSERT, UPDATE, DELETE ON %s TO \(Role.owner)', unnest(extconfig)::regclass)
+              FROM pg_extension
+            UNION SELECT format('GRANT USAGE ON SCHEMA %s TO \(Role.owner)', extnamespace::regnamespace) FROM pg_extension
+              WHERE extnamespace::regnamespace::text NOT IN ('public', 'pg_catalog')
+          LOOP EXECUTE statement; END LOOP;
+        END $$
+        """
 
     /// What would let a space start again needs no primary.
     private func check(_ setting: PostgresSetting) throws {

@@ -19,6 +19,8 @@ struct TunnelRequest: Codable {
         case stream
         /// For clones, rewinds and cancel requests.
         case direct
+        /// For backups and restores.
+        case archive
     }
 
     var space: UInt64

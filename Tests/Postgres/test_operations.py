@@ -161,6 +161,22 @@ def test_primary_backup_reports_and_keeps_what_it_loses(cluster, create):
     assert b"COMMIT" in subprocess.check_output([waldump, "--path", kept, *(kept / "range").read_text().split()])
 
 
+def test_a_backup_restores_data_settings_and_extensions(cluster, create, tmp_path):
+    space = create("--copies=2", "--strategy=in-sync", "--extensions=pg_buffercache", "--set=work_mem=9MB")
+    space.run("""create extension hstore; insert into t select generate_series(1, 50000);
+        select lo_from_bytea(77777, 'large'); alter table t enable row level security, force row level security""")
+    before = space.info()
+    cluster.ask("backup", "create", str(tmp_path))
+    space.run("drop table t")
+    cluster.ask("backup", "restore", str(tmp_path), "--space", "other", "--replace")
+    space.run("alter table t disable row level security")
+    assert space.run("select count(*) || encode(lo_get(77777), 'escape') || ('a=>b'::hstore -> 'a') from t") == [
+        "50000largeb"
+    ]
+    assert space.run("show work_mem") == ["9MB"]
+    assert (space.info()["asked"], space.info()["postgres"]["extensions"]) == (before["asked"], ["pg_buffercache"])
+
+
 def test_a_failed_creation_leaves_nothing(cluster, shop, refusal):
     assert "not available" in refusal("space", "create", "bad", "--kind=postgres", "--copies=1", "--extensions=none")
     eventually("the deletion", lambda: {path.name for path in cluster.folder.glob("?/postgres/*")} == {shop.folder})

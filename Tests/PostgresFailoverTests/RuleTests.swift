@@ -4,7 +4,10 @@ import Testing
 
 /// The schedules of decision 0045. A is the primary of term 2, which began at 10.
 @Suite struct RuleTests {
-    let (a, b, c, d) = (1, 2, 3, 4)
+    let a = 1
+    let b = 2
+    let c = 3
+    let d = 4
     let all = Surroundings(available: [1, 2, 3, 4], eligible: [1, 2, 3, 4])
     let now = Instant(nanoseconds: 0)
     var record = FailoverRecord()

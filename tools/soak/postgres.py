@@ -126,7 +126,9 @@ def await_primary(cluster: Cluster) -> int:
 
     def is_whole() -> bool:
         states.clear()
-        states.update((c["state"], c["node"]) for c in cluster.ask("space", "list")["spaces"][1]["postgres"]["copies"])
+        # A node that is starting may not know the copies yet.
+        copies = cluster.ask("space", "list")["spaces"][-1].get("postgres", {}).get("copies", [])
+        states.update((copy["state"], copy["node"]) for copy in copies)
         return set(states) == {"primary", "standby"}
 
     wait_until("all copies to serve", is_whole)

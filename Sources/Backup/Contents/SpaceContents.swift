@@ -17,6 +17,7 @@ extension ClusterClient {
         switch space.kind {
         case "cache": return CacheContents(cluster: self, name: space.name, number: space.settings.number ?? 0)
         case "database": return DatabaseContents(cluster: self, name: space.name)
+        case "postgres": return PostgresContents(cluster: self, name: space.name)
         case "files": return BucketContents(cluster: self, name: space.name)
         default:
             throw BackupError("this program can neither back up nor restore '\(space.name)', of the kind \(space.kind)")

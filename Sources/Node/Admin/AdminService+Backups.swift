@@ -10,7 +10,12 @@ extension AdminService {
             let record = self.core.backups
             let current = BackupStatus(version: record.version, json: record.status)
             switch request {
-            case .spaces: completion(.success(.definitions(self.core.spaces.map(Self.definition))))
+            case .spaces:
+                let definitions = self.core.spaces.map(self.definition)
+                if let unknown = definitions.first(where: { $0.settings.strategy == nil }) {
+                    return completion(.failure(.timedOut("'\(unknown.name)' is still being created or loaded")))
+                }
+                completion(.success(.definitions(definitions)))
             case .status: completion(.success(.backupStatus(current)))
             case .report(var status):
                 status.schedule = current.schedule
@@ -39,7 +44,10 @@ extension AdminService {
     }
 
     /// A cache's quota and policy are part of its contents.
-    private static func definition(of space: Space) -> SpaceDefinition {
+    private func definition(of space: Space) -> SpaceDefinition {
+        if space.kind == .postgres, let settings = self.node.supervisor?.settings(of: space.group.id) {
+            return SpaceDefinition(name: space.name, kind: "\(space.kind)", settings: settings)
+        }
         var settings = SpaceSettings(strategy: space.strategy.name, maxMemory: space.quota)
         settings.number = space.number.map { Int($0) }
         if space.placement != nil { settings.copies = Int(space.copies) }

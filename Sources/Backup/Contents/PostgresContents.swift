@@ -1,0 +1,39 @@
+import BackupFormat
+import Client
+
+/// A space of stock PostgreSQL: an archive in `pg_dump`'s custom format, which the primary's node writes and reads.
+struct PostgresContents: SpaceContents {
+    private static let messageBytes = 60 << 10
+    /// A dump may wait for locks, and a restore ends by building all indexes.
+    private static let timeoutMilliseconds = (dump: 600_000, restore: 86_400_000)
+
+    let cluster: ClusterClient
+    let name: String
+
+    func save(to writer: SpaceWriter, series: String) throws {
+        try self.connect(Self.timeoutMilliseconds.dump).copyOut("DUMP") { try writer.write($0) }
+    }
+
+    func restore(from reader: SpaceReader) throws {
+        var rest: ArraySlice<UInt8> = []
+        try self.connect(Self.timeoutMilliseconds.restore).copyIn("RESTORE") {
+            if rest.isEmpty {
+                guard let next = try reader.next() else { return nil }
+                rest = next[...]
+            }
+            defer { rest = rest.dropFirst(Self.messageBytes) }
+            return Array(rest.prefix(Self.messageBytes))
+        }
+    }
+
+    private func connect(_ timeout: Int) throws -> PostgresClient {
+        guard let address = try self.cluster.preferred().address(of: "postgres") else {
+            throw ClientError(description: "the node has no PostgreSQL port")
+        }
+        let client = try PostgresClient(
+            host: address.host, port: address.port, database: self.name, access: self.cluster.access,
+            timeoutMilliseconds: 60_000, parameters: ["kintsugi.archive": "on"])
+        client.limit(timeout)
+        return client
+    }
+}

@@ -1,0 +1,12 @@
+package import AdminAPI
+
+extension AdminRequest {
+    /// Longer if the node has to set up or restart PostgreSQL.
+    package var timeoutMilliseconds: Int {
+        switch self {
+        case .space(.create(_, "postgres", _)): 150_000
+        case .space(.alter(_, let settings)) where settings.extensions != nil || settings.parameters != nil: 150_000
+        default: 15_000
+        }
+    }
+}

@@ -1,0 +1,96 @@
+import Glibc
+import Platform
+import PostgresFailover
+import Replication
+
+/// The primary's end of a backup or restore. It runs `pg_dump` or `pg_restore`, so the client needs neither.
+///
+/// The client sends the query `DUMP` or `RESTORE`, and the archive travels as the data of a `COPY`.
+struct Archive {
+    /// In the startup message of such a session.
+    static let parameter = "kintsugi.archive"
+    private static let ready = Message(kind: "Z", body: [UInt8(ascii: "I")])
+
+    let space: PostgresSpace
+    let gate: CommitGate
+    let client: Wire
+    let keepWaiting: KeepWaiting
+
+    func serve() throws {
+        try self.send(Message(kind: "R", body: [0, 0, 0, 0]), Self.ready)
+        do {
+            switch try self.client.readMessage(self.keepWaiting).body {
+            case Message.strings(["DUMP"]): try self.dump()
+            case Message.strings(["RESTORE"]): try self.restore()
+            default: throw Failure("this session takes only DUMP or RESTORE")
+            }
+            try self.gate.hold()
+            try self.send(Message(kind: "C", body: Message.strings(["COPY 0"])), Self.ready)
+        } catch {
+            try self.send(.fatal("58000", "\(error)", hint: "See the primary's postgres.log."))
+        }
+    }
+
+    /// Uncompressed, so that backups share what has not changed.
+    private func dump() throws {
+        try self.send(Message(kind: "H", body: [0, 0, 0]))
+        try self.run("pg_dump", ["--format=custom", "--compress=0"], as: Role.superuser) { tool in
+            while let first = try? tool.read(1, self.keepWaiting) {
+                try self.send(Message(kind: "d", body: first + (tool.hasUnread ? tool.receive() : [])))
+            }
+            guard self.keepWaiting() else { throw Failure("the primary has changed") }
+        }
+        try self.send(Message(kind: "c", body: []))
+    }
+
+    /// Not as the superuser, because constraints and indexes run the owner's functions.
+    private func restore() throws {
+        try self.send(Message(kind: "G", body: [0, 0, 0]))
+        try self.run("pg_restore", ["--no-owner", "--exit-on-error"], as: Role.owner) { tool in
+            var isReading = true
+            while case let message = try self.client.readMessage(self.keepWaiting), message.kind == "d" {
+                // The client reads an error only after its last byte.
+                isReading = isReading && (try? tool.write(message.body, self.keepWaiting)) != nil
+                // Otherwise the standbys could fall behind by more WAL than the primary keeps.
+                try self.gate.hold()
+            }
+            shutdown(tool.socket, Int32(SHUT_WR))
+        }
+    }
+
+    /// `body` gets the tool's standard input and output.
+    private func run(_ tool: String, _ options: [String], as role: String, _ body: (Wire) throws -> Void) throws {
+        let version = self.space.record.specification?.version
+        guard let programs = Installation.all(in: self.space.node.programs).first(where: { $0.version == version })
+        else {
+            throw Failure("\(tool) is missing: \(Installation.advice)")
+        }
+        let database =
+            "--dbname=host=\(ChildProcess.home)/run port=\(CopyDirectory.serverPort) dbname=\(self.space.name) user=\(role) "
+            + "options='-c default_transaction_read_only=off -c idle_session_timeout=0'"
+        let home = try Files.open(self.space.directory.path, O_RDONLY | O_DIRECTORY)
+        defer { close(home) }
+        let logPath = "\(self.space.directory.path)/\(tool).log"
+        let log = try Files.create(logPath)
+        defer { close(log) }
+        var ends: [Int32] = [0, 0]
+        guard socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends) == 0 else {
+            throw Failure(call: "socketpair")
+        }
+        let wire = Wire(socket: ends[0])
+        let child = try withExtendedLifetime(Wire(socket: ends[1])) {
+            try ChildProcess(
+                ["\(programs.path)/\(tool)", database] + options, input: $0.socket, output: $0.socket, errors: log,
+                home: home)
+        }
+        defer { child.signal(SIGKILL) }
+        try body(wire)
+        guard child.wait(self.keepWaiting), child.exitCode == 0 else {
+            throw Failure("\(tool) failed: \(String(decoding: try Files.read(logPath, limit: 1000), as: UTF8.self))")
+        }
+    }
+
+    private func send(_ messages: Message...) throws {
+        for message in messages { try self.client.write(message.bytes, self.keepWaiting) }
+    }
+}
