@@ -58,6 +58,9 @@ extension Runtime {
         monitor.publish(snapshot)
         let pause = Nanoseconds.milliseconds(2) * UInt64(names.count)
         self.monitoring.due = began + min(max(Monitoring.interval, pause), Nanoseconds.seconds(1))
+        // With a long ledger on an overloaded machine, a snapshot can outlast the interval. One would then be due at every tick,
+        // and the loop would never look at its sockets.
+        self.monitoring.due = max(self.monitoring.due, began + 5 * (Clock.now - began))
     }
 
     private func sampleEachSecond(_ monitor: NodeMonitor, now: Instant) {
