@@ -2,10 +2,12 @@ import Glibc
 import Platform
 import PostgresFailover
 import Replication
+import SQLText
 
 /// The primary's end of a backup or restore. It runs `pg_dump` or `pg_restore`, so the client needs neither.
 ///
-/// The client sends the query `DUMP` or `RESTORE`, and the archive travels as the data of a `COPY`.
+/// The client sends the query `DUMP` or `RESTORE`, and the archive travels as the data of a `COPY`. It begins with a line of
+/// JSON for what `ALTER DATABASE` and `ALTER ROLE` have set, which `pg_restore` would leave out.
 struct Archive {
     /// In the startup message of such a session.
     static let parameter = "kintsugi.archive"
@@ -34,6 +36,12 @@ struct Archive {
     /// Uncompressed, so that backups share what has not changed.
     private func dump() throws {
         try self.send(Message(kind: "H", body: [0, 0, 0]))
+        let settings = try AdminSession(self.space.directory.connect()).run(
+            """
+            SELECT coalesce(jsonb_agg(s), '[]') FROM (SELECT setdatabase <> 0 AS is_local, setrole::regrole AS role,
+              setconfig AS settings FROM pg_db_role_setting) s
+            """)
+        try self.send(Message(kind: "d", body: Array((settings.joined() + "\n").utf8)))
         try self.run("pg_dump", ["--format=custom", "--compress=0"], as: Role.superuser) { tool in
             while let first = try? tool.read(1, self.keepWaiting) {
                 try self.send(Message(kind: "d", body: first + (tool.hasUnread ? tool.receive() : [])))
@@ -46,7 +54,10 @@ struct Archive {
     /// Not as the superuser, because constraints and indexes run the owner's functions.
     private func restore() throws {
         try self.send(Message(kind: "G", body: [0, 0, 0]))
-        try self.run("pg_restore", ["--no-owner", "--exit-on-error"], as: Role.owner) { tool in
+        let beginning = try self.restoreSettings()
+        // It goes on after an error, so that one object does not cost the others.
+        try self.run("pg_restore", ["--no-owner"], as: Role.owner) { tool in
+            try tool.write(beginning, self.keepWaiting)
             var isReading = true
             while case let message = try self.client.readMessage(self.keepWaiting), message.kind == "d" {
                 // The client reads an error only after its last byte.
@@ -56,6 +67,32 @@ struct Archive {
             }
             shutdown(tool.socket, Int32(SHUT_WR))
         }
+    }
+
+    /// Returns what it has read of `pg_dump`'s archive, with the statement that empties `search_path` overwritten. That statement
+    /// protects a superuser, and would break every function that names a table without its schema.
+    private func restoreSettings() throws -> [UInt8] {
+        let emptying = Array("SELECT pg_catalog.set_config('search_path', '', false);".utf8)
+        var bytes: [UInt8] = []
+        while bytes.count < 128 << 10, case let message = try self.client.readMessage(self.keepWaiting),
+            message.kind == "d"
+        {
+            bytes += message.body
+            guard let end = bytes.firstIndex(of: UInt8(ascii: "\n")),
+                let statement = bytes[end...].firstRange(of: emptying)
+            else { continue }
+            try AdminSession(self.space.directory.connect()).run(
+                """
+                INSERT INTO pg_db_role_setting SELECT CASE WHEN is_local THEN d.oid ELSE 0 END, s.role, s.settings
+                  FROM pg_database d, jsonb_to_recordset(\(literal(String(decoding: bytes[..<end], as: UTF8.self))))
+                    AS s (is_local bool, role regrole, settings text[])
+                  WHERE d.datname = \(literal(self.space.name))
+                """)
+            let keeping = "RESET search_path;" + String(repeating: " ", count: emptying.count)
+            bytes.replaceSubrange(statement, with: keeping.utf8.prefix(emptying.count))
+            return Array(bytes[(end + 1)...])
+        }
+        throw Failure("the archive has an unknown format")
     }
 
     /// `body` gets the tool's standard input and output.

@@ -71,7 +71,7 @@ struct SpaceChange {
         var configured = new
         configured.extensions = old.extensions
         try self.propose(.alter(from: old, to: configured))
-        if self.settings.parameters != nil { try self.awaitCopies() }
+        if self.settings.parameters != nil { try self.awaitCopies(with: configured, orRestore: old.settings) }
         guard let extensions = self.settings.extensions, !extensions.isEmpty else { return }
         let record = self.space.record
         let gate = self.space.gate(of: record.term)
@@ -119,6 +119,20 @@ struct SpaceChange {
         // PostgreSQL has no other way to check a value for any setting. It takes no effect without a reload.
         try session.run("ALTER SYSTEM SET \(quoted(setting.name)) = \(literal(value))")
         try session.run("ALTER SYSTEM RESET ALL")
+    }
+
+    /// Settings with which one copy cannot start would stop the others at their next start.
+    private func awaitCopies(with new: Specification, orRestore settings: [String: String]) throws {
+        do { try self.awaitCopies() } catch let error as AdminError where error.kind == .refused {
+            let record = self.space.record
+            // A value that a primary has used may be one that cannot be lowered.
+            guard record.nodes[record.primary]?.settingsVersion != new.settingsVersion else { throw error }
+            var restored = new
+            restored.settings = settings
+            restored.settingsVersion += 1
+            try self.propose(.alter(from: new, to: restored))
+            throw AdminError.refused("the previous settings were restored, because a copy failed: \(error.message)")
+        }
     }
 
     /// Until all copies that are up serve with the current settings, or one has a new problem.

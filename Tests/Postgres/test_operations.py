@@ -109,7 +109,7 @@ def test_settings_restart_the_copies_and_a_bad_one_stops_only_one(shop, refusal)
     assert [shop.run_directly(node, "show max_connections") for node in shop.roles()] == [["210"]] * 3
     assert "absent" in refusal("space", "alter", "shop", "--set", "shared_preload_libraries=absent")
     shop.run("insert into t values (1)")
-    shop.alter("--set", "shared_preload_libraries=")
+    assert "shared_preload_libraries" not in shop.info()["postgres"]["settings"]
     assert len(shop.roles()) == 3
 
 
@@ -165,6 +165,10 @@ def test_a_backup_restores_data_settings_and_extensions(cluster, create, tmp_pat
     space = create("--copies=2", "--strategy=in-sync", "--extensions=pg_buffercache", "--set=work_mem=9MB")
     space.run("""create extension hstore; insert into t select generate_series(1, 50000);
         select lo_from_bytea(77777, 'large'); alter table t enable row level security, force row level security""")
+    space.run("""create schema app; create table app.one as select 1 as a;
+        alter database other set search_path = public, app; alter role kintsugi_owner set lock_timeout = '77s'""")
+    space.run("""create function f() returns int language plpgsql as 'begin return (table one); end';
+        create materialized view v as select f(); create table c (a int check (f() = a)); insert into c values (1)""")
     before = space.info()
     cluster.ask("backup", "create", str(tmp_path))
     space.run("drop table t")
@@ -174,6 +178,8 @@ def test_a_backup_restores_data_settings_and_extensions(cluster, create, tmp_pat
         "50000largeb"
     ]
     assert space.run("show work_mem") == ["9MB"]
+    assert space.run("show lock_timeout") == ["77s"]
+    assert space.run("table c union all table v") == [1, 1]
     assert (space.info()["asked"], space.info()["postgres"]["extensions"]) == (before["asked"], ["pg_buffercache"])
 
 
