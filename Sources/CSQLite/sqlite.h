@@ -17,6 +17,12 @@ static inline int sqlite_stop_triggers(sqlite3 *db) {
   return sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_TRIGGER, 0, (int *)0);
 }
 
+/// Works within a transaction, unlike the pragma. Statements are compiled again if this changes anything.
+static inline void sqlite_enforce(sqlite3 *db, int triggers, int foreign_keys) {
+  sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_TRIGGER, triggers, (int *)0);
+  sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_FKEY, foreign_keys, (int *)0);
+}
+
 /// No double-quoted text, no schema that clients write: 0, or an error.
 static inline int sqlite_defend(sqlite3 *db) {
   int rc = sqlite3_db_config(db, SQLITE_DBCONFIG_DQS_DML, 0, (int *)0);

@@ -10,6 +10,7 @@ extension Database {
         case commit(Commit)
         case conclude(Commit, Answer)
         case release(tenure: UInt64)
+        case releaseReserved(tenure: UInt64)
         case keep(tenure: UInt64)
         case seize(tenure: UInt64)
         /// Says which advisory locks are left, as somebody waits for one.
@@ -52,6 +53,7 @@ extension Database {
             case .conclude(let commit, let answer): self.conclude(commit, answer)
             case .ask: self.say(.ask, tenure: 0)
             case .release(let tenure): self.say(.release, tenure: tenure)
+            case .releaseReserved(let tenure): self.say(.releaseReserved, tenure: tenure)
             case .keep(let tenure): self.say(.keep, tenure: tenure)
             case .seize(let tenure): self.say(.seize, tenure: tenure)
             case .look: _ = try? self.current()
@@ -72,6 +74,7 @@ extension Database {
                 }
                 if let turn = self.turn, turn.endsAt != .never, self.monitor.now >= turn.endsAt {
                     // What it has written is its own until it leaves.
+                    self.reservationEpoch += 1
                     self.turn = nil
                     self.offerTurn()
                 }
@@ -103,7 +106,9 @@ extension Database {
                     if !lane.waiting.isEmpty {
                         deadline = min(deadline, since.advanced(milliseconds: Self.signEvery))
                         let isDue = self.monitor.now >= since.advanced(milliseconds: Self.signEvery)
-                        step = self.isLaneFree ? .release(tenure: tenure) : isDue ? .keep(tenure: tenure) : nil
+                        let release: Step =
+                            self.ownsReservation ? .releaseReserved(tenure: tenure) : .release(tenure: tenure)
+                        step = self.isLaneFree ? release : isDue ? .keep(tenure: tenure) : nil
                     }
                 } else if let holder = lane.holder, holder.writer == self.me {
                     if !self.line.isEmpty || !lane.waiting.isEmpty { step = .release(tenure: holder.tenure) }
@@ -122,6 +127,8 @@ extension Database {
                 if !self.unsent.isEmpty { deadline = min(deadline, self.gathersUntil) }
                 if let step, !self.isBusy {
                     self.isBusy = true
+                    // No transaction may rely on the reservation while its end is on the way.
+                    if case .releaseReserved = step { self.allowance = 0 }
                     return step
                 }
                 self.monitor.wait(
@@ -159,7 +166,7 @@ extension Database {
         self.isBusy = true
         self.sent = self.unsent
         self.unsent = []
-        let releases = self.isLaneFree
+        let releases = self.isLaneFree && !self.ownsReservation
         if releases { self.allowance = 0 }
         self.lastCommit += 1
         defer { self.unsentRows = [] }

@@ -34,6 +34,8 @@ package final class Database: @unchecked Sendable {
     /// Grows when what was executed is dropped: a connection that saw any of it is not used again, as SQLite would take its
     /// cache for valid.
     var generation: UInt64 = 0
+    /// See `Reservation.Owner`.
+    var reservationEpoch: UInt64 = 0
     /// Grows where what was published may have been taken back. The same holds then for connections that have only read.
     private var lineage: UInt64 = 0
     /// Commits say which rows they change: see `KeptTransaction`.
@@ -203,6 +205,7 @@ package final class Database: @unchecked Sendable {
     /// What was executed and is in no entry never was. Under the lock.
     func discard(_ result: Outcome.Result) {
         self.generation += 1
+        self.reservationEpoch += 1
         for outcome in self.unsent { outcome.end(result) }
         (self.unsent, self.unsentRows) = ([], [])
         self.draft = Draft(on: self.published.pages)
@@ -226,10 +229,12 @@ package final class Turn: @unchecked Sendable {
     package fileprivate(set) var pages = PageTable()
     fileprivate(set) var sight = Database.Sight()
     fileprivate(set) var keepsRows = false
+    /// Numbers that the sequences have to skip before anything else is written.
+    fileprivate(set) var forfeited: [SequenceCounter: Int64] = [:]
     let cameAt: Deadline
-    fileprivate var tenure: UInt64?
+    fileprivate(set) var tenure: UInt64?
     /// What the transaction builds on.
-    fileprivate var last: Outcome?
+    fileprivate(set) var last: Outcome?
     fileprivate let isGone: @Sendable () -> Bool
     /// When it is taken from its owner, whose client is gone.
     fileprivate(set) var endsAt = Deadline.never
@@ -387,6 +392,7 @@ extension Database {
             (mine.sight, mine.keepsRows) = (self.sight, self.keepsRows)
             mine.tenure = self.tenure
             mine.last = self.last
+            if !self.ownsReservation { mine.forfeited = self.published.reservation.limits }
             if self.sent.isEmpty, self.unsent.isEmpty { mine.basis = (self.published.version, self.published.stamp) }
             return mine
         }
@@ -455,7 +461,7 @@ extension Database {
     }
 
     /// Waits until what was executed is committed, or is known not to be.
-    private func wait(for outcome: Outcome) throws(DatabaseError) {
+    func wait(for outcome: Outcome) throws(DatabaseError) {
         try self.monitor.locked { () throws(DatabaseError) in
             while outcome.result == nil {
                 if let end = self.end { throw end == .dropped ? end : .unknown }

@@ -24,11 +24,16 @@ package final class DatabaseSession {
     private var wroteIn: UInt64?
     /// When it last saw anything.
     private var lineage: UInt64 = 0
-    private var turn: Turn?
+    var turn: Turn?
+    var draws = SequenceDraws()
+    /// By the number of savepoints that were open.
+    var drawsSinceSavepoint: [Int: SequenceDraws] = [:]
+    /// The transaction has given a sequence a new value.
+    package var hasSetSequence = false
     /// The connection's `definitions` when the turn began.
     private var definitionsBefore = 0
     /// Open savepoints, also those that SQLite knows nothing of, as the transaction has only read so far.
-    private var savepoints: [String] = []
+    private(set) var savepoints: [String] = []
     /// What the transaction reads, from its first statement on, where one state holds for all of it.
     private var pinned: Database.View?
 
@@ -51,7 +56,12 @@ package final class DatabaseSession {
         self.configure = configure
     }
 
-    deinit { self.abandon() }
+    deinit {
+        // No page can be read any more.
+        if !self.draws.isEmpty { self.database.forfeitReservation() }
+        self.draws = SequenceDraws()
+        self.abandon()
+    }
 
     package var isWriting: Bool { self.turn != nil }
     package var changes: Int { self.connection?.changes ?? 0 }
@@ -144,6 +154,7 @@ package final class DatabaseSession {
             self.statements = [:]
             self.watcher = self.watcher == nil ? RowWatcher(self.connection!) : nil
         }
+        if try self.skipForfeitedNumbers(in: turn) { return try self.beginWriting(until: deadline) }
         self.connection!.file.show(turn.pages, isWritable: true)
         self.watcher?.begin(savepoints: self.savepoints.count)
         try self.run("BEGIN IMMEDIATE")
@@ -155,6 +166,11 @@ package final class DatabaseSession {
     package func redefine(_ table: String, as definition: String) throws {
         self.statements = [:]
         try self.connection!.redefine(table, as: definition)
+    }
+
+    /// See `SQLiteConnection.enforce`.
+    package func enforce(triggers: Bool, foreignKeys: Bool) {
+        self.connection?.enforce(triggers: triggers, foreignKeys: foreignKeys)
     }
 
     /// See `SQLiteConnection.reads`.
@@ -240,9 +256,11 @@ package final class DatabaseSession {
             try self.rollback()
             throw error
         }
+        let mayHaveReset = self.hasSetSequence || self.ownSchema != nil
         let written = self.connection!.file.written
         self.forget()
         try self.database.end(turn, written: written, rows: rows ?? self.watcher?.end())
+        if mayHaveReset { self.endReservation() }
     }
 
     /// As `commit`, of pages that SQLite did not write: its connection has others in its cache.
@@ -285,22 +303,28 @@ package final class DatabaseSession {
     /// what never was.
     package func rollback() throws {
         guard let turn = self.turn else { return self.forget() }
-        if !self.connection!.isIdle { try? self.connection!.run("ROLLBACK") }
+        let written = self.rollBackKeepingDraws(in: turn)
         self.forget()
-        try self.database.end(turn, written: [:])
+        do {
+            try self.database.end(turn, written: written, rows: written.isEmpty ? nil : self.watcher?.end())
+        } catch {
+            throw error == .unknown && !written.isEmpty ? DatabaseError.undone : error
+        }
     }
 
     /// Ends the transaction without waiting for anything: nobody hears of it.
     package func abandon() {
         guard let turn = self.turn else { return self.forget() }
-        if let connection = self.connection, !connection.isIdle { try? connection.run("ROLLBACK") }
+        let written = self.rollBackKeepingDraws(in: turn)
         self.forget()
-        _ = try? self.database.leave(turn, written: [:])
+        let rows = turn.keepsRows && !written.isEmpty ? self.watcher?.end().bytes : nil
+        _ = try? self.database.leave(turn, written: written, rows: rows ?? [])
     }
 
     private func forget() {
         self.connection?.watched = [:]
         self.turn = nil
+        (self.draws, self.drawsSinceSavepoint, self.hasSetSequence) = (SequenceDraws(), [:], false)
         self.savepoints = []
         self.pinned = nil
     }
@@ -321,6 +345,7 @@ package final class DatabaseSession {
         if self.turn != nil {
             try self.connection!.run("RELEASE \(quoted(name))")
             self.watcher?.release(index)
+            self.mergeDraws(after: index)
         }
         self.savepoints.removeSubrange(index...)
         return true
@@ -333,6 +358,10 @@ package final class DatabaseSession {
             guard self.database.stands(turn) else { throw DatabaseError.undone }
             try self.connection!.run("ROLLBACK TO \(quoted(name))")
             self.watcher?.rollback(to: index)
+            // The savepoint stays, and another rollback to it has to keep them again.
+            let draws = self.mergeDraws(after: index)
+            self.drawsSinceSavepoint[index + 1] = draws
+            try self.connection!.skip(draws.furthest)
         }
         self.savepoints.removeSubrange((index + 1)...)
         return true

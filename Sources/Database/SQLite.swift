@@ -168,6 +168,11 @@ package final class SQLiteConnection {
         try self.run("PRAGMA defer_foreign_keys = ON")
     }
 
+    /// What holds for the statements that run from now on. Temporary triggers always fire.
+    func enforce(triggers: Bool, foreignKeys: Bool) {
+        sqlite_enforce(self.handle, triggers ? 1 : 0, foreignKeys ? 1 : 0)
+    }
+
     /// Copies another connection's temporary tables; neither has a transaction open. O(their bytes).
     func takeTemporary(of other: SQLiteConnection) throws(SQLiteError) {
         // One that never had any has no such database.
@@ -331,6 +336,14 @@ package final class SQLiteStatement {
     /// As the table's definition says, also through subqueries; nil for an expression.
     package func declaredType(_ column: Int) -> String? {
         sqlite3_column_decltype(self.handle, Int32(column)).map { String(cString: $0) }
+    }
+
+    /// The stored column that a result column shows; nil for an expression.
+    package func origin(_ column: Int) -> (table: String, column: String)? {
+        guard let table = sqlite3_column_table_name(self.handle, Int32(column)),
+            let name = sqlite3_column_origin_name(self.handle, Int32(column))
+        else { return nil }
+        return (String(cString: table), String(cString: name))
     }
 
     package func bind(_ value: SQLValue, at index: Int) throws(SQLiteError) {

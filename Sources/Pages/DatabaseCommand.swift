@@ -19,7 +19,14 @@ package struct DatabaseCommand {
         case lock
         /// Says something to those who listen: `Notices`.
         case notify
+        /// Replaces the `Reservation`. From version 7 of entries on, as is the next.
+        case reserve
+        /// As `release`, where the pages have every number that was drawn: the reservation ends too.
+        case releaseReserved
     }
+
+    /// The first version of entries that has this command.
+    var firstVersion: UInt16 { self.action == .reserve || self.action == .releaseReserved ? 7 : 0 }
 
     /// What a `part` or a commit was made of. A late one that does not fit what is there changes nothing.
     package struct Basis: Equatable, Sendable {

@@ -7,6 +7,8 @@ package final class DatabaseMachine: PagedState {
     package private(set) var state: DatabaseState
     package private(set) var grownBytes = 0
     private var checkpoint: Checkpoint?
+    /// What has been read so far from the blocks of a checkpoint.
+    private var restoredReservation: [UInt8] = []
     private let views: DatabaseViews
     /// Runs SQL at this node.
     private var observer: DatabaseViews.Observer?
@@ -20,6 +22,7 @@ package final class DatabaseMachine: PagedState {
 
     private enum Position {
         case header
+        case reservation(ArraySlice<UInt8>)
         case part(Int, offset: Int)
         case page(UInt32)
     }
@@ -79,6 +82,7 @@ package final class DatabaseMachine: PagedState {
         case header, part
         /// All of them, before the state `isPaged`; and from then on the first, which is always in memory.
         case pages, firstPage
+        case reservation
     }
 
     package func beginCheckpoint() { (self.checkpoint, self.grownBytes) = (Checkpoint(state: self.state), 0) }
@@ -96,7 +100,11 @@ package final class DatabaseMachine: PagedState {
             block.append(littleEndian: state.partsID)
             state.locks.encode(to: &block)
             if state.stamp != 0 { block.append(littleEndian: state.stamp) }
-            return self.hand(over: block, .part(0, offset: 0))
+            return self.hand(over: block, Self.position(of: state.reservation.bytes[...]))
+        case .reservation(let rest):
+            let count = max(1, maxBytes - 1)
+            block.append(BlockKind.reservation.rawValue)
+            return self.hand(over: block + rest.prefix(count), Self.position(of: rest.dropFirst(count)))
         case .part(let index, let offset):
             guard index < state.parts.count else { return self.pages(from: 1, maxBytes) }
             let part = state.parts[index]
@@ -107,6 +115,10 @@ package final class DatabaseMachine: PagedState {
             return self.hand(over: block, end < part.count ? .part(index, offset: end) : .part(index + 1, offset: 0))
         case .page(let first): return self.pages(from: first, maxBytes)
         }
+    }
+
+    private static func position(of reservation: ArraySlice<UInt8>) -> Position {
+        reservation.isEmpty ? .part(0, offset: 0) : .reservation(reservation)
     }
 
     private func pages(from first: UInt32, _ maxBytes: Int) -> CheckpointBlock {
@@ -135,6 +147,10 @@ package final class DatabaseMachine: PagedState {
         if isLast, self.state.isPaged, Int(self.state.pages.count) != self.stored?.count ?? 0 {
             throw MalformedBytes("a database's checkpoint does not name its pages")
         }
+        if isLast {
+            self.state.reservation = try self.restoredReservation.withUnsafeBytes { try Reservation($0) }
+            self.restoredReservation = []
+        }
         guard block.count > 0 else { return }
         var reader = ByteReader(block)
         switch BlockKind(rawValue: try reader.read(UInt8.self)) {
@@ -148,6 +164,8 @@ package final class DatabaseMachine: PagedState {
         case .part:
             if try reader.read(UInt8.self) == 1 || self.state.parts.isEmpty { self.state.parts.append([]) }
             self.state.parts[self.state.parts.count - 1] += try reader.take(reader.remaining)
+        case .reservation:
+            self.restoredReservation += try reader.take(reader.remaining)
         case .pages:
             var number = try reader.read(UInt32.self)
             while reader.remaining > 0 {

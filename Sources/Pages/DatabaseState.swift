@@ -9,6 +9,7 @@ package struct DatabaseState: Sendable {
     package var pages: PageTable
     package var lane = Lane()
     package var locks = AdvisoryLocks()
+    package internal(set) var reservation = Reservation()
     package private(set) var notices = Notices()
     /// Commits since the database was made.
     package var version: UInt64 = 0
@@ -35,7 +36,9 @@ package struct DatabaseState: Sendable {
     package mutating func apply(_ bytes: UnsafeRawBufferPointer, version: UInt16, index: LogIndex) -> DatabaseReply {
         if version >= 6 { self.isPaged = true }
         let stamps = version >= 5 || self.stamp != 0
-        guard let command = try? DatabaseCommand(bytes), stamps || bytes[0] < DatabaseCommand.hasStamp else {
+        guard let command = try? DatabaseCommand(bytes), version >= command.firstVersion,
+            stamps || bytes[0] < DatabaseCommand.hasStamp
+        else {
             return DatabaseReply(status: .refused, record: nil)
         }
         let (tenure, commits) = (self.lane.holder?.tenure, self.version)
@@ -76,6 +79,12 @@ package struct DatabaseState: Sendable {
         case .keep:
             self.lane.keep()
         case .release, .seize:
+            self.lane.end()
+        case .reserve:
+            guard let reservation = try? Reservation(command.changes) else { return .refused }
+            self.reservation = reservation
+        case .releaseReserved:
+            self.reservation = Reservation()
             self.lane.end()
         case .part:
             if command.basis.parts == 0 {

@@ -13,7 +13,7 @@ func unquoted(_ sql: String) -> String {
     SQLPiece.all(in: sql).map { content(ofQuoted: $0.text).map(identifier) ?? $0.text }.joined()
 }
 
-private let reservedWords: Set<String> = [
+let reservedWords: Set<String> = [
     "all", "analyse", "analyze", "and", "any", "array", "as", "asc", "asymmetric", "both", "case", "cast", "check",
     "collate", "column", "constraint", "create", "current_date", "current_role", "current_time", "current_timestamp",
     "current_user", "default", "deferrable", "desc", "distinct", "do", "else", "end", "except", "false", "fetch", "for",

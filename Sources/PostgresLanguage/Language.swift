@@ -133,6 +133,7 @@ extension Translator {
         statement.parameters = self.parameters
         statement.parameterCount = max(self.parameterCount, self.parameters.keys.max() ?? 0)
         statement.isImpatient = self.isImpatient
+        statement.claimsWork = self.claimsWork
         statement.redefinitions += self.repairs.redefinitions()
         statement.formerTables = self.formerTables
         statement.held = self.held
@@ -492,6 +493,7 @@ extension Translator {
             copy.columns = columns.map { OutputColumn(name: $0.name, type: $0.type) }
             if copy.isFrom {
                 copy.table = name
+                copy.drawsKey = table.isAutoIncrement && !columns.contains { $0.keyPlace == 1 }
                 let added = self.addedValues(of: table, without: columns)
                 let key = table.integerKey
                 let values = try columns.enumerated().map { index, column -> String in

@@ -28,6 +28,8 @@ package struct LanguageError: Error, CustomStringConvertible {
     static var tooComplex: LanguageError { LanguageError("54001", "statement is too complex") }
 
     static func unsupported(_ what: String) -> LanguageError {
-        LanguageError("0A000", "\(what) is not supported", hint: "docs/sql.md lists what is.")
+        LanguageError("0A000", "\(what) is not supported", hint: "docs/sql.md lists what is. " + self.otherKindHint)
     }
+
+    package static let otherKindHint = "`kintsugi space create NAME --kind postgres` runs stock PostgreSQL."
 }

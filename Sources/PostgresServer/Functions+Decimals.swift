@@ -59,6 +59,14 @@ extension Functions {
                     Self.text(arguments[0]), try Self.number(arguments[1], scale: Self.integer(arguments[3])),
                     try Self.number(arguments[2], scale: Self.integer(arguments[4]))))
         }
+        // The operators, then each operand with its places.
+        try self.strict(connection, "pg_numeric_steps", nil, atLeast: 3) { arguments in
+            let operands = try stride(from: 2, to: arguments.count, by: 2).map {
+                try Self.number(arguments[$0 - 1], scale: Self.integer(arguments[$0]))
+            }
+            let steps = zip(Self.text(arguments[0]), operands.dropFirst())
+            return Self.result(try steps.reduce(operands[0]) { try Self.compute(String($1.0), $0, $1.1) })
+        }
         // Of one number and the places that it shows; and one more argument.
         try self.strict(connection, "pg_decimal_of", nil, atLeast: 3) { arguments in
             let number = try Self.number(arguments[1], scale: Self.integer(arguments[2]))

@@ -1,5 +1,6 @@
 import Database
 import Glibc
+import PostgresLanguage
 
 /// Arithmetic and functions of floating-point numbers. SQLite's own take NaN for nothing, and tell nobody of what is too large.
 extension Functions {
@@ -16,9 +17,31 @@ extension Functions {
         return result
     }
 
+    /// A calculation from left to right: its operators, then its operands.
+    private func addSteps(_ operators: [Character: (Double, Double) throws -> Double], _ connection: SQLiteConnection)
+        throws
+    {
+        func real(_ value: Constant) throws -> Double {
+            if case .real(let number) = try value.cast(to: .float8) { number } else { .nan }
+        }
+        for type in [PostgresType(.float4), .float8] {
+            try self.strict(connection, "pg_\(type.kind.rawValue)_steps", nil, atLeast: 2) { arguments in
+                var result = arguments[1].constant
+                for (name, operand) in zip(Self.text(arguments[0]), arguments.dropFirst(2)) {
+                    guard let step = operators[name] else { throw FunctionError("42883", "operator does not exist") }
+                    let number = try step(real(result), real(operand.constant))
+                    result = number.isNaN ? .text("NaN") : try Constant.real(number).cast(to: type)
+                }
+                return SQLValue(result)
+            }
+        }
+    }
+
     func addReals(_ connection: SQLiteConnection) throws {
+        var functions: [String: (Double, Double) throws -> Double] = [:]
         func define(_ name: String, _ body: @escaping (Double, Double) throws -> Double) throws {
             try connection.defineReal("pg_real_\(name)2", arguments: 2, body)
+            functions[name] = body
         }
         try define("plus") { one, other in
             let sum = one + other
@@ -43,6 +66,8 @@ extension Functions {
             guard other != 0 else { throw FunctionError("22012", "division by zero") }
             return one.truncatingRemainder(dividingBy: other)
         }
+        let names: [Character: String] = ["+": "plus", "-": "minus", "*": "times", "/": "over", "%": "mod"]
+        try self.addSteps(names.compactMapValues { functions[$0] }, connection)
         try define("atan2") { atan2($0, $1) }
         try define("log") { base, number in
             try Self.positive(base)

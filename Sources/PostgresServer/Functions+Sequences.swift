@@ -1,4 +1,5 @@
 import Database
+import Pages
 import PostgresLanguage
 import SQLText
 
@@ -15,27 +16,33 @@ struct DrawnNumbers {
     }
 }
 
-/// `nextval` and its kin. They are a transaction's as all it writes: what is rolled back is drawn again.
+/// `nextval` and its kin. They write within the transaction, and its session keeps the numbers through a rollback.
 extension Functions {
     func addSequences(_ connection: SQLiteConnection) throws {
         let facts = self.facts
         try self.strict(connection, "nextval", 1, isConstant: false) { [unowned connection] arguments in
             let name = NumberSequence.relation(Self.text(arguments[0]))
-            let number = try Self.next(name, connection)
+            let (number, step, counter) = try Self.next(name, connection)
+            facts.sql?.noteDraw(number, step: step, of: counter)
             facts.drawn.draw(number, of: name)
             return .integer(number)
         }
         try connection.define("setval", atLeast: 2, isConstant: false) { [unowned connection] arguments in
             guard arguments[0] != .null else { return .null }
             let name = NumberSequence.relation(Self.text(arguments[0]))
+            facts.sql?.hasSetSequence = true
             let isCalled = arguments.count < 3 || arguments[2] != .integer(0)
             guard case .integer(let number) = arguments[1] else {
                 // ALTER SEQUENCE … RESTART.
                 guard !isCalled else { return .null }
                 return try Self.set(name, to: nil, isCalled: false, connection)
             }
-            if isCalled { facts.drawn.draw(number, of: name) }
-            return try Self.set(name, to: number, isCalled: isCalled, connection)
+            let result = try Self.set(name, to: number, isCalled: isCalled, connection)
+            guard isCalled else { return result }
+            facts.drawn.draw(number, of: name)
+            let (counter, step) = try Self.counter(name, connection)
+            facts.sql?.noteDraw(number, step: step, of: counter)
+            return result
         }
         try self.strict(connection, "currval", 1, isConstant: false) { arguments in
             let name = NumberSequence.relation(Self.text(arguments[0]))
@@ -75,7 +82,8 @@ extension Functions {
                 return try Self.rows(
                     """
                     SELECT json_array(1, 1, 9223372036854775807, 1, 0, (SELECT seq FROM sqlite_sequence WHERE name = ?1), ?1, \
-                    (SELECT name FROM pragma_table_info(?1) WHERE pk = 1), 'i')
+                    (SELECT name FROM pragma_table_info(?1) WHERE pk = 1), iif(\(NumberSequence.isSerial), 'a', 'i')) \
+                    FROM main.sqlite_schema t WHERE name = ?1
                     """, [table], connection)[0][0]
             }
             let definition = try Self.rows(
@@ -120,13 +128,27 @@ extension Functions {
         return table
     }
 
-    private static func next(_ name: String, _ connection: SQLiteConnection) throws -> Int64 {
+    private static func counter(_ name: String, _ connection: SQLiteConnection) throws -> (SequenceCounter, step: Int64)
+    {
+        guard try self.isSequence(name, connection) else {
+            return (SequenceCounter(table: self.text(try self.numberedTable(name, connection)), isKey: true), 1)
+        }
+        let row = try self.rows("SELECT increment_by FROM \(SQLText.quoted(name))", [], connection).first
+        return (SequenceCounter(table: name, isKey: false), Int64(self.integer(row?.first ?? .null)))
+    }
+
+    private static func next(_ name: String, _ connection: SQLiteConnection) throws -> (
+        Int64, step: Int64, SequenceCounter
+    ) {
         guard try self.isSequence(name, connection) else {
             let table = try self.numberedTable(name, connection)
+            let counter = SequenceCounter(table: self.text(table), isKey: true)
             let next = "UPDATE sqlite_sequence SET seq = seq + 1 WHERE name = ?1 RETURNING seq"
-            if case .integer(let number) = try self.rows(next, [table], connection).first?.first { return number }
+            if case .integer(let number) = try self.rows(next, [table], connection).first?.first {
+                return (number, 1, counter)
+            }
             _ = try self.rows("INSERT INTO sqlite_sequence (name, seq) VALUES (?1, 1)", [table], connection)
-            return 1
+            return (1, 1, counter)
         }
         let row = try self.rows(
             "SELECT last_value, is_called, increment_by, min_value, max_value, cycle FROM \(SQLText.quoted(name))", [],
@@ -148,7 +170,7 @@ extension Functions {
         }
         _ = try self.rows(
             "UPDATE \(SQLText.quoted(name)) SET last_value = ?1, is_called = 1", [.integer(number)], connection)
-        return number
+        return (number, increment, SequenceCounter(table: name, isKey: false))
     }
 
     /// - Parameter number: nil: where it began.

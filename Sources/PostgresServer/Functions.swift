@@ -63,6 +63,7 @@ struct Functions {
         /// A point in a name is one, unless a schema stands before it.
         func parts(_ name: SQLValue) -> (schema: String, name: String) {
             let name = Self.text(name)
+            if facts.temporary.contains(name) { return (QualifiedName.temporarySchema, name) }
             let found = QualifiedName.parts(name)
             return facts.schemas.contains(found.schema) ? found : ("public", name)
         }
@@ -73,7 +74,16 @@ struct Functions {
             TableDefinition.part(Self.integer(arguments[1]), ofIndex: Self.text(arguments[0])).map { .text($0) }
                 ?? .null
         }
-        try self.strict(connection, "pg_drawn", 1) { .text(NumberSequence.shown(Self.text($0[0]))) }
+        func path() -> [String] { QualifiedName.path(facts.setting?("search_path") ?? "", user: facts.user) }
+        try self.strict(connection, "pg_drawn", 1, isConstant: false) {
+            .text(NumberSequence.shown(Self.text($0[0]), path: path()))
+        }
+        try self.strict(connection, "pg_shown_name", 1, isConstant: false) {
+            .text(QualifiedName.shown(Self.text($0[0]), path: path()))
+        }
+        try self.strict(connection, "pg_key_name", 2) {
+            .text(KeyName.of(Self.text($0[0]), definedAs: Self.text($0[1])))
+        }
         try self.strict(connection, "pg_schema_oid", 1, isConstant: false) { arguments in
             let schema = parts(arguments[0]).schema
             return .integer(schema == "public" ? 2200 : Self.oid("schema " + schema))
@@ -153,11 +163,12 @@ struct Functions {
                 let own = try connection.prepare(
                     "SELECT name FROM main.sqlite_schema WHERE pg_name_oid('type ' || name) = \(oid)")
                 guard try own?.step() ?? false else { return .text("???") }
-                let (schema, name) = QualifiedName.parts(Self.text(own![column: 0]))
-                let path = QualifiedName.path(facts.setting?("search_path") ?? "", user: facts.user)
-                return .text((path.contains(schema) ? "" : identifier(schema) + ".") + identifier(name))
+                return .text(QualifiedName.shown(Self.text(own![column: 0]), path: path()))
             }
-            if case .integer(let modifier) = arguments[1], modifier > 4 {
+            let hasSeconds = [.timestamp, .timestamptz, .time, .timetz, .interval].contains(type.kind)
+            if hasSeconds, case .integer(let modifier) = arguments[1], modifier >= 0 {
+                type.length = Int(modifier & 0xffff)
+            } else if case .integer(let modifier) = arguments[1], modifier > 4 {
                 let size = Int(modifier) - 4
                 (type.length, type.scale) = type.kind == .numeric ? (size >> 16, size & 0xffff) : (size, nil)
             }
@@ -165,12 +176,14 @@ struct Functions {
         }
     }
 
-    private static func oid(_ name: String) -> Int64 {
+    static func oid(_ name: String) -> Int64 {
         let hash = name.utf8.reduce(UInt32(2_166_136_261)) { ($0 ^ UInt32($1)) &* 16_777_619 }
         return Int64(hash & 0x3fff_ffff) + 16_385
     }
 
-    static func text(_ value: SQLValue) -> String { WireValue.text(value, as: .text) ?? "" }
+    static func text(_ value: SQLValue) -> String {
+        if case .text(let text) = value { text } else { WireValue.text(value, as: .text) ?? "" }
+    }
 
     /// Never the least whole number: its negation is none.
     static func integer(_ value: SQLValue) -> Int {

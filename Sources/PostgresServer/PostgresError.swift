@@ -81,7 +81,10 @@ struct PostgresError: Error {
             self.init(
                 "08007", "the transaction may have taken effect, or not: its outcome did not arrive in time",
                 hint: "Look whether it did before you run it again.")
-        case .tooLarge: self.init("54000", "the transaction changes more than one entry of the log can hold")
+        case .tooLarge:
+            self.init(
+                "54000", "the transaction changes more than one entry of the log can hold",
+                hint: LanguageError.otherKindHint)
         case .lockTimeout: self.init("55P03", "canceling statement due to lock timeout")
         case .deadlock:
             self.init(
@@ -130,7 +133,11 @@ struct PostgresError: Error {
             }
             // Else a partial one.
             let index = found.first(where: \.value.isUnique) ?? found.first
-            guard let name = index?.key, !name.hasPrefix("sqlite_") else { return }
+            // SQLITE_CONSTRAINT_PRIMARYKEY, which may also be that of a table that a trigger writes to.
+            let isKey = error.code == 1555 && error.message.containsExactly(": \(table).")
+            guard let name = isKey ? schema.tables[table]?.keyName : index?.key, !name.hasPrefix("sqlite_") else {
+                return
+            }
             self.constraint = QualifiedName.plain(name)
             self.message = "duplicate key value violates unique constraint \"\(QualifiedName.plain(name))\""
         case "23503":
@@ -203,7 +210,9 @@ struct PostgresError: Error {
             }
         case 9: self.init("57014", "canceling statement due to user request")
         case 8: self.init("25006", "cannot write in a read-only transaction")
-        case 13: self.init("54000", "a transaction may change 256 MiB of the database at most")
+        case 13:
+            self.init(
+                "54000", "a transaction may change 256 MiB of the database at most", hint: LanguageError.otherKindHint)
         case 7: self.init("53200", "out of memory")
         case 18: self.init("54000", "a value or a statement is too large")
         case 23: self.init("42501", "permission denied: \(text)")
@@ -230,7 +239,7 @@ struct PostgresError: Error {
             } else if text.hasSuffix("because it is a view") {
                 self.init("55000", text, hint: "Change the table that it reads, or give it an INSTEAD OF trigger.")
             } else if text == "parser stack overflow" || text.hasPrefix("Expression tree is too large") {
-                self.init("54001", "the statement is nested too deeply")
+                self.init("54001", "the statement is nested too deeply", hint: LanguageError.otherKindHint)
             } else if text.hasPrefix("there is already ") || text.hasSuffix(" already exists") {
                 self.init("42P07", text.hasPrefix("table ") ? "relation \(text.dropFirst(6))" : text)
             } else if text.contains("syntax error") || text.contains("incomplete input") {

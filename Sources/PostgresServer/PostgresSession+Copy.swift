@@ -9,8 +9,12 @@ extension PostgresSession {
         let format = try CopyFormat(copy.options)
         let columns = copy.columns.map { ($0.name, $0.type ?? .text) }
         if copy.isFrom {
+            self.enforceTriggers(of: copy.table)
+            self.sql.lastKey = 0
             try self.copyIn(copy.sql, into: copy.table, columns, format)
+            if copy.drawsKey { self.noteKey(of: copy.table) }
         } else {
+            try self.sql.reserveDraws()
             try self.copyOut(copy.sql, columns, format)
         }
     }
@@ -56,7 +60,11 @@ extension PostgresSession {
         func line(_ fields: [String?]) { self.out.message("d") { format.write(fields, to: &$0) } }
         if format.header != .none { line((0..<types.count).map { statement.columnName($0) }) }
         while try statement.step() {
-            line(types.enumerated().map { WireValue.text(statement[column: $0], as: $1, in: self.settings.zone.zone) })
+            line(
+                types.enumerated().map {
+                    WireValue.text(
+                        self.settings.styles.apply(to: statement[column: $0], $1), as: $1, in: self.settings.zone.zone)
+                })
             rows += 1
             try self.flushIfLong()
         }

@@ -215,7 +215,7 @@ extension PostgresSession {
         case .fetch(let name, _, isMove: false): columns = self.cursors[exactly: name]?.columns ?? []
         default: break
         }
-        if columns.isEmpty { self.out.message("n") } else { self.describe(columns, formats) }
+        if columns.isEmpty { self.out.message("n") } else { self.describe(columns, formats, origins: prepared.origins) }
         // A few bytes ask for a long description, any number of times.
         if self.out.count > Self.maxHeldBytes { try self.flushIfLong() }
     }

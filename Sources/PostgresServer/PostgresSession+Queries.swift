@@ -1,8 +1,11 @@
 import Accounts
 import Authentication
 import Database
+import Pages
 import PostgresLanguage
 import SQLText
+
+typealias ColumnOrigin = (table: Int32, column: Int16)
 
 /// A statement that was translated, and the schema that it was translated with.
 final class Prepared {
@@ -14,6 +17,8 @@ final class Prepared {
     /// Of its result, with their types.
     let columns: [(name: String, type: PostgresType)]
     let parameterCount: Int
+    /// For each column that shows a stored one: its table and its number there.
+    var origins: [ColumnOrigin?] = []
 
     init(
         text: String, types: [Int: PostgresType], statement: Statement, version: SchemaVersion,
@@ -148,6 +153,7 @@ extension PostgresSession {
         }
         var columns = (statement.columns ?? []).map { (name: $0.name, type: $0.type ?? .text) }
         var parameterCount = statement.parameterCount
+        var origins: [ColumnOrigin?] = []
         if case .run(let writes) = statement.action, let last = statement.sql.last {
             let known = statement.columns
             let changesRows =
@@ -162,6 +168,12 @@ extension PostgresSession {
                     let type = names?[index].type ?? own.declaredType(index).map { PostgresType(declaration: $0) }
                     return (names?[index].name ?? own.columnName(index), type ?? .text)
                 }
+                origins = (0..<own.columnCount).map { index in
+                    guard let (table, column) = own.origin(index),
+                        let place = schema.tables[table]?.columns.firstIndex(where: { $0.name == column })
+                    else { return nil }
+                    return (Int32(Functions.oid(table)), Int16(place + 1))
+                }
                 parameterCount = max(parameterCount, own.parameterCount)
                 guard parameterCount <= UInt16.max else {
                     throw PostgresError("54000", "a statement has 65,535 parameters at most")
@@ -172,6 +184,7 @@ extension PostgresSession {
         let prepared = Prepared(
             text: text, types: types, statement: statement, version: version, columns: columns,
             parameterCount: parameterCount)
+        prepared.origins = origins
         if types.isEmpty {
             if self.translations.count >= 512 { self.translations = [:] }
             self.translations[exactly: text] = prepared
@@ -329,13 +342,16 @@ extension PostgresSession {
             prepared, values, describes: describes,
             begin: { columns in
                 hasColumns = !columns.isEmpty
-                if describes, hasColumns { self.describe(columns, formats) }
+                let isCurrent = prepared.version == self.schema?.version
+                if describes, hasColumns { self.describe(columns, formats, origins: isCurrent ? prepared.origins : []) }
             },
             row: { row, columns in
                 rows += 1
                 try self.row(columns, formats) { row[column: $0] }
                 try self.flushIfLong()
             })
+        // Here a failure is an ordinary error. In `flush` it ends the session.
+        if self.block == .open, rows > 0 { try self.sql.reserveDraws() }
         let changes = statement.tag == "SELECT" && hasColumns ? rows : self.sql.changes
         self.complete(statement.countsRows ? "\(statement.tag) \(changes)" : statement.tag)
     }
@@ -346,6 +362,7 @@ extension PostgresSession {
         self.beginUnit()
         if writes {
             try self.requireWritable(prepared.statement.tag)
+            if prepared.statement.claimsWork { self.claimsWork = true }
             // Any writer is in the way here, whatever its rows: NOWAIT waits as long as a line of short ones may take.
             try self.sql.beginWriting(until: prepared.statement.isImpatient ? .after(milliseconds: 1000) : .never)
         } else {
@@ -405,15 +422,25 @@ extension PostgresSession {
         _ text: String, of part: Statement, _ values: [SQLValue], begin: () -> Void = {},
         row: (SQLiteStatement) throws -> Void = { _ in }
     ) throws {
+        self.enforceTriggers(of: part.table)
         guard let statement = try self.sql.statement(text) else { return }
         defer { statement.reset() }
         for (place, value) in values.enumerated() where place < statement.parameterCount {
             try statement.bind(value, at: place + 1)
         }
-        if part.draws != nil { self.sql.lastKey = 0 }
+        if part.draws != nil || part.drawsKey { self.sql.lastKey = 0 }
         begin()
         do {
-            func steps() throws { while try statement.step() { try row(statement) } }
+            func steps() throws {
+                // An INSERT has made all its rows when it returns the first.
+                var hasRow = try statement.step()
+                if part.drawsKey, let table = part.table { self.noteKey(of: table) }
+                while hasRow {
+                    if self.sql.isWriting { self.hasUncommittedRows = true }
+                    try row(statement)
+                    hasRow = try statement.step()
+                }
+            }
             if part.changesOnce, let table = part.table {
                 try self.sql.noteChanges(of: table, steps)
             } else {
@@ -426,6 +453,18 @@ extension PostgresSession {
         }
         // ON CONFLICT may have changed a row in place of a new one.
         if let sequence = part.draws, self.sql.lastKey != 0 { self.facts.drawn.draw(self.sql.lastKey, of: sequence) }
+    }
+
+    /// SQLite has numbered the table's newest row, if there is one.
+    func noteKey(of table: String) {
+        guard self.sql.lastKey != 0, self.schema?.1.temporary[table] == nil else { return }
+        self.sql.noteDraw(self.sql.lastKey, step: 1, of: SequenceCounter(table: table, isKey: true))
+    }
+
+    /// Before a statement runs, which changes this table or none.
+    func enforceTriggers(of table: String?) {
+        let disabled = table.flatMap { self.schema?.1.tables[$0]?.disabledTriggers } ?? []
+        self.sql.enforce(triggers: !disabled.contains(.user), foreignKeys: !disabled.contains(.foreignKeys))
     }
 
     /// Runs the parts of a WITH that writes, and keeps their rows and the former rows of tables while `body` runs. After an error
@@ -457,8 +496,10 @@ extension PostgresSession {
         try self.out.message("D") { buffer in
             buffer.int16(Int16(columns.count))
             for (index, column) in columns.enumerated() {
+                let isBinary = Self.format(formats, index) == 1
                 try WireValue.encode(
-                    value(index), as: column.type, isBinary: Self.format(formats, index) == 1,
+                    isBinary ? value(index) : self.settings.styles.apply(to: value(index), column.type),
+                    as: column.type, isBinary: isBinary,
                     in: self.settings.zone.zone, to: &buffer)
             }
         }
@@ -469,13 +510,14 @@ extension PostgresSession {
         formats.count == 1 ? formats[0] : index < formats.count ? formats[index] : 0
     }
 
-    func describe(_ columns: [(name: String, type: PostgresType)], _ formats: [Int16]) {
+    func describe(_ columns: [(name: String, type: PostgresType)], _ formats: [Int16], origins: [ColumnOrigin?] = []) {
         self.out.message("T") { buffer in
             buffer.int16(Int16(columns.count))
             for (index, column) in columns.enumerated() {
                 buffer.string(column.name)
-                buffer.int32(0)
-                buffer.int16(0)
+                let origin = origins.count == columns.count ? origins[index] : nil
+                buffer.int32(origin?.table ?? 0)
+                buffer.int16(origin?.column ?? 0)
                 buffer.integer(column.type.oid)
                 buffer.int16(column.type.size)
                 buffer.int32(column.type.modifier)

@@ -46,6 +46,7 @@ extension PostgresSession {
         for source in self.temporary.isEmpty ? ["main"] : ["main", "temp"] { try self.read(source, into: &schema) }
         schema.complete()
         self.facts.schemas = schema.schemas
+        self.facts.temporary = schema.temporaryRelations
         self.schema = (version, schema)
         return (version, schema)
     }
@@ -59,6 +60,11 @@ extension PostgresSession {
             if schema.tables.updateValue(table, forKey: name) != nil { schema.hidden.insert(name) }
             if source == "temp", !name.hasPrefix("sqlite_") { schema.temporary[name] = .init(of: name, sql) }
             names.insert(name)
+        }
+        try self.rows(of: "SELECT tbl_name, sql FROM \(source).sqlite_schema WHERE type = 'trigger'") { row in
+            guard case .text(let table) = row[column: 0], case .text(let sql) = row[column: 1] else { return }
+            let name = names.first { $0.lowercased() == table.lowercased() }
+            if let name { schema.tables[name]?.triggers.append(sql) }
         }
         let columns = """
             SELECT t.name, c.name, c.type, c."notnull", c.dflt_value, c.pk, c.hidden FROM \(source).sqlite_schema t, pragma_table_xinfo(t.name) c \

@@ -40,6 +40,7 @@ extension PostgresSession {
         self.endNotices(isCommit: isCommit)
         self.endCursors(isCommit: isCommit)
         self.savepoints = []
+        self.claimsWork = false
         if let after = self.settingsAfter.take() { self.take(isCommit ? after.commit : after.rollback) }
     }
 

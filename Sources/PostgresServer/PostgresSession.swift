@@ -55,6 +55,10 @@ final class PostgresSession {
     var skipsToSync = false
     /// The result is kept for a client that takes it in pieces.
     var holdsResults = false
+    /// `out` has rows of a transaction that writes, which may show numbers from sequences.
+    var hasUncommittedRows = false
+    /// The transaction has said `SKIP LOCKED`: it is a worker's, which is silent while it does its job.
+    var claimsWork = false
     /// Messages of the extended protocol since the last time that nothing was open: to run them again.
     var unit: [ClientMessage] = []
     var unitBytes = 0
@@ -68,11 +72,14 @@ final class PostgresSession {
         var sessions: () -> String = { "[]" }
         /// Of the database, beside "public".
         var schemas: Set<String> = []
+        /// The session's own tables, views and indexes.
+        var temporary: Set<String> = []
         /// Ends another client's statement, or its connection. False: there is no such client.
         var end: (Int32, Cancellation.Reason) -> Bool = { _, _ in false }
         /// When the transaction under way began.
         var beganAt: Int64 = 0
         var drawn = DrawnNumbers()
+        weak var sql: DatabaseSession?
         var held = HeldRows()
         /// The session's time zone.
         var zone = Zone.utc
@@ -139,9 +146,12 @@ final class PostgresSession {
             try Functions(facts: facts, databases: { databases.names }).add(to: connection)
         }
         self.sql.mayWrite = account?.has(.write, in: facts.database) ?? true
+        facts.sql = self.sql
         self.sql.isGone = { [cancellation] in cancellation.isGone }
         self.sql.isCancelled = { [unowned self] in self.cancellation.isCancelled || .now >= self.statementEnd }
-        self.sql.lockDeadline = { [unowned self] in self.settings.lockDeadline }
+        self.sql.lockDeadline = { [unowned self] in
+            self.claimsWork ? self.settings.advisoryDeadline : self.settings.lockDeadline
+        }
         self.cancellation.watch(database)
     }
 
@@ -217,12 +227,14 @@ final class PostgresSession {
 
     /// How long a client may be silent while it holds the right to write and others wait for it.
     private static let maxIdleWhileWriting = 5000
+    private static let maxIdleWhileWorking = 3_600_000
 
     /// Waits for the client's next message. One that has forgotten its transaction would keep all others from writing.
     private func endIdleness() throws {
         guard self.block != .idle, !self.stream.hasUnread else { return }
         let limit = self.settings.idleDeadline
-        let patience = Deadline.after(milliseconds: Self.maxIdleWhileWriting)
+        let patience = Deadline.after(
+            milliseconds: self.claimsWork ? Self.maxIdleWhileWorking : Self.maxIdleWhileWriting)
         // Looked at again and again, as the others may come later.
         while !self.stream.awaitBytes(milliseconds: 500) {
             let isInTheWay = .now >= patience && self.sql.isWriting && self.sql.database.isWaitedFor
@@ -260,6 +272,11 @@ final class PostgresSession {
         guard self.out.count > 0 else { return }
         self.isPastReturn = true
         defer { self.out.removeAll() }
+        if self.hasUncommittedRows {
+            self.hasUncommittedRows = false
+            // The answers are dropped, so the conversation cannot go on.
+            do { try self.sql.reserveDraws() } catch { throw ClientStream.Closed() }
+        }
         try self.stream.write(self.out.bytes)
     }
 

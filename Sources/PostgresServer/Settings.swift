@@ -20,6 +20,7 @@ struct Settings {
         var lock = 0
         var isPinned = false
         var isReadOnly = false
+        var styles = OutputStyles()
         var searchPath = Settings.defaults["search_path"]!
 
         init() {}
@@ -29,6 +30,8 @@ struct Settings {
             self.statement = limit("statement_timeout")
             self.idle = limit("idle_in_transaction_session_timeout")
             self.lock = limit("lock_timeout")
+            self.styles.hasISOIntervals = settings.value("intervalstyle")?.lowercased() == "iso_8601"
+            self.styles.escapesBytes = settings.value("bytea_output")?.lowercased() == "escape"
             self.searchPath = settings.value("search_path") ?? ""
             self.isPinned = PostgresLanguage.isPinned(settings.value("transaction_isolation") ?? "")
             self.isReadOnly = ["on", "true", "yes", "1"].contains(
@@ -115,8 +118,9 @@ struct Settings {
             // A client that is told "off" escapes backslashes and quotes in a way that the parser does not undo.
             case "standard_conforming_strings" where Constant.bool(value) != true:
                 throw refuse("Backslashes are escapes in E'…' literals only.")
-            case "bytea_output" where value.lowercased() != "hex": throw refuse("Bytes go out as hexadecimal digits.")
-            case "intervalstyle" where value.lowercased() != "postgres": throw refuse("postgres")
+            case "bytea_output" where !["hex", "escape"].contains(value.lowercased()): throw refuse("hex, or escape")
+            case "intervalstyle" where !["postgres", "iso_8601"].contains(value.lowercased()):
+                throw refuse("postgres, or iso_8601")
             case "kintsugi.read" where !["linearizable", "stale"].contains(value):
                 throw refuse("linearizable, or stale")
             case "statement_timeout", "lock_timeout", "idle_in_transaction_session_timeout":
@@ -153,8 +157,9 @@ struct Settings {
     var statementDeadline: Deadline { Self.deadline(self.limits.statement) }
     var idleDeadline: Deadline { Self.deadline(self.limits.idle) }
     /// Nobody waits for ever for a turn to write.
-    var lockDeadline: Deadline { min(Self.deadline(self.limits.lock), .after(milliseconds: 30_000)) }
+    var lockDeadline: Deadline { Self.deadline(self.limits.lock == 0 ? 30_000 : self.limits.lock) }
     var advisoryDeadline: Deadline { Self.deadline(self.limits.lock) }
+    var styles: OutputStyles { self.limits.styles }
     var isPinned: Bool { self.limits.isPinned }
     var isReadOnly: Bool { self.limits.isReadOnly }
     var searchPath: String { self.limits.searchPath }

@@ -16,6 +16,8 @@ final class LocalCluster: Sendable {
         /// Commands without an answer that are still to take effect.
         var late: [[UInt8]] = []
         var delaysNext = false
+        /// Of entries.
+        var version: UInt16 = 5
         var cutOff: Set<Int> = []
         var isolated: Set<Int> = []
         /// To the next commands, which do not take effect; nil: one that does.
@@ -35,6 +37,7 @@ final class LocalCluster: Sendable {
     init(seed: UInt64) { self.state = Mutex(State(random: Random(seed: seed))) }
 
     func setFaults(_ faults: UInt64) { self.state.withLock { $0.faults = faults } }
+    func setVersion(_ version: UInt16) { self.state.withLock { $0.version = version } }
     func hold() { self.state.withLock { $0.isHolding = true } }
     /// Once there is one: its sender hears that it never was.
     func loseHeld() { for (_, answer) in self.takeHeld() { answer(.notDone) } }
@@ -157,7 +160,7 @@ final class LocalCluster: Sendable {
         state.log.append(command)
         let replies = state.machines.enumerated().filter { !state.isolated.contains($0.offset) }.map { _, machine in
             var call = Call(index: 0, time: WallTime(nanoseconds: 0), random: 0)
-            call.version = 5
+            call.version = state.version
             _ = command.withUnsafeBytes { machine.apply($0, &call) }
             return call.reply
         }

@@ -27,7 +27,8 @@ extension ServerTests {
 
     static let transcripts = [
         "decimals", "schemas", "enums", "constraints", "groups", "types", "merge", "citext", "timetz", "materialized",
-        "edges", "migrations", "snapshots", "clauses", "characters", "equality", "overflow", "keys",
+        "edges", "migrations", "snapshots", "clauses", "characters", "equality", "overflow", "keys", "sequences",
+        "nesting", "frameworks",
     ]
 
     @Test(arguments: Self.transcripts) func answersAsPostgreSQL(_ name: String) async throws {

@@ -51,7 +51,7 @@ enum Catalog {
             reltoastrelid oid 0
             relhasindex bool kind = 'r' AND (EXISTS (SELECT 1 FROM pragma_index_list(q.name)) OR definition LIKE '%PRIMARY KEY%')
             relisshared bool 0
-            relpersistence char 'p'
+            relpersistence char iif(\(isTemporary), 't', 'p')
             relkind char kind
             relnatts int2 (SELECT count(*) FROM pragma_table_xinfo(name))
             relchecks int2 (SELECT count(*) FROM json_each(pg_constraints(name, definition)) WHERE value ->> 'kind' = 'c')
@@ -89,9 +89,9 @@ enum Catalog {
             attndims int4 \(declaration) LIKE '%[]'
             atttypmod int4 pg_type_modifier(\(declaration))
             attnotnull bool c."notnull" <> 0 OR c.pk > 0
-            atthasdef bool c.dflt_value IS NOT NULL OR c.hidden > 1
+            atthasdef bool \(hasDefault) OR c.hidden > 1
             atthasmissing bool 0
-            attidentity char CASE WHEN \(isAlwaysNumbered) THEN 'a' WHEN c.pk > 0 AND t.sql LIKE '%AUTOINCREMENT%' THEN 'd' ELSE '' END
+            attidentity char CASE WHEN \(isAlwaysNumbered) THEN 'a' WHEN \(isIdentity) THEN 'd' ELSE '' END
             attgenerated char CASE WHEN c.hidden > 1 THEN 's' ELSE '' END
             attisdropped bool 0
             attislocal bool 1
@@ -112,7 +112,7 @@ enum Catalog {
             adrelid oid pg_name_oid(t.name)
             adnum int2 c.cid + 1
             adbin text \(defaultText)
-            """, "FROM \(columns) AND c.dflt_value IS NOT NULL"),
+            """, "FROM \(columns) AND \(hasDefault)"),
         "pg_index": Relation(
             """
             indexrelid oid pg_name_oid(name)
@@ -147,9 +147,7 @@ enum Catalog {
             convalidated bool 1
             conrelid oid pg_name_oid(tab)
             contypid oid 0
-            conindid oid CASE WHEN kind IN ('p', 'u') THEN pg_name_oid(name) WHEN kind = 'f' THEN (SELECT pg_name_oid(i.name) \
-            FROM (\(indexes)) i WHERE i.tab = target AND i.isunique AND i.keys = replace(targetkeys, ',', ' ') \
-            ORDER BY i.origin = 'pk' DESC LIMIT 1) ELSE 0 END
+            conindid oid CASE WHEN kind IN ('p', 'u') THEN pg_name_oid(name) WHEN kind = 'f' THEN pg_name_oid(\(referredIndex)) ELSE 0 END
             conparentid oid 0
             conislocal bool 1
             coninhcount int4 0
@@ -178,7 +176,7 @@ enum Catalog {
             typrelid oid 0
             typelem oid column5
             typarray oid column6
-            typinput regproc column2 || 'in'
+            typinput regproc CASE column4 WHEN 'A' THEN 'array_in' WHEN 'E' THEN 'enum_in' ELSE column2 || 'in' END
             typoutput regproc column2 || 'out'
             typreceive regproc column2 || 'recv'
             typsend regproc column2 || 'send'
@@ -275,6 +273,8 @@ enum Catalog {
             c.cid + 1 AS place, s.n ->> 8 AS kind FROM (\(sequences)) s, pragma_table_xinfo(s.n ->> 6) c WHERE c.name = s.n ->> 7 \
             UNION ALL SELECT 2604, pg_name_oid(t.name || '.' || c.name), pg_name_oid(s.name), 0, 'n' FROM (\(sequenceNames)) s, \
             \(columns) AND c.dflt_value LIKE 'nextval(%' AND instr(c.dflt_value, s.name) \
+            UNION ALL SELECT 2604, pg_name_oid(t.name || '.' || c.name), pg_name_oid(t.name || '_' || c.name || '_seq'), 0, 'n' \
+            FROM \(columns) AND \(isSerial) \
             UNION ALL SELECT 2618, pg_name_oid('rule ' || name), pg_name_oid(name), 0, 'i' \
             FROM main.sqlite_schema WHERE type = 'view' \
             UNION ALL SELECT 2618, pg_name_oid('rule ' || v.name), pg_name_oid(t.name), 0, 'n' \
@@ -371,7 +371,7 @@ enum Catalog {
             table_catalog name pg_database_name()
             table_schema name pg_schema(name)
             table_name name pg_plain(name)
-            table_type text CASE type WHEN 'table' THEN 'BASE TABLE' ELSE 'VIEW' END
+            table_type text CASE WHEN \(isTemporary) THEN 'LOCAL TEMPORARY' WHEN type = 'table' THEN 'BASE TABLE' ELSE 'VIEW' END
             """,
             "FROM main.sqlite_schema WHERE type IN ('table', 'view') AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' AND name NOT LIKE '%.' AND NOT \(isSequence) AND NOT \(isEnumeration) AND NOT \(isMaterialized)"
         ),
@@ -390,10 +390,10 @@ enum Catalog {
             udt_schema name 'pg_catalog'
             udt_name name pg_udt_name(\(declaration))
             \(sizes)
-            is_identity text CASE WHEN t.sql LIKE '%AUTOINCREMENT%' AND c.pk > 0 OR \(isAlwaysNumbered) THEN 'YES' ELSE 'NO' END
+            is_identity text CASE WHEN \(isIdentity) OR \(isAlwaysNumbered) THEN 'YES' ELSE 'NO' END
             is_generated text CASE WHEN c.hidden > 1 THEN 'ALWAYS' ELSE 'NEVER' END
             generation_expression text NULL
-            identity_generation text CASE WHEN \(isAlwaysNumbered) THEN 'ALWAYS' WHEN t.sql LIKE '%AUTOINCREMENT%' AND c.pk > 0 \
+            identity_generation text CASE WHEN \(isAlwaysNumbered) THEN 'ALWAYS' WHEN \(isIdentity) \
             THEN 'BY DEFAULT' END
             collation_name name NULL
             domain_name name NULL
@@ -406,7 +406,7 @@ enum Catalog {
             constraint_name name pg_plain(name)
             unique_constraint_catalog name pg_database_name()
             unique_constraint_schema name pg_schema(target)
-            unique_constraint_name name pg_plain(target) || '_pkey'
+            unique_constraint_name name pg_plain(\(referredIndex))
             match_option text 'NONE'
             update_rule text \(rule("UPDATE"))
             delete_rule text \(rule("DELETE"))
@@ -460,7 +460,8 @@ enum Catalog {
 
     private static let schemas = """
         FROM (VALUES (11, 'pg_catalog'), (2200, 'public'), (13000, 'information_schema') UNION ALL \
-        SELECT pg_schema_oid(name), pg_schema(name) FROM main.sqlite_schema WHERE type = 'table' AND name LIKE '%.' AND name <> '\(comments)')
+        SELECT pg_schema_oid(name), pg_schema(name) FROM main.sqlite_schema WHERE type = 'table' AND name LIKE '%.' AND name <> '\(comments)' \
+        UNION SELECT pg_schema_oid(name), pg_schema(name) FROM main.sqlite_schema WHERE \(isTemporary))
         """
 
     /// What a foreign key does where the row that it refers to changes.
@@ -504,15 +505,22 @@ enum Catalog {
         """,
     ]
 
+    /// Of a default that is a quoted constant.
+    private static let defaultContent = "replace(substr(c.dflt_value, 2, length(c.dflt_value) - 2), '''''', '''')"
     private static let defaultText =
-        "CASE c.dflt_value "
+        "CASE c.dflt_value WHEN 'NULL' THEN NULL "
         + defaults.sorted { $0.key < $1.key }.map { "WHEN \(literal($0.value)) THEN \(literal($0.key)) " }.joined()
             + """
             WHEN '1' THEN CASE WHEN c.type LIKE 'bool%' THEN 'true' ELSE '1' END \
             WHEN '0' THEN CASE WHEN c.type LIKE 'bool%' THEN 'false' ELSE '0' END \
             ELSE CASE WHEN c.type = 'bytea' AND c.dflt_value LIKE 'X_%' \
             THEN '''\\x' || trim(substr(c.dflt_value, 2), '''') || '''::bytea' \
-            WHEN c.dflt_value LIKE 'nextval(%' THEN pg_drawn(c.dflt_value) WHEN c.type LIKE 'numeric%' THEN trim(c.dflt_value, '''') ELSE c.dflt_value END END
+            WHEN c.dflt_value LIKE 'nextval(%' THEN pg_drawn(c.dflt_value) WHEN c.type LIKE 'numeric%' THEN trim(c.dflt_value, '''') \
+            WHEN \(isSerial) THEN 'nextval(' || quote(pg_shown_name(t.name || '_' || c.name || '_seq')) || '::regclass)' \
+            WHEN c.dflt_value = quote(\(defaultContent)) THEN \
+            quote(\(defaultContent) || iif(c.type LIKE 'timestamptz%' AND c.dflt_value GLOB '?[0-9]*', '+00', '')) || '::' || \
+            iif(c.type LIKE 'bpchar%', iif(c.type LIKE '%[]', 'bpchar[]', 'bpchar'), format_type(pg_type_oid(c.type), NULL)) \
+            ELSE c.dflt_value END END
             """
 
     static let viewText = "' ' || pg_spread(pg_view_query(sql)) || ';'"
@@ -536,7 +544,7 @@ enum Catalog {
     /// Also those of keys that SQLite numbers.
     private static let sequenceNames = """
         SELECT name FROM main.sqlite_schema WHERE \(isSequence) UNION ALL SELECT t.name || '_' || c.name || '_seq' \
-        FROM main.sqlite_schema t, pragma_table_info(t.name) c WHERE t.type = 'table' AND c.pk = 1 AND t.sql LIKE '%AUTOINCREMENT%'
+        FROM main.sqlite_master t, pragma_table_info(t.name) c WHERE t.type = 'table' AND c.pk = 1 AND t.sql LIKE '%AUTOINCREMENT%'
         """
 
     private static let sequences = "SELECT name, pg_sequence_row(name) AS n FROM (\(sequenceNames))"
@@ -546,7 +554,25 @@ enum Catalog {
         AND t.name NOT LIKE 'sqlite\\_%' ESCAPE '\\' AND t.name NOT LIKE '%.' AND t.sql NOT LIKE '%" \(Enumeration.mark) (%' AND c.hidden <> 1
         """
 
-    private static let isAlwaysNumbered = "pg_is_always_numbered(t.sql, c.name)"
+    private static let isAlwaysNumbered =
+        "iif(instr(t.sql, '\(Schema.Table.alwaysNumbered)'), pg_is_always_numbered(t.sql, c.name), 0)"
+    private static let isSerial = "(c.pk > 0 AND \(NumberSequence.isSerial))"
+    private static let isIdentity = "(c.pk > 0 AND t.sql LIKE '%AUTOINCREMENT%' AND NOT \(isSerial))"
+    private static let hasDefault = "(coalesce(c.dflt_value, 'NULL') <> 'NULL' OR \(isSerial))"
+    private static let isTemporary = "pg_schema(name) = '\(QualifiedName.temporarySchema)'"
+    private static let keyName = "iif(instr(t.sql, '\(KeyName.mark)'), pg_key_name(t.name, t.sql), t.name || '_pkey')"
+
+    /// Stands for `main.sqlite_schema` in a session that has temporary tables. `sqlite_master` is never replaced.
+    static let schemaWithTemporary = """
+        (SELECT * FROM main.sqlite_master WHERE tbl_name NOT IN (SELECT name FROM temp.sqlite_master) \
+        UNION ALL SELECT * FROM temp.sqlite_master LIMIT -1)
+        """
+
+    /// The name of the index that a foreign key relies on.
+    private static let referredIndex = """
+        (SELECT i.name FROM (\(indexes) LIMIT -1) i WHERE i.tab = target AND i.isunique \
+        AND i.keys = replace(targetkeys, ',', ' ') ORDER BY i.origin = 'pk' DESC LIMIT 1)
+        """
 
     /// SQLite's own key is called INTEGER; its constraint's name tells what it was.
     private static let declaration = """
@@ -559,7 +585,7 @@ enum Catalog {
     private static let indexes = """
         SELECT t.name AS tab, CASE WHEN i.sql LIKE '%" /* PRIMARY KEY */ ON %' THEN 'pk' WHEN i.sql LIKE '%" /* UNIQUE */ ON %' \
         THEN 'u' ELSE l.origin END AS origin, l."unique" AS isunique, CASE l.origin WHEN 'c' THEN l.name \
-        WHEN 'pk' THEN t.name || '_pkey' ELSE t.name || '_' || (SELECT group_concat(name, '_') FROM pragma_index_info(l.name)) \
+        WHEN 'pk' THEN \(keyName) ELSE t.name || '_' || (SELECT group_concat(name, '_') FROM pragma_index_info(l.name)) \
         || '_key' END AS name, (SELECT count(*) FROM pragma_index_info(l.name)) AS count, \
         (SELECT group_concat(max(cid + 1, 0), ' ') FROM pragma_index_info(l.name)) AS keys, \
         (SELECT group_concat(quote_ident(name), ', ') FROM pragma_index_info(l.name)) AS names, \
@@ -570,7 +596,7 @@ enum Catalog {
         FROM main.sqlite_schema t, pragma_index_list(t.name) l JOIN main.sqlite_schema i ON i.name = l.name \
         AND NOT instr(l.name, '\(EqualityIndex.mark)') \
         WHERE t.type = 'table' AND t.name NOT LIKE 'sqlite\\_%' ESCAPE '\\' AND t.name NOT LIKE '%.' \
-        UNION ALL SELECT t.name, 'pk', 1, t.name || '_pkey', 1, c.cid + 1, quote_ident(c.name), '0', NULL, '' FROM main.sqlite_schema t, \
+        UNION ALL SELECT t.name, 'pk', 1, \(keyName), 1, c.cid + 1, quote_ident(c.name), '0', NULL, '' FROM main.sqlite_schema t, \
         pragma_table_xinfo(t.name) c WHERE t.type = 'table' AND c.pk > 0 AND c.type = 'INTEGER' \
         AND t.name NOT LIKE 'sqlite\\_%' ESCAPE '\\' AND t.name NOT LIKE '%.' AND (SELECT count(*) FROM pragma_table_xinfo(t.name) WHERE pk > 0) = 1
         """

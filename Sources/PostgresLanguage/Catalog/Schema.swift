@@ -50,6 +50,11 @@ package struct Schema: Sendable {
         package private(set) var definition = ""
         /// The comments that the translator left in the definition.
         private(set) var markers: [String] = []
+        /// Of a primary key that was made with the table.
+        package private(set) var keyName = ""
+        package private(set) var disabledTriggers: [DisabledTriggers] = []
+        /// Their definitions.
+        package var triggers: [String] = []
         /// SQLite numbers its key, and never gives a number twice.
         private(set) var isAutoIncrement = false
         package private(set) var foreignKeys: [TableDefinition.Listed] = []
@@ -67,8 +72,10 @@ package struct Schema: Sendable {
         package mutating func define(_ name: String, as definition: String) {
             self.definition = definition
             self.markers = SQLPiece.markers(of: definition)
+            self.keyName = KeyName.of(name, markers: self.markers)
+            self.disabledTriggers = self.markers.compactMap(DisabledTriggers.init)
             self.isAutoIncrement = SQLPiece.code(of: definition, contains: "AUTOINCREMENT")
-            guard definition.contains("REFERENCES") else { return }
+            guard definition.containsExactly("REFERENCES") else { return }
             self.foreignKeys =
                 TableDefinition(definition)?.listed(of: name).filter { $0.kind == .foreignKey } ?? []
         }
@@ -108,6 +115,9 @@ package struct Schema: Sendable {
                 columns.filter { $0.constraints.contains { $0.sql == Self.alwaysNumbered } }.map(\.name))
         }
 
+        /// Its primary key is part of its definition, and not an index that was added.
+        var hasInlineKey: Bool { self.columns.contains { $0.keyPlace > 0 } }
+
         /// The columns of its primary key, in their order.
         var key: [String] {
             let own = self.columns.filter { $0.keyPlace > 0 }.sorted { $0.keyPlace < $1.keyPlace }.map(\.name)
@@ -129,6 +139,11 @@ package struct Schema: Sendable {
 
     /// The session's own tables and views.
     package var temporary: [String: TemporaryEnd] = [:]
+    /// Their names, and those of their indexes.
+    package var temporaryRelations: Set<String> {
+        let tables = self.temporary.keys.compactMap { self.tables[$0] }
+        return Set(self.temporary.keys).union(tables.flatMap { [$0.keyName] + $0.indexes.keys })
+    }
     /// Relations of "public" whose names the session's own have, too.
     package var hidden: Set<String> = []
 

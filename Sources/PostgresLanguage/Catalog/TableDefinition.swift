@@ -70,6 +70,12 @@ package struct TableDefinition {
         return "\(self.start) (\(parts.joined(separator: ", ")))" + (self.end.isEmpty ? "" : " " + self.end)
     }
 
+    /// Replaces the marker that begins with `prefix`; nil removes it.
+    mutating func setMarker(_ prefix: String, to marker: String?) {
+        let others = Self.tokens(self.start).filter { !$0.startsExactly(with: prefix) }
+        self.start = (others + (marker.map { [$0] } ?? [])).joined(separator: " ")
+    }
+
     /// One column, as it stands between two commas.
     static func column(_ sql: String) -> Column { self.column(self.tokens(sql)) }
 

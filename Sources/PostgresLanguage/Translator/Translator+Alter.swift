@@ -7,6 +7,7 @@ extension Translator {
     private struct Alteration {
         let table: String
         var definition: TableDefinition
+        var hasKey: Bool
         var isRedefined = false
         /// Others, which lose their foreign keys to this one.
         var others: [String: TableDefinition] = [:]
@@ -35,6 +36,18 @@ extension Translator {
             for index in table.equalityIndexes(of: self.table) where index.mentions(column) {
                 self.before.append("DROP INDEX IF EXISTS \(quoted(index.name))")
             }
+        }
+
+        mutating func turn(_ triggers: [DisabledTriggers], on isOn: Bool) {
+            for marker in triggers.map(\.rawValue) { self.definition.setMarker(marker, to: isOn ? nil : marker) }
+            self.isRedefined = true
+        }
+
+        mutating func addKey() throws {
+            guard !self.hasKey else {
+                throw LanguageError("42P16", "multiple primary keys for table \"\(self.table)\" are not allowed")
+            }
+            self.hasKey = true
         }
 
         /// Ends the statement where a row is found.
@@ -84,12 +97,7 @@ extension Translator {
             guard wasNumbered else { return }
             // SQLite would go on numbering its own key. Its count becomes a sequence like any other.
             let sequence = NumberSequence(NumberSequence.name(self.table, name), of: (self.table, name))
-            let count = "FROM sqlite_sequence WHERE name = \(literal(self.table))"
-            self.before += try sequence.sql()
-            self.before += [
-                "UPDATE \(quoted(sequence.name)) SET last_value = seq, is_called = 1 \(count) AND seq > 0",
-                "DELETE \(count)",
-            ]
+            self.before += try sequence.sql(continuingKeyOf: self.table)
         }
 
         mutating func change(_ column: String, _ body: (inout TableDefinition.Column) throws -> Void) throws {
@@ -116,7 +124,16 @@ extension Translator {
         self.scopes.append([])
         defer { self.scopes.removeLast() }
         _ = try self.table(statement.relation.pointee, isTarget: true)
-        var alteration = Alteration(table: name, definition: definition)
+        var alteration = Alteration(table: name, definition: definition, hasKey: !table.key.isEmpty)
+        var first: [Statement.Redefinition] = []
+        if commands.contains(where: { Self.dropsInlineKey($0, of: name, table) }) {
+            let removal = try KeyRemoval(of: name, table, definition, in: self.schema)
+            (alteration.definition, alteration.before, first) = (removal.definition, removal.sql, removal.redefinitions)
+            (alteration.isRedefined, alteration.hasKey) = (true, false)
+            for other in first.map(\.table) where other != name {
+                alteration.others[other] = TableDefinition(self.schema.tables[other]!.definition)
+            }
+        }
         for command in commands { try self.alter(&alteration, table, command) }
         let values = alteration.values.joined(separator: ", ")
         let changes =
@@ -125,10 +142,23 @@ extension Translator {
         var result = Statement(
             action: .run(writes: true), sql: alteration.before + changes + alteration.after, tag: tag, columns: [])
         if alteration.isRedefined { alteration.others[name] = alteration.definition }
-        result.redefinitions = alteration.others.sorted { $0.key < $1.key }.map {
-            .init(table: $0, definition: $1.sql, place: alteration.before.count)
-        }
+        result.redefinitions =
+            first
+            + alteration.others.sorted { $0.key < $1.key }.map {
+                .init(table: $0, definition: $1.sql, place: alteration.before.count)
+            }
         return result
+    }
+
+    private static func dropsInlineKey(_ command: PgQuery__AlterTableCmd, of name: String, _ table: Schema.Table)
+        -> Bool
+    {
+        switch command.subtype {
+        case PG_QUERY__ALTER_TABLE_TYPE__AT_DropColumn: table.column(text(command.name))?.keyPlace ?? 0 > 0
+        case PG_QUERY__ALTER_TABLE_TYPE__AT_DropConstraint:
+            table.hasInlineKey && QualifiedName.beside(name, text(command.name)) == table.keyName
+        default: false
+        }
     }
 
     /// SQLite believes that a column which is NOT NULL has no NULL, and does not look.
@@ -152,7 +182,7 @@ extension Translator {
                 removal.dropViews(reading: target, name, of: "column \(name) of table \(target)")
                 removal.dropKeys(to: target, of: "column \(name) of table \(target)") { $0.contains(name) }
             }
-            guard column.keyPlace == 0 else { throw LanguageError.unsupported("DROP COLUMN of a primary key") }
+            if table.key.contains(name) { alteration.hasKey = false }
             // Its own constraints and indexes go with it; SQLite would refuse it for them.
             alteration.dropEqualityIndexes(on: name, of: table)
             try alteration.change(name) { $0.constraints.removeAll { $0.kind == .foreignKey } }
@@ -163,9 +193,11 @@ extension Translator {
                 || SQLPiece.all(in: content.definition).filter({ $0.kind == .name }).dropFirst(2)
                     .contains(where: { $0.text.isExactly(quoted(name)) })
             {
+                if content.constraint == .primaryKey, table.hasInlineKey { continue }
                 alteration.before.append("DROP INDEX \(quoted(index))")
             }
             alteration.after.append("ALTER TABLE \(quoted(alteration.table)) DROP COLUMN \(quoted(name))")
+            alteration.after += self.sequences(of: target, goingWith: column).map { "DROP TABLE \(quoted($0))" }
         case PG_QUERY__ALTER_TABLE_TYPE__AT_ColumnDefault:
             guard let column = table.column(name) else {
                 throw LanguageError("42703", "column \"\(name)\" of relation \"\(alteration.table)\" does not exist")
@@ -210,7 +242,7 @@ extension Translator {
         case PG_QUERY__ALTER_TABLE_TYPE__AT_DropConstraint:
             let own = QualifiedName.beside(alteration.table, name)
             var index = table.indexes[own]
-            if index == nil, own == "\(alteration.table)_pkey", !table.key.isEmpty {
+            if index == nil, own == table.keyName, table.hasInlineKey {
                 index = .init(isUnique: true, constraint: .primaryKey)
                 index!.columns = table.key
             }
@@ -219,10 +251,8 @@ extension Translator {
                 try alteration.drop("constraint \(name) on table", self.schema, cascades: cascades) {
                     self.dropKeys(&$0, to: target, by: own, index)
                 }
-                guard table.indexes[own] != nil else {
-                    throw LanguageError.unsupported("DROP of a primary key that was made with its table")
-                }
-                alteration.before.append("DROP INDEX \(quoted(own))")
+                if index.constraint == .primaryKey { alteration.hasKey = false }
+                if table.indexes[own] != nil { alteration.before.append("DROP INDEX \(quoted(own))") }
             } else if !alteration.definition.remove(
                 of: alteration.table, where: { $0.name == name || $0.name == own }
             ).isEmpty {
@@ -233,6 +263,10 @@ extension Translator {
             }
         case PG_QUERY__ALTER_TABLE_TYPE__AT_ValidateConstraint: try alteration.validate(name)
         case PG_QUERY__ALTER_TABLE_TYPE__AT_ChangeOwner: return
+        case PG_QUERY__ALTER_TABLE_TYPE__AT_DisableTrigAll: alteration.turn([.user, .foreignKeys], on: false)
+        case PG_QUERY__ALTER_TABLE_TYPE__AT_EnableTrigAll: alteration.turn([.user, .foreignKeys], on: true)
+        case PG_QUERY__ALTER_TABLE_TYPE__AT_DisableTrigUser: alteration.turn([.user], on: false)
+        case PG_QUERY__ALTER_TABLE_TYPE__AT_EnableTrigUser: alteration.turn([.user], on: true)
         default: throw LanguageError.unsupported("this form of ALTER TABLE")
         }
     }
@@ -246,7 +280,7 @@ extension Translator {
             if command.missing_ok != 0 { return }
             throw LanguageError("42701", "column \"\(name)\" of relation \"\(alteration.table)\" already exists")
         }
-        let definition = try self.columnDefinition(column, of: alteration.table, isKey: false)
+        let definition = try self.columnDefinition(column, of: alteration.table, isKey: false, isAdded: true)
         alteration.before += try definition.sequence?.sql() ?? []
         var full = TableDefinition.column(definition.sql)
         // SQLite adds none that is stored: it computes this one each time.
@@ -255,6 +289,14 @@ extension Translator {
         }
         alteration.definition.columns.append(full)
         alteration.after += try self.uniqueIndexes(column, of: alteration.table)
+        let key = try Self.constraints(of: column).first { $0.contype == PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY }
+        if key != nil { try alteration.addKey() }
+        // Last, when the rows have their values.
+        defer {
+            if let key, key.deferrable == 0 {
+                alteration.after.append(self.index(for: key, [name], of: alteration.table))
+            }
+        }
         // SQLite adds it as it is where what stands in older rows is a constant; else it is added bare, and filled in.
         var bare = full
         let value = full.constraints.first { $0.kind == .defaultValue }?.tokens.last
@@ -387,10 +429,7 @@ extension Translator {
                     where: "(\(list)) IN (SELECT \(list) FROM \(name) GROUP BY \(list) HAVING count(*) > 1)")
             }
             guard constraint.contype == PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY else { return }
-            guard table.key.isEmpty else {
-                throw LanguageError(
-                    "42P16", "multiple primary keys for table \"\(alteration.table)\" are not allowed")
-            }
+            try alteration.addKey()
             for column in columns {
                 try alteration.change(column) { $0.constraints += TableDefinition.clauses("NOT NULL") }
                 alteration.refuse(

@@ -120,8 +120,21 @@ extension Translator {
             let key = table.columns.first(where: { $0.keyPlace == 1 })
         {
             result.draws = NumberSequence.name(name, key.name)
+            result.drawsKey = Self.omits(key, of: table, in: statement)
         }
         return result
+    }
+
+    /// Whether some row takes the column's default.
+    private static func omits(_ column: Schema.Column, of table: Schema.Table, in insert: PgQuery__InsertStmt) -> Bool {
+        let named = list(insert.cols, insert.n_cols).map { text($0.target.name) }
+        guard let source = try? insert.select_stmt?.asSelect,
+            let place = (named.isEmpty ? table.columns.map(\.name) : named).firstIndex(of: column.name)
+        else { return true }
+        return list(source.values_lists, source.n_values_lists).contains { row in
+            let values = list(row.list.items, row.list.n_items)
+            return place >= values.count || values[place].kind == PG_QUERY__NODE__NODE_SET_TO_DEFAULT
+        }
     }
 
     /// A query's value for a column. One of no known type is a constant text, which means what the column is.
@@ -256,7 +269,8 @@ extension Translator {
             if !constraint.isEmpty {
                 let columns =
                     table?.indexes[QualifiedName.beside(name, constraint)]?.columns
-                    ?? (QualifiedName.beside(name, constraint) == "\(name)_pkey" ? table?.key : nil) ?? []
+                    ?? ([table?.keyName, "\(name)_pkey"].contains(QualifiedName.beside(name, constraint))
+                        ? table?.key : nil) ?? []
                 guard !columns.isEmpty else {
                     throw LanguageError(
                         "42704", "constraint \"\(constraint)\" for table \"\(name)\" does not exist")

@@ -21,7 +21,7 @@ extension Translator {
     func index(_ name: String) -> (table: String, index: Schema.Index)? {
         for (table, content) in self.schema.tables {
             if let index = content.indexes[name] { return (table, index) }
-            guard name == "\(table)_pkey", !content.key.isEmpty else { continue }
+            guard name == content.keyName, content.hasInlineKey else { continue }
             var key = Schema.Index(isUnique: true, constraint: .primaryKey)
             key.columns = content.key
             return (table, key)
@@ -109,7 +109,10 @@ extension Translator {
         let columns = Set(index.columns)
         guard index.isUnique, let content = self.schema.tables[table],
             index.constraint == .primaryKey || Set(content.key) != columns,
-            !content.indexes.contains(where: { $0.key != name && $0.value.isUnique && Set($0.value.columns) == columns }
+            !content.indexes.contains(where: {
+                $0.key != name && $0.value.constraint != .primaryKey && $0.value.isUnique
+                    && Set($0.value.columns) == columns
+            }
             )
         else { return }
         removal.dropKeys(to: table, of: "index \(name)") { $0 == columns }

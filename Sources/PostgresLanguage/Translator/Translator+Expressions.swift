@@ -157,7 +157,7 @@ extension Translator {
                 return Expression("substr(\(array.sql), \(place.sql) + 1, 1)", PostgresType(.char))
             }
             let type = Self.element(of: array.type)
-            let element = "pg_element(\(array.sql), \(place.sql))"
+            let element = "pg_element(\(array.sql), \(place.sql)\(array.type?.isVector ?? false ? " + 1" : ""))"
             return Expression(type.isText ? element : "pg_cast(\(element), '\(type.castName)')", type)
         case PG_QUERY__NODE__NODE_GROUPING_FUNC: return try self.groupingBits(value.grouping_func.pointee)
         case PG_QUERY__NODE__NODE_SET_TO_DEFAULT:
@@ -308,6 +308,7 @@ extension Translator {
                 return Expression(isCalled && !relation.name.isEmpty ? relation.sql(of: place) : quoted(name), type)
             }
         }
+        if name == "ctid", let number = try self.rowNumber(of: table) { return number }
         if name == "tableoid" {
             let relations = self.scopes.last ?? []
             let relation = relations.first { table == nil || $0.name == table }
@@ -316,6 +317,16 @@ extension Translator {
         }
         // Of a relation that is not known, or nothing: SQLite finds out.
         return Expression((table.map { quoted($0) + "." } ?? "") + quoted(name), nil)
+    }
+
+    /// `ctid`: SQLite's number of a stored row.
+    private func rowNumber(of table: String?) throws -> Expression? {
+        for scope in self.scopes.reversed() {
+            let found = scope.filter { $0.name == table ?? $0.name && self.schema.tables[$0.table]?.isView == false }
+            guard found.count < 2 else { throw LanguageError("42702", "column reference \"ctid\" is ambiguous") }
+            if let relation = found.first { return Expression("\(quoted(relation.name))._rowid_", .int8) }
+        }
+        return nil
     }
 
     private func choice(_ expression: PgQuery__CaseExpr, _ expected: PostgresType?) throws -> Expression {
@@ -337,7 +348,12 @@ extension Translator {
             conditions = try branches.map { try self.expression($0.expr, expecting: .bool).sql }
         }
         let parts = zip(conditions, values.sql).map { " WHEN \($0) THEN \($1)" }.joined()
-        let end = expression.defresult != nil ? " ELSE \(values.sql.last!)" : ""
+        var end = ""
+        if let other = expression.defresult {
+            let isCase = other.kind == PG_QUERY__NODE__NODE_CASE_EXPR
+            let inner = isCase ? try self.expression(other, expecting: expected) : nil
+            end = Self.otherwise(values.sql.last!, hasSubject: !start.isEmpty, inner: inner)
+        }
         return Expression("(CASE\(start)\(parts)\(end) END)", values.type)
     }
 
@@ -425,6 +441,7 @@ extension Translator {
             if last.hasPrefix("_"), let type = PostgresType(name: String(last.dropFirst()), isArray: true) {
                 return type
             }
+            if last == "tsvector" || last == "tsquery" { throw LanguageError.unsupported("full-text search") }
             throw LanguageError("42704", "type \"\(last)\" does not exist")
         }
         guard type.kind != .interval else { return try Self.interval(name, type) }

@@ -29,8 +29,8 @@ extension Translator {
             case PG_QUERY__NODE__NODE_RANGE_SUBSELECT:
                 let part = value.range_subselect.pointee
                 if part.lateral != 0 { return try self.lateral(part) }
-                let query = try self.withoutScope { try self.select(part.subquery.asSelect) }
-                return self.add("(\(query.sql))", query.columns, as: part.alias, else: "subquery")
+                let query = try self.derivedTable { try self.withoutScope { try self.select(part.subquery.asSelect) } }
+                return self.add(query.sql, query.columns, as: part.alias, else: "subquery")
             case PG_QUERY__NODE__NODE_RANGE_FUNCTION:
                 let part = value.range_function.pointee
                 guard part.n_functions == 1, let item = part.functions[0],
@@ -245,7 +245,7 @@ extension Translator {
                 let columns = view.columns.filter { !$0.name.hasSuffix("_") }
                 // The limit keeps it a relation of its own. Taken apart among others of a join, SQLite may read a PRAGMA's rows before
                 // it knows of which table they are to be, and finds none.
-                let sql = self.add("(\(view.sql) LIMIT -1)", columns, as: table.alias, else: name)
+                let sql = self.add("(\(self.withTemporary(view.sql)) LIMIT -1)", columns, as: table.alias, else: name)
                 let last = self.scopes[self.scopes.count - 1].count - 1
                 self.scopes[self.scopes.count - 1][last].catalogName = name
                 return sql

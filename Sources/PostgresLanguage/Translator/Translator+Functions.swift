@@ -130,6 +130,9 @@ extension Translator {
                 arguments[index] = Expression(self.element(value), .text)
             }
             return Expression(Self.arraySearch(name, arguments.map(\.sql), in: array.type), type)
+        case "array_lower", "array_upper":
+            guard arguments.first?.type?.isVector ?? false else { break }
+            return Expression("(\(try self.called(name, call, arguments)) - 1)", type)
         case "length", "char_length", "character_length": type = .int4
         default: break
         }
@@ -262,7 +265,7 @@ extension Translator {
             return Expression("(SELECT sum(pgsize) FROM dbstat WHERE aggregate AND name IN (\(names)))", .int8)
         case "pg_get_indexdef" where nodes.count == 3 && nodes[1].constantInteger != 0:
             // One column of it: its name, or an expression.
-            let (index, column) = (Catalog.relations["pg_index"]!.sql, Catalog.relations["pg_attribute"]!.sql)
+            let (index, column) = (self.catalog("pg_index"), self.catalog("pg_attribute"))
             let place = try argument(1, .int4)
             return Expression(
                 """
@@ -272,15 +275,20 @@ extension Translator {
                 """, .text)
         case "pg_get_constraintdef", "pg_get_indexdef":
             let (relation, key) = name == "pg_get_indexdef" ? ("pg_index", "indexrelid") : ("pg_constraint", "oid")
-            let sql = Catalog.relations[relation]!.sql
+            let sql = self.catalog(relation)
             return Expression(
                 Self.look("definition_", in: sql, where: "q.\(key)", is: try argument(0, PostgresType(.oid))), .text)
+        case "pg_my_temp_schema":
+            let oid = self.schema.temporary.keys.min().map { "pg_schema_oid(\(literal($0)))" }
+            return Expression(oid ?? "0", PostgresType(.oid))
+        case _ where name.hasSuffix("to_tsvector") || name.hasSuffix("to_tsquery") || name.hasPrefix("ts_"):
+            throw LanguageError.unsupported("full-text search")
         case "pg_encoding_to_char": return Expression("'UTF8'", PostgresType(.name))
-        case "pg_is_in_recovery", "pg_relation_is_publishable": return Expression("0", .bool)
+        case "pg_is_in_recovery", "pg_is_other_temp_schema", "pg_relation_is_publishable": return Expression("0", .bool)
         case "to_regclass":
             return Expression(
                 Self.look(
-                    "oid", in: Catalog.relations["pg_class"]!.sql, where: "q.name_",
+                    "oid", in: self.catalog("pg_class"), where: "q.name_",
                     is: "pg_relation(\(try nodes.first?.constantText.map(self.named) ?? argument(0, .text)))"),
                 PostgresType(.oid))
         case _ where name.hasPrefix("pg_advisory_") || name.hasPrefix("pg_try_advisory_"):
@@ -315,7 +323,7 @@ extension Translator {
         let alias = quoted(Self.unnestedAlias)
         guard name != "unnest" else { return Expression("(\(alias).value ->> \(place))", type) }
         // An `int2vector` begins at 0.
-        let isVector = array.type?.kind == .int2vector || array.type?.kind == .oidvector
+        let isVector = array.type?.isVector ?? false
         return Expression("(\(alias).key + \(isVector && name == "generate_subscripts" ? 0 : 1))", .int4)
     }
 
@@ -415,9 +423,11 @@ extension Translator {
             let types = arrays.map { Self.element(of: $0.type) }
             let list = zip(arrays, types).map { "\(checked($0.sql)), '\($1.kind.rawValue)'" }.joined(separator: ", ")
             guard count > 1 else {
+                let first = arrays[0].type?.isVector ?? false ? 0 : 1
                 return Elements(source: "json_each(pg_elements(\(list)))") { alias in
                     name == "unnest"
-                        ? [(name, "\(quoted(alias)).value", types[0])] : [(name, "(\(quoted(alias)).key + 1)", .int4)]
+                        ? [(name, "\(quoted(alias)).value", types[0])]
+                        : [(name, "(\(quoted(alias)).key + \(first))", .int4)]
                 }
             }
             return Elements(source: "json_each(pg_zip(\(list)))") { alias in
@@ -432,6 +442,14 @@ extension Translator {
                 : Elements(
                     source: "json_each(pg_elements(regexp_split_to_array(\(arguments)), 'text'))", columns: value(.text)
                 )
+        case "pg_get_keywords":
+            let words = reservedWords.sorted().map(literal).joined(separator: ", ")
+            return Elements(source: "json_each(json_array(\(words)))") { alias in
+                [
+                    ("word", "\(quoted(alias)).value", .text), ("catcode", "'R'", PostgresType(.char)),
+                    ("catdesc", "'reserved'", .text),
+                ]
+            }
         case "pg_options_to_table":
             return Elements(source: "json_each('[]')") { alias in
                 [("option_name", "\(quoted(alias)).value", .text), ("option_value", "\(quoted(alias)).value", .text)]

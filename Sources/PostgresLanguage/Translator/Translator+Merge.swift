@@ -67,6 +67,12 @@ extension Translator {
             action: .run(writes: true), sql: sql, tag: "MERGE", countsRows: true, columns: [],
             parameters: self.parameters)
         result.table = name
+        result.drawsKey =
+            table.isAutoIncrement
+            && clauses.contains {
+                $0.clause.command_type == PG_QUERY__CMD_TYPE__CMD_INSERT
+                    && !$0.values.contains { table.key.contains($0.column) }
+            }
         return result
     }
 

@@ -9,11 +9,20 @@ package enum QualifiedName {
         return parts.count == 2 && !parts[0].isEmpty ? (parts[0], parts[1]) : ("public", name)
     }
 
+    /// What the catalog calls the schema of the session's own tables.
+    package static let temporarySchema = "pg_temp_1"
+
+    /// As PostgreSQL prints it: with its schema, unless that is on the search path.
+    package static func shown(_ name: String, path: [String]) -> String {
+        let (schema, plain) = self.parts(name)
+        return (path.contains(schema) ? "" : identifier(schema) + ".") + identifier(plain)
+    }
+
     package static func plain(_ name: String) -> String { self.parts(name).name }
 
     /// - Parameter schema: one of PostgreSQL's own, which need no name, or another.
     static func full(_ schema: String, _ name: String) -> String {
-        ["public", "pg_catalog", "pg_temp", ""].contains(schema) ? name : "\(schema).\(name)"
+        ["public", "pg_catalog", "pg_temp", self.temporarySchema, ""].contains(schema) ? name : "\(schema).\(name)"
     }
 
     /// The name of what belongs to a table, and so to its schema.
@@ -126,6 +135,15 @@ extension Translator {
             throw LanguageError("3F000", "schema \"\(schema)\" does not exist")
         }
         return QualifiedName.full(schema, name)
+    }
+
+    /// The query behind a relation of the catalog.
+    func catalog(_ name: String) -> String { self.withTemporary(Catalog.relations[name]!.sql) }
+
+    /// Lets a query of the catalog see the session's own tables, in place of those that they hide.
+    func withTemporary(_ sql: String) -> String {
+        guard !self.schema.temporary.isEmpty, !self.definesSchema, !self.storesQuery else { return sql }
+        return sql.replacingExactly("main.sqlite_schema", with: Catalog.schemaWithTemporary)
     }
 
     /// A relation that a text names, as a constant of SQL.

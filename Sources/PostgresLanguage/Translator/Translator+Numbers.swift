@@ -17,7 +17,7 @@ extension Translator {
     }
 
     /// SQL of a number with all its digits, and how many places it shows at least.
-    private static func digits(_ value: Expression) -> (sql: String, scale: Int) {
+    static func digits(_ value: Expression) -> (sql: String, scale: Int) {
         (value.sql, value.type?.isShort ?? false ? value.type?.scale ?? 0 : 0)
     }
 

@@ -226,6 +226,7 @@ extension Translator {
             let left = try self.expression(leftNode, expecting: PostgresType(.jsonb))
             return Expression(
                 "pg_json_has(\(left.sql), \(try self.expression(rightNode, expecting: .text).sql))", .bool)
+        case "@@": throw LanguageError.unsupported("full-text search")
         default: throw LanguageError.unsupported("operator \(name)")
         }
     }
@@ -282,9 +283,14 @@ extension Translator {
                         ? .numeric : one.kind == .float4 && other.kind == .float4 ? one : .float8
                 }
             } else { left.type ?? right.type }
-        if type?.kind == .numeric { return self.decimal(name, left, right) }
+        if type?.kind == .numeric {
+            return self.continuing(left, name, right, nested: self.decimal(name, left, right)) {
+                "\($0.sql), \(Self.digits($0).scale)"
+            }
+        }
         if type?.kind == .float8 || type?.kind == .float4 {
-            return self.real(name, self.cast(left, to: .float8), self.cast(right, to: .float8), as: type!)
+            let step = self.real(name, self.cast(left, to: .float8), self.cast(right, to: .float8), as: type!)
+            return self.continuing(left, name, right, nested: step) { self.cast($0, to: .float8).sql }
         }
         switch name {
         case "/", "%":

@@ -27,6 +27,9 @@ extension Translator {
                     "ALTER TABLE \(quoted(name)) RENAME TO \(quoted(target))",
                     self.renameComments(on: name, to: target), sequencesOf: name
                 ) { (target, $0) }
+                if let table = self.schema.tables[name], table.hasInlineKey, self.schema.temporary[name] == nil {
+                    result.redefinitions += self.namingKey(of: name, table.keyName)
+                }
                 // Defaults name their sequence by a text; also those of a table that is hidden.
                 if kind == .sequence, !self.schema.hidden.isEmpty { self.namesHidden = true }
                 let (old, new) = ("nextval(\(literal(quoted(name))))", "nextval(\(literal(quoted(target))))")
@@ -45,7 +48,7 @@ extension Translator {
             ) { (name, $0 == column ? new : $0) }
         case PG_QUERY__OBJECT_TYPE__OBJECT_TABCONSTRAINT:
             let old = QualifiedName.beside(name, text(statement.subname))
-            if self.schema.tables[name]?.indexes[old] != nil {
+            if self.index(old)?.table == name {
                 return try self.renameIndex(old, to: QualifiedName.beside(name, new), tag: "ALTER TABLE")
             }
             return try self.renameConstraint(text(statement.subname), to: new, of: name)
@@ -68,8 +71,14 @@ extension Translator {
     }
 
     private func renameIndex(_ name: String, to new: String, tag: String) throws -> Statement {
-        guard let definition = self.index(name)?.index.definition, !definition.isEmpty else {
-            throw LanguageError.unsupported("RENAME of a primary key that was made with its table")
+        guard let (table, index) = self.index(name) else { throw LanguageError.unsupported("RENAME of this index") }
+        let definition = index.definition
+        guard !definition.isEmpty else {
+            guard index.constraint == .primaryKey else { throw LanguageError.unsupported("RENAME of this index") }
+            var result = Statement(
+                action: .run(writes: true), sql: self.renameComments(on: name, to: new), tag: tag, columns: [])
+            result.redefinitions = self.namingKey(of: table, new)
+            return result
         }
         let text = definition.replacingExactly(quoted(name), with: quoted(new), maxReplacements: 1)
         return Statement(
@@ -77,16 +86,30 @@ extension Translator {
             sql: ["DROP INDEX \(quoted(name))", text] + self.renameComments(on: name, to: new), tag: tag, columns: [])
     }
 
+    private func namingKey(of table: String, _ name: String) -> [Statement.Redefinition] {
+        guard var definition = TableDefinition(self.schema.tables[table]?.definition ?? "") else { return [] }
+        definition.setMarker(KeyName.mark, to: KeyName.marker(name))
+        return [.init(table: table, definition: definition.sql, place: 0)]
+    }
+
     private func renameView(_ name: String, to new: String) throws -> Statement {
-        // Others that read it would have to be made anew, too.
-        guard !self.schema.tables.values.contains(where: { $0.reads[name] != nil }) else {
-            throw LanguageError.unsupported("RENAME of a view that others read")
+        var steps = ["DROP VIEW \(quoted(name))"]
+        if self.schema.tables.values.contains(where: { $0.reads[name] != nil }) {
+            guard self.schema.temporary[name] == nil else {
+                throw LanguageError.unsupported("RENAME of a temporary view that others read")
+            }
+            // SQLite writes a table's new name into the views that read it, so a table stands in for a moment.
+            let columns = self.schema.tables[name]!.columns.map { quoted($0.name) }.joined(separator: ", ")
+            steps += [
+                "CREATE TABLE \(quoted(name)) (\(columns))", "ALTER TABLE \(quoted(name)) RENAME TO \(quoted(new))",
+                "DROP TABLE \(quoted(new))",
+            ]
         }
         let text = self.schema.tables[name]!.definition.replacingExactly(
             quoted(name), with: quoted(new), maxReplacements: 1)
         return Statement(
             action: .run(writes: true),
-            sql: ["DROP VIEW \(quoted(name))", text] + self.renameComments(on: name, to: new), tag: "ALTER VIEW",
+            sql: steps + [text] + self.renameComments(on: name, to: new), tag: "ALTER VIEW",
             columns: [])
     }
 

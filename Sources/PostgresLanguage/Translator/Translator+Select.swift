@@ -25,12 +25,16 @@ extension Translator {
             let isRecursive = self.isRecursive
             self.isRecursive = false
             defer { self.commonTables = common }
+            // What may read these queries cannot move out of their reach.
+            let lifted = statement.with_clause == nil ? nil : self.lifted.take()
+            defer { if let lifted { self.lifted = lifted } }
             let with = try self.with(statement.with_clause)
             for clause in list(statement.locking_clause, statement.n_locking_clause)
             where clause.kind == PG_QUERY__NODE__NODE_LOCKING_CLAUSE {
                 self.locksRows = true
                 let policy = clause.pointee.locking_clause.pointee.wait_policy
                 if policy == PG_QUERY__LOCK_WAIT_POLICY__LockWaitError { self.isImpatient = true }
+                if policy == PG_QUERY__LOCK_WAIT_POLICY__LockWaitSkip { self.claimsWork = true }
             }
             var query =
                 statement.op == PG_QUERY__SET_OPERATION__SETOP_NONE

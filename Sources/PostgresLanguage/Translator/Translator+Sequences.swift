@@ -30,6 +30,11 @@ package struct NumberSequence {
     package static func name(_ table: String, _ column: String) -> String { "\(table)_\(column)_seq" }
 
     static let mark = "/* SEQUENCE"
+
+    /// Tells a `serial` key from an identity, where SQLite numbers it.
+    static let serialClause = "CONSTRAINT \"numbered serial\" NOT NULL"
+    /// The condition that a row `t` of `sqlite_schema` has such a key.
+    package static let isSerial = "instr(t.sql, 'AUTOINCREMENT \(Self.serialClause)') > 0"
     /// The condition that a row of `sqlite_schema` is a sequence.
     package static let isMarked = Catalog.isMarked(Self.mark)
 
@@ -54,10 +59,9 @@ package struct NumberSequence {
     }
 
     /// A default that draws from a sequence, as PostgreSQL has it.
-    package static func shown(_ defaultValue: String) -> String {
+    package static func shown(_ defaultValue: String, path: [String]) -> String {
         guard let name = self.drawn(by: defaultValue) else { return defaultValue }
-        let (schema, plain) = QualifiedName.parts(name)
-        return "nextval(\(literal("\(identifier(schema)).\(identifier(plain))"))::regclass)"
+        return "nextval(\(literal(QualifiedName.shown(name, path: path)))::regclass)"
     }
 
     /// The relation that a text names.
@@ -92,6 +96,14 @@ package struct NumberSequence {
             INSERT INTO \(quoted(self.name)) VALUES (\(start), 0, 0, \(start), \(self.increment), \(least), \(greatest), \
             \(self.cycles ? 1 : 0))
             """,
+        ]
+    }
+
+    /// Creates it in place of the count of a key that SQLite has numbered so far.
+    func sql(continuingKeyOf table: String) throws -> [String] {
+        let count = "FROM sqlite_sequence WHERE name = \(literal(table))"
+        return try self.sql() + [
+            "UPDATE \(quoted(self.name)) SET last_value = seq, is_called = 1 \(count) AND seq > 0", "DELETE \(count)",
         ]
     }
 
@@ -201,6 +213,19 @@ extension Translator {
             $0.value.isSequence && NumberSequence.owner(in: $0.value.definition)?.table == table
         }
         .map(\.key).sorted()
+    }
+
+    /// Those that a column owns and no other one draws from, once the table has no key that SQLite numbers.
+    func sequences(of table: String, goingWith column: Schema.Column) -> [String] {
+        let isKey = column.keyPlace == 1 && self.schema.tables[table]?.isAutoIncrement == true
+        let owned = self.sequences(of: table).filter {
+            NumberSequence.owner(in: self.schema.tables[$0]!.definition)?.column == column.name
+        }
+        let others = self.schema.tables.flatMap { name, other in
+            other.columns.filter { name != table || $0.name != column.name }
+        }
+        let used = Set(others.compactMap { $0.defaultValue.flatMap(NumberSequence.drawn) })
+        return (owned + (isKey ? [NumberSequence.name(table, column.name)] : [])).filter { !used.contains($0) }
     }
 
     /// What would be in the sequence of a key that SQLite numbers.

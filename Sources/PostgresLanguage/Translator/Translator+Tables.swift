@@ -81,7 +81,9 @@ extension Translator {
         if statement.if_not_exists != 0, self.has(name, isTemporary: isTemporary) {
             return Statement(skipping: "CREATE TABLE")
         }
-        let end = try Self.end(statement.oncommit, isTemporary: isTemporary).rawValue
+        var end = try Self.end(statement.oncommit, isTemporary: isTemporary).rawValue
+        let inline = try columns.flatMap(Self.constraints).first { $0.contype == PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY }
+        if let key = tableKey ?? inline, key.deferrable == 0 { end += self.marker(of: key, in: name) }
         var result = Statement(
             action: .run(writes: true),
             sql: sequences + [
@@ -90,6 +92,13 @@ extension Translator {
             tag: "CREATE TABLE", columns: [])
         if isTemporary { result.temporary = name }
         return result
+    }
+
+    /// Empty if the key has the usual name.
+    private func marker(of key: PgQuery__Constraint, in table: String) -> String {
+        let (given, usual) = (text(key.conname), "\(table)_pkey")
+        let name = self.freeName(given.isEmpty ? usual : QualifiedName.beside(table, given), for: table)
+        return name == usual || name == table ? "" : KeyName.marker(name) + " "
     }
 
     private func has(_ name: String, isTemporary: Bool) -> Bool {
@@ -249,7 +258,7 @@ extension Translator {
     }
 
     /// The parser lists DEFERRABLE and INITIALLY as constraints of their own, after the one that they belong to.
-    private static func constraints(of column: PgQuery__ColumnDef) throws -> [PgQuery__Constraint] {
+    static func constraints(of column: PgQuery__ColumnDef) throws -> [PgQuery__Constraint] {
         let deferrable = [
             PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY, PG_QUERY__CONSTR_TYPE__CONSTR_UNIQUE,
             PG_QUERY__CONSTR_TYPE__CONSTR_FOREIGN,
@@ -274,9 +283,10 @@ extension Translator {
     /// - Parameters:
     ///   - isKey: a constraint of the table makes it the primary key, alone.
     ///   - isPart: the same, with others or alone.
+    ///   - isAdded: the table exists, so a key needs an index.
     /// - Returns: also the sequence that numbers it, where SQLite does not.
     func columnDefinition(
-        _ column: PgQuery__ColumnDef, of table: String, isKey: Bool, isPart: Bool = false
+        _ column: PgQuery__ColumnDef, of table: String, isKey: Bool, isPart: Bool = false, isAdded: Bool = false
     ) throws -> (sql: String, isOwnKey: Bool, sequence: NumberSequence?) {
         let name = text(column.colname)
         let typeName = strings(column.type_name.pointee.names, column.type_name.pointee.n_names).last ?? ""
@@ -285,7 +295,7 @@ extension Translator {
         let identity = constraints.first { $0.contype == PG_QUERY__CONSTR_TYPE__CONSTR_IDENTITY }
         let isNumbered = Self.serials.contains(typeName) || identity != nil
         let key = constraints.first { $0.contype == PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY }
-        let isDeclared = key?.deferrable == 0
+        let isDeclared = key?.deferrable == 0 && !isAdded
         let isOwnKey = (isKey || isDeclared) && type.isInteger
         var sequence: NumberSequence?
         if isNumbered {
@@ -300,6 +310,7 @@ extension Translator {
             // given are not given again.
             sql += "INTEGER CONSTRAINT \(quoted(type.kind.rawValue)) PRIMARY KEY"
             sql += drawn ?? (isNumbered ? " AUTOINCREMENT" : "")
+            if isNumbered, drawn == nil, identity == nil { sql += " " + NumberSequence.serialClause }
         } else {
             sql += type.column + (isDeclared ? " NOT NULL PRIMARY KEY" : isPart || key != nil ? " NOT NULL" : "")
             if let drawn { sql += " NOT NULL" + drawn }

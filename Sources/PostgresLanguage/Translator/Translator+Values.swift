@@ -38,18 +38,23 @@ extension Translator {
     private func object(_ value: Expression, _ type: PostgresType) -> Expression? {
         let isNumber = value.type?.isInteger ?? false
         func look(_ relation: String, _ column: String, _ key: String) -> String {
-            Self.look(column, in: Catalog.relations[relation]!.sql, where: "q.\(quoted(key))", is: value.sql)
+            Self.look(column, in: self.catalog(relation), where: "q.\(quoted(key))", is: value.sql)
         }
         switch type.kind {
-        case .regclass where isNumber: return Expression(look("pg_class", "name_", "oid"), .text)
+        case .regclass where isNumber: return Expression("pg_shown_name(\(look("pg_class", "name_", "oid")))", .text)
         case .regclass:
             let constant = content(ofLiteral: value.sql)
             if let constant, let oid = Catalog.oids[QualifiedName.read(constant).name] {
                 return Expression("\(oid)", PostgresType(.oid))
             }
+            if !self.definesSchema, let (schema, plain) = constant.map(QualifiedName.read),
+                case let name = self.name(schema, plain), self.schema.tables[name] != nil
+            {
+                return Expression("pg_name_oid(\(literal(name)))", PostgresType(.oid))
+            }
             let wanted = constant.map(self.named) ?? value.sql
             let found = Self.look(
-                "oid", in: Catalog.relations["pg_class"]!.sql, where: "q.name_", is: "pg_relation(\(wanted))")
+                "oid", in: self.catalog("pg_class"), where: "q.name_", is: "pg_relation(\(wanted))")
             return Expression("pg_object(\(value.sql), \(found))", PostgresType(.oid))
         case .regnamespace where isNumber: return Expression(look("pg_namespace", "nspname", "oid"), .text)
         case .regnamespace: return Expression(look("pg_namespace", "oid", "nspname"), PostgresType(.oid))
@@ -61,7 +66,10 @@ extension Translator {
             return Expression(
                 isOwn ? "pg_name_oid(\(literal("type " + full)))" : "pg_type_oid(\(value.sql))", PostgresType(.oid))
         case .regtype: return Expression("pg_type_oid(\(value.sql))", PostgresType(.oid))
-        case .regproc: return Expression(value.sql, .text)
+        case .regproc:
+            // A function is known by its bare name here.
+            let name = content(ofLiteral: value.sql).map { QualifiedName.read($0.splitExactly(at: "(")[0]).name }
+            return Expression(name.map(literal) ?? value.sql, .text)
         default: return nil
         }
     }

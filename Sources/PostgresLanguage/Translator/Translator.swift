@@ -76,6 +76,7 @@ package struct Statement: Sendable {
         package var isFrom = false
         /// The one that is written.
         package var table = ""
+        package var drawsKey = false
         /// To: the query's SQL; from: the INSERT's.
         package var sql = ""
         package var columns: [OutputColumn] = []
@@ -118,10 +119,14 @@ package struct Statement: Sendable {
     package var table: String?
     /// The sequence that an INSERT draws from, where SQLite numbers the rows itself.
     package var draws: String?
+    /// It leaves the key of some row to SQLite.
+    package var drawsKey = false
     /// It changes a row only once: `pg_unchanged` tells whether it has.
     package var changesOnce = false
     /// `NOWAIT`.
     package var isImpatient = false
+    /// `SKIP LOCKED`.
+    package var claimsWork = false
     /// Nil: all, as SQLite has them.
     package var columns: [OutputColumn]?
     /// By number, from 1.
@@ -176,6 +181,10 @@ final class Translator {
     /// Queries within expressions.
     var subqueries = 0
     var locksRows = false
+    var claimsWork = false
+    /// The subqueries in FROM that are being translated.
+    var derivedTables = 0
+    var lifted: LiftedQueries?
     var isImpatient = false
     /// A relation of "public" was asked for by name, and SQLite would take the temporary one.
     var namesHidden = false
@@ -287,6 +296,7 @@ struct Expression {
 
     /// If `sql` is an overflow check: what it checks, and how many checks are nested there, with this one.
     var check: (calculation: String, depth: Int)?
+    var calculation: Calculation?
 
     /// It is a column's name, and nothing is computed.
     var isColumn: Bool { self.sql.utf8.last == UInt8(ascii: "\"") }

@@ -272,4 +272,15 @@ package struct Interval: Equatable, Sendable {
         }
         return parts.joined(separator: " ")
     }
+
+    /// As `IntervalStyle = iso_8601` shows it: `P1Y2DT-3M-4.5S`.
+    package var iso8601: String {
+        func part(_ value: Int64, _ unit: String) -> String { value == 0 ? "" : "\(value)\(unit)" }
+        let date = part(self.months / 12, "Y") + part(self.months % 12, "M") + part(self.days, "D")
+        guard self.microseconds != 0 else { return date.isEmpty ? "PT0S" : "P" + date }
+        let (minutes, rest) = self.microseconds.quotientAndRemainder(dividingBy: 60_000_000)
+        let fraction = Moment.time(abs(rest)).drop { $0 != "." }
+        let seconds = rest == 0 ? "" : "\(rest < 0 ? "-" : "")\(abs(rest) / 1_000_000)\(fraction)S"
+        return "P\(date)T" + part(minutes / 60, "H") + part(minutes % 60, "M") + seconds
+    }
 }

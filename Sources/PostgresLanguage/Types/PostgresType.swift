@@ -148,6 +148,7 @@ package struct PostgresType: Hashable, Sendable {
             case "time without time zone": .time
             case "time with time zone": .timetz
             case "blob": .bytea
+            case "regprocedure": .regproc
             case "clob", "citext", "xml", "inet", "cidr", "macaddr", "unknown", "cstring", "pg_node_tree": .text
             case let name: Kind(rawValue: name)
             }
@@ -246,6 +247,9 @@ package struct PostgresType: Hashable, Sendable {
         default: false
         }
     }
+    /// An array of the catalog, whose subscripts begin at 0.
+    var isVector: Bool { self.kind == .int2vector || self.kind == .oidvector }
+
     var isReal: Bool { !self.isArray && (self.kind == .float8 || self.kind == .float4) }
     var isInteger: Bool {
         guard !self.isArray else { return false }
