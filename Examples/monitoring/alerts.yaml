@@ -19,6 +19,11 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.job }}: a failover lost writes. Run kintsugi quarantine list."
+      - alert: KintsugiWritesQuarantined
+        expr: max by (job) (kintsugi_quarantined_writes) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.job }}: lost writes await a replay or a drop. Run kintsugi quarantine list."
       - alert: KintsugiNodeNotReady
         expr: kintsugi_ready == 0 or up{job=~"kintsugi.*"} == 0
         for: 15m

@@ -52,6 +52,8 @@ package struct NodeReport: Codable, Equatable, Sendable {
     package var not_ready: String?
     /// For each peer that has been heard, the time since its last heartbeat.
     package var silence_ms: [Int: Int] = [:]
+    /// Lost writes that nobody has replayed or dropped yet, whether or not an incident lists them.
+    package var quarantined_writes: Int?
     package var resources = Resources()
     package var progress: Progress?
     /// The URL of its console.

@@ -49,6 +49,7 @@ extension PrometheusText {
 
     private mutating func addReplication(_ snapshot: NodeSnapshot) {
         let report = snapshot.report
+        self.gauge("quarantined_writes", report.quarantined_writes ?? 0, "Lost writes that await a replay or a drop.")
         self.gauge("recovery_rate", snapshot.recoveryRate, "P_r: the fraction of the nodes in full service.")
         self.family(
             "failures_tolerated", .gauge, "How many more nodes may fail; -1 if this node cannot serve the space.")

@@ -18,6 +18,12 @@ extension Situation {
                     title: "Restore damaged files", detail: "This command lists them.",
                     command: "kintsugi files check SPACE"))
         }
+        if self.quarantined > 0 {
+            steps.append(
+                Answer(
+                    title: "Review the quarantine", detail: "Replay or drop its writes.",
+                    command: "kintsugi quarantine list"))
+        }
         if steps.isEmpty, let incident = self.open.last(where: { $0.kind == "network" }) {
             steps.append(Self.checkNetwork(of: incident.blamed))
         }

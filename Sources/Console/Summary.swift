@@ -46,6 +46,8 @@ struct Situation {
     }
     var lostChunks: Int { self.reports.compactMap { $0.status.chunks?.lost }.max() ?? 0 }
 
+    var quarantined: Int { self.own.quarantined_writes ?? 0 }
+
     func nodes(in states: String...) -> [Overview.Node] { self.nodes.filter { states.contains($0.state) } }
 
     var summary: Summary {
@@ -125,18 +127,27 @@ struct Situation {
         if possible > 0 {
             return Answer(
                 title: "Up to \(counted(known + possible, "write"))",
-                detail: "A primary-backup space failed over. The count is known when its former primary returns.")
+                detail: "A primary-backup space failed over. Only its former primary's disk can give the count.")
         }
         if let rollback = self.incidents.last(where: { $0.cause == "rolled back" }) {
             return Answer(
                 title: "Unknown", detail: "The cluster continued from older disks in incident \(rollback.id).")
+        }
+        if self.quarantined > known {
+            return Answer(
+                title: counted(self.quarantined, "write"), detail: "Check the quarantine.",
+                command: "kintsugi quarantine list")
         }
         if let last = self.incidents.last(where: { $0.writesLost > 0 }) {
             return Answer(
                 title: counted(known, "write"), detail: "Most recently in incident \(last.id). Check the quarantine.",
                 command: "kintsugi quarantine list")
         }
-        return self.own.has_majority && self.unserved.isEmpty
+        // No node timed a failover that happened while all were down.
+        let mayHaveLost =
+            !self.nodes(in: "down").isEmpty && self.incidents.contains { $0.cause == "all down" }
+            && self.own.spaces.contains { $0.strategy == "primary-backup" }
+        return self.own.has_majority && self.unserved.isEmpty && !mayHaveLost
             ? Answer(title: "Nothing", detail: "No listed incident lost an acknowledged write.")
             : Answer(title: "Nothing so far", detail: "Absent nodes may hold the newest writes. Keep their disks.")
     }

@@ -164,7 +164,7 @@ extension ByteReader {
 }
 
 extension FilesCommand {
-    private static let numberedKind: UInt8 = 21
+    static let numberedKind: UInt8 = 21
     private static let restoreKind: UInt8 = 22
 
     /// The first byte of the command, or of the one inside it if it is numbered.

@@ -48,7 +48,22 @@ package final class FilesMachine: StateMachine {
 
     /// What only takes away is taken also where memory is short.
     package func growth(by command: UnsafeRawBufferPointer) throws(Refusal) -> Int {
-        FilesCommand.onlyFrees(command) ? 0 : command.count
+        FilesCommand.onlyFrees(command) || self.shortens(command) ? 0 : command.count
+    }
+
+    /// Whether a mount replaces a file by a shorter one, as `truncate` does.
+    private func shortens(_ command: UnsafeRawBufferPointer) -> Bool {
+        guard command.first == FilesCommand.numberedKind,
+            case .numbered(_, .write(let source, .object(let key, _), _, _)) = try? FilesCommand(command),
+            let file = self.names.file(at: key)
+        else { return false }
+        switch source {
+        case .bytes(let bytes): return UInt64(bytes.count) < self.record(file).size
+        case .several(let parts):
+            guard parts.count == 1, case .file(_, _, file, _, let length) = parts[0] else { return false }
+            return length < self.record(file).size
+        default: return false
+        }
     }
 
     package func freesDisk(_ command: UnsafeRawBufferPointer) -> Bool { FilesCommand.removes(command) }

@@ -105,6 +105,8 @@ extension Runtime {
         report.progress = self.withEstimate(self.progress(report.status), now: now)
         if !report.has_majority { report.progress?.seconds_left = nil }
         report.console = monitor.console
+        report.quarantined_writes = Int(
+            clamping: self.core.listedTails.filter { !$0.isReplayed }.reduce(0) { $0 &+ $1.writes })
         report.load = self.monitoring.load.latest
         report.last_hour = self.monitoring.load.minutes
         return report

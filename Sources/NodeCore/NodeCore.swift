@@ -75,7 +75,7 @@ package final class NodeCore {
     /// Age of this node's oldest unfinished sync, at the last look.
     var ownSyncAge: Nanoseconds = 0
     package internal(set) var disk = DiskHealth()
-    var lacksFreeSpace = false
+    package internal(set) var lacksFreeSpace = false
     var hadFreeSpaceAt: Instant
     var ownReturn = OwnReturn.starting
     var diskAccount: OwnFaultAccount

@@ -34,7 +34,7 @@ extension AdminService {
         for port in node.ports where port.audience != .clientsAndOperators {
             listeners[port.name] = "\(port.host):\(port.port)"
         }
-        let disk = (contents.isDiskFull ? .full : self.core.disk.fault)?.text ?? "well"
+        let disk = self.diskFault?.text ?? "well"
         let chunks = NodeStatus.Chunks(
             missing: contents.missing, total: contents.total, lost: contents.lost, disk_full: contents.isDiskFull)
         let unserved = node.hasServed ? self.core.unservedSpaces : spaces
@@ -46,9 +46,14 @@ extension AdminService {
             unserved: unserved.map(\.name), rolled_back: node.rollbackAdvice)
     }
 
+    /// A disk without free space counts as full, although the journal may still have preallocated room.
+    private var diskFault: DiskHealth.Fault? {
+        self.core.contentsProgress.isDiskFull ? .full : self.core.disk.fault ?? (self.core.lacksFreeSpace ? .full : nil)
+    }
+
     /// This node's, in a word.
     var state: String {
-        if self.core.disk.fault != nil || self.core.contentsProgress.isDiskFull { return "sick" }
+        if self.diskFault != nil { return "sick" }
         if self.node.hasServed, !self.core.reachesMajority || self.core.outage.isCutOff { return "cut-off" }
         if self.core.groupStatus.contains(where: \.isRecovering) { return "recovering" }
         if self.node.hasServed, !self.core.hasSupervisedCopies(self.node.identity.node) { return "recovering" }
