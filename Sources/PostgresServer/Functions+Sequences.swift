@@ -120,7 +120,7 @@ extension Functions {
         let found = try self.rows(
             """
             SELECT t.name FROM main.sqlite_schema t, pragma_table_info(t.name) c WHERE t.type = 'table' AND c.pk = 1 \
-            AND t.sql LIKE '%AUTOINCREMENT%' AND t.name || '_' || c.name || '_seq' = ?1
+            AND instr(?1, t.name || '_') = 1 AND t.sql LIKE '%AUTOINCREMENT%' AND t.name || '_' || c.name || '_seq' = ?1
             """, [.text(name)], connection)
         guard let table = found.first?.first else {
             throw FunctionError("42P01", "relation \"\(name)\" does not exist")

@@ -98,16 +98,20 @@ struct Functions {
             guard connection.hasChanged(Int64(Self.integer(arguments[0]))) else { return .integer(1) }
             throw FunctionError("21000", "ON CONFLICT DO UPDATE command cannot affect row a second time")
         }
-        try self.strict(connection, "pg_constraints", 2) { arguments in
+        try self.strict(connection, "pg_constraints", 2, isConstant: false) { arguments in
             let table = Self.text(arguments[0])
             let items = TableDefinition(Self.text(arguments[1]))?.listed(of: table) ?? []
             func list(_ names: [String]) -> String { "[" + names.map(Self.jsonString).joined(separator: ",") + "]" }
             let rows = items.map { item in
-                """
-                {"name":\(Self.jsonString(item.name)),"kind":"\(item.kind.rawValue)","columns":\(list(item.columns)),\
-                "target":\(item.target.map(Self.jsonString) ?? "null"),"targets":\(list(item.targetColumns)),\
-                "definition":\(Self.jsonString(item.definition)),"rest":\(Self.jsonString(item.rest))}
-                """
+                let columns = item.columns.map(identifier).joined(separator: ", ")
+                let key = item.target.map {
+                    "FOREIGN KEY (\(columns)) REFERENCES \(QualifiedName.shown($0, path: path()))"
+                }
+                return """
+                    {"name":\(Self.jsonString(item.name)),"kind":"\(item.kind.rawValue)","columns":\(list(item.columns)),\
+                    "target":\(item.target.map(Self.jsonString) ?? "null"),"targets":\(list(item.targetColumns)),\
+                    "definition":\(Self.jsonString(key ?? item.definition)),"rest":\(Self.jsonString(item.rest))}
+                    """
             }
             return .text("[" + rows.joined(separator: ",") + "]")
         }

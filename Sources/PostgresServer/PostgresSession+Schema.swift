@@ -56,7 +56,14 @@ extension PostgresSession {
         try self.rows(of: "SELECT name, sql FROM \(source).sqlite_schema WHERE type IN ('table', 'view')") { row in
             guard case .text(let name) = row[column: 0], case .text(let sql) = row[column: 1] else { return }
             var table = Schema.Table(columns: [])
-            table.define(name, as: sql)
+            // Parsing takes most of the time, and a migration changes one table at a time.
+            if let former = self.schema?.1, former.temporary.isEmpty, let known = former.tables[name],
+                known.definition.isExactly(sql)
+            {
+                table = known.bare
+            } else {
+                table.define(name, as: sql)
+            }
             if schema.tables.updateValue(table, forKey: name) != nil { schema.hidden.insert(name) }
             if source == "temp", !name.hasPrefix("sqlite_") { schema.temporary[name] = .init(of: name, sql) }
             names.insert(name)

@@ -54,7 +54,7 @@ enum Catalog {
             relpersistence char iif(\(isTemporary), 't', 'p')
             relkind char kind
             relnatts int2 (SELECT count(*) FROM pragma_table_xinfo(name))
-            relchecks int2 (SELECT count(*) FROM json_each(pg_constraints(name, definition)) WHERE value ->> 'kind' = 'c')
+            relchecks int2 iif(\(mayHaveChecks), (SELECT count(*) FROM json_each(pg_constraints(name, definition)) WHERE value ->> 'kind' = 'c'), 0)
             relhasrules bool 0
             relhastriggers bool kind = 'r'
             relhassubclass bool 0
@@ -271,8 +271,8 @@ enum Catalog {
             """
             FROM (SELECT 1259 AS class, pg_name_oid(s.name) AS object, pg_name_oid(s.n ->> 6) AS target, \
             c.cid + 1 AS place, s.n ->> 8 AS kind FROM (\(sequences)) s, pragma_table_xinfo(s.n ->> 6) c WHERE c.name = s.n ->> 7 \
-            UNION ALL SELECT 2604, pg_name_oid(t.name || '.' || c.name), pg_name_oid(s.name), 0, 'n' FROM (\(sequenceNames)) s, \
-            \(columns) AND c.dflt_value LIKE 'nextval(%' AND instr(c.dflt_value, s.name) \
+            UNION ALL SELECT 2604, pg_name_oid(d.owner), pg_name_oid(s.name), 0, 'n' FROM (SELECT t.name || '.' || c.name AS owner, c.dflt_value AS value \
+            FROM \(columns) AND c.dflt_value LIKE 'nextval(%' LIMIT -1) d, (\(sequenceNames) LIMIT -1) s WHERE instr(d.value, s.name) \
             UNION ALL SELECT 2604, pg_name_oid(t.name || '.' || c.name), pg_name_oid(t.name || '_' || c.name || '_seq'), 0, 'n' \
             FROM \(columns) AND \(isSerial) \
             UNION ALL SELECT 2618, pg_name_oid('rule ' || name), pg_name_oid(name), 0, 'i' \
@@ -547,7 +547,7 @@ enum Catalog {
         FROM main.sqlite_master t, pragma_table_info(t.name) c WHERE t.type = 'table' AND c.pk = 1 AND t.sql LIKE '%AUTOINCREMENT%'
         """
 
-    private static let sequences = "SELECT name, pg_sequence_row(name) AS n FROM (\(sequenceNames))"
+    private static let sequences = "SELECT name, pg_sequence_row(name) AS n FROM (\(sequenceNames)) LIMIT -1 OFFSET 0"
 
     private static let columns = """
         main.sqlite_schema t, pragma_table_xinfo(t.name) c WHERE t.type IN ('table', 'view') \
@@ -556,6 +556,11 @@ enum Catalog {
 
     private static let isAlwaysNumbered =
         "iif(instr(t.sql, '\(Schema.Table.alwaysNumbered)'), pg_is_always_numbered(t.sql, c.name), 0)"
+    /// More of them than those that guard the types of columns. Parsing every definition would be slow.
+    private static let mayHaveChecks = """
+        (length(definition) - length(replace(upper(definition), 'CHECK', 'HECK'))) \
+        <> (length(definition) - length(replace(definition, 'CONSTRAINT "type ', 'CONSTRAINT "type')))
+        """
     private static let isSerial = "(c.pk > 0 AND \(NumberSequence.isSerial))"
     private static let isIdentity = "(c.pk > 0 AND t.sql LIKE '%AUTOINCREMENT%' AND NOT \(isSerial))"
     private static let hasDefault = "(coalesce(c.dflt_value, 'NULL') <> 'NULL' OR \(isSerial))"
@@ -596,7 +601,7 @@ enum Catalog {
         FROM main.sqlite_schema t, pragma_index_list(t.name) l JOIN main.sqlite_schema i ON i.name = l.name \
         AND NOT instr(l.name, '\(EqualityIndex.mark)') \
         WHERE t.type = 'table' AND t.name NOT LIKE 'sqlite\\_%' ESCAPE '\\' AND t.name NOT LIKE '%.' \
-        UNION ALL SELECT t.name, 'pk', 1, \(keyName), 1, c.cid + 1, quote_ident(c.name), '0', NULL, '' FROM main.sqlite_schema t, \
+        UNION ALL SELECT t.name, 'pk', 1, \(keyName), 1, CAST(c.cid + 1 AS TEXT), quote_ident(c.name), '0', NULL, '' FROM main.sqlite_schema t, \
         pragma_table_xinfo(t.name) c WHERE t.type = 'table' AND c.pk > 0 AND c.type = 'INTEGER' \
         AND t.name NOT LIKE 'sqlite\\_%' ESCAPE '\\' AND t.name NOT LIKE '%.' AND (SELECT count(*) FROM pragma_table_xinfo(t.name) WHERE pk > 0) = 1
         """

@@ -80,6 +80,13 @@ package struct Schema: Sendable {
                 TableDefinition(definition)?.listed(of: name).filter { $0.kind == .foreignKey } ?? []
         }
 
+        /// Only what `define` has found out.
+        package var bare: Table {
+            var table = self
+            (table.columns, table.indexes, table.reads, table.triggers) = ([], [:], [:], [])
+            return table
+        }
+
         fileprivate mutating func forget(_ name: String) {
             self.foreignKeys.removeAll { $0.target == name }
             self.reads[name] = nil

@@ -132,6 +132,7 @@ extension Translator {
             return Expression(Self.arraySearch(name, arguments.map(\.sql), in: array.type), type)
         case "array_lower", "array_upper":
             guard arguments.first?.type?.isVector ?? false else { break }
+            arguments[0].sql = "string_to_array(\(arguments[0].sql), ' ')"
             return Expression("(\(try self.called(name, call, arguments)) - 1)", type)
         case "length", "char_length", "character_length": type = .int4
         default: break
