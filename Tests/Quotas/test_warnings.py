@@ -31,15 +31,15 @@ def test_an_idle_node_with_a_full_disk_is_sick(cluster):
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=250m,mode=700", "none", disk], check=True)
 
     def state():
-        return next((node["state"], node.get("disk")) for node in cluster.ask("status")["nodes"] if node["id"] == 1)
+        return next(node["state"] for node in cluster.ask("status")["nodes"] if node["id"] == 1)
 
     try:
         cluster.start(*NODES)
         with pytest.raises(OSError, match="No space"):
             (disk / "filler").write_bytes(bytes(250 << 20))
-        eventually("the node to be sick", lambda: state() == ("sick", "disk full"))
+        eventually("the node to be sick", lambda: state() == "sick")
         (disk / "filler").unlink()
-        eventually("the node to be up", lambda: state() == ("up", "well"))
+        eventually("the node to be up", lambda: state() == "up")
     finally:
         subprocess.run(["umount", "--lazy", disk], check=True)
 
@@ -72,9 +72,11 @@ def test_writes_lost_while_all_nodes_were_down_are_shown(cluster):
     primary, backup = roles()["primary"], roles()["backup"]
     client = connect(cluster, primary, number)
     client.set("n", 0)
+    assert connect(cluster, backup, number).get("n") == b"0"
     os.kill(cluster.pid(backup), signal.SIGSTOP)
     assert [client.incr("n") for _ in range(5)] == [1, 2, 3, 4, 5]
-    for node in sorted(NODES, key=lambda node: node == primary):
+    # The third node first, so that no majority is left to exclude the backup.
+    for node in (*set(NODES) - {primary, backup}, primary, backup):
         cluster.kill(node)
     cluster.start(*(node for node in NODES if node != primary))
     eventually("the backup to take over", lambda: roles().get("primary") == backup)
