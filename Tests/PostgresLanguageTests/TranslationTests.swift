@@ -60,7 +60,7 @@ import Testing
         ),
         (
             "create table t(id bigserial primary key, v varchar(5) not null default 'a')",
-            "CREATE TABLE \"t\" (\"id\" INTEGER CONSTRAINT \"int8\" PRIMARY KEY AUTOINCREMENT, \"v\" varchar(5) NOT NULL DEFAULT ('a') CONSTRAINT \"type character varying(5)\" CHECK (\"v\" IS NULL OR length(\"v\") <= 5))"
+            "CREATE TABLE \"t\" (\"id\" INTEGER CONSTRAINT \"int8\" PRIMARY KEY AUTOINCREMENT CONSTRAINT \"numbered serial\" NOT NULL, \"v\" varchar(5) NOT NULL DEFAULT ('a') CONSTRAINT \"type character varying(5)\" CHECK (\"v\" IS NULL OR length(\"v\") <= 5))"
         ),
         ("truncate account", "DELETE FROM \"account\""),
         (
