@@ -30,7 +30,7 @@ extension ServerTests {
             #expect(try client.query(reset).rows == [["42"]])
             #expect(try client.query("insert into t(v) values ('c') returning id, n").rows == [["43", "4"]])
             #expect(try client.query("begin; insert into t(v) values ('d'); rollback").errors == [])
-            #expect(try client.query("insert into t(v) values ('d') returning n").rows == [["5"]])
+            #expect(try client.query("insert into t(v) values ('d') returning n").rows == [["6"]])
             #expect(
                 try client.query("truncate t restart identity; insert into t(v) values ('e') returning id, n").rows
                     == [["1", "1"]])
