@@ -299,7 +299,9 @@ package final class ChunkStore: SpaceServer, Sendable {
             reasons = await copies.outcome()
             if reasons.isEmpty { return placement.version }
             // Another attempt finds them as full, and whoever writes is to know at once.
-            if reasons.allSatisfy({ $0.code == .diskFull }) { throw FilesFailure.declined(.disksFull) }
+            // But a member that was not asked, as it is busy or has yet to claim a new space, may complete the majority.
+            let isFinal = asked.count + 1 >= placement.members.count || reasons.count * 2 >= placement.members.count
+            if isFinal, reasons.allSatisfy({ $0.code == .diskFull }) { throw FilesFailure.declined(.disksFull) }
         }
         throw ChunkFailure(
             description:

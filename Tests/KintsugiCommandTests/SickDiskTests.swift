@@ -111,7 +111,8 @@ struct SickDiskTests {
         try self.wait("node \(leader) notices") {
             number += 1
             #expect(try self.write(cluster, through: leader % 3 + 1, number) == "OK")
-            return try self.state(cluster, of: leader) == "sick"
+            // It is sick at once, and leads until its journal needs room.
+            return try self.state(cluster, of: leader) == "sick" && cluster.leader() != leader
         }
         try self.checkService(cluster, sick: leader)
         for more in 0..<20 { #expect(try self.write(cluster, through: leader, number + more) == "OK") }
