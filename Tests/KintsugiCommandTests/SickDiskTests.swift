@@ -112,7 +112,7 @@ struct SickDiskTests {
             number += 1
             #expect(try self.write(cluster, through: leader % 3 + 1, number) == "OK")
             // It is sick at once, and leads until its journal needs room.
-            return try self.state(cluster, of: leader) == "sick" && cluster.leader() != leader
+            return try self.state(cluster, of: leader) == "sick" && cluster.leader(up: []) != leader
         }
         try self.checkService(cluster, sick: leader)
         for more in 0..<20 { #expect(try self.write(cluster, through: leader, number + more) == "OK") }
