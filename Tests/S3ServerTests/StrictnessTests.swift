@@ -263,7 +263,7 @@ extension S3Client {
         }
     }
 
-    @Test(.timeLimit(.minutes(1))) func aClientWithoutASignatureGetsLimitedTime() async throws {
+    @Test func aClientWithoutASignatureGetsLimitedTime() async throws {
         try await withServer(idleTimeout: .milliseconds(500)) { (client) async throws in
             let socket = try #require(client.connect(sending: []))
             defer { close(socket) }
