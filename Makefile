@@ -114,9 +114,11 @@ processes: units $(PYTHON)
 	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Postgres/test_failover.py
 	@$(MAKE) --no-print-directory console
 
+# Two tests at a time. If all start at once, one that waits for a socket or a timer also waits minutes for a thread.
 units:
 	swift build --build-tests
-	tools/swift-test.sh --skip-build --skip 'KintsugiCommandTests|SimulationTests\.(?!CounterTests)|RedisServerTests'
+	SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=2 \
+		tools/swift-test.sh --skip-build --skip 'KintsugiCommandTests|SimulationTests\.(?!CounterTests)|RedisServerTests'
 
 # Optimised, as these are thousands of runs; invariants, overflows and exclusive access are checked all the same.
 simulation:
