@@ -34,10 +34,11 @@ extension Database {
         fileprivate var releases: Bool
     }
 
-    /// A holder that others wait for gives a sign this often; one without a sign for `patience` is passed over. That costs
-    /// no more than the transactions it had under way: a commit of a tenure that is over changes nothing.
+    /// A holder that others wait for gives a sign this often. After `patience` without one, a waiter asks again, which shows that
+    /// the log is not what stalls. After `patience` more, the holder is passed over. That costs no more than the transactions it
+    /// had under way: a commit of a tenure that is over changes nothing.
     private static let signEvery = 100
-    private static let patience = 400
+    private static let patience = 200
     /// A process whose sessions have advisory locks, or listen, makes sure this often that it is shown the newest states.
     static let lookEvery = 1000
     /// Milliseconds that a transaction waits for others at most: see `isGathering`.
@@ -116,11 +117,14 @@ extension Database {
                     deadline = min(deadline, since.advanced(milliseconds: Self.patience))
                     if !lane.waiting.contains(self.me) {
                         step = .ask
-                    } else if let holder = lane.holder,
-                        self.monitor.now >= since.advanced(milliseconds: Self.patience)
-                            || self.missed[holder.writer.node].map({ self.monitor.now < $0 }) ?? false
-                    {
-                        step = .seize(tenure: holder.tenure)
+                    } else if let holder = lane.holder {
+                        let isSilent = self.monitor.now >= since.advanced(milliseconds: Self.patience)
+                        let isMissed = self.missed[holder.writer.node].map { self.monitor.now < $0 } ?? false
+                        if isMissed || isSilent && self.doubtedPulse == pulse {
+                            step = .seize(tenure: holder.tenure)
+                        } else if isSilent, !self.isBusy {
+                            (step, self.doubtedPulse) = (.ask, pulse)
+                        }
                     }
                 }
                 // Not `isGathering`: its time may have ended since `nextCommit` looked, and nobody would wake this thread.
@@ -310,6 +314,7 @@ extension Database {
             }
             // Nobody leads, or too much waits: the next try is a little later.
             self.monitor.locked {
+                self.doubtedPulse = nil
                 let deadline = self.monitor.now.advanced(milliseconds: 20)
                 while !self.isStopped, self.monitor.now < deadline {
                     self.monitor.wait(for: self.work, until: deadline)

@@ -73,6 +73,8 @@ package final class Database: @unchecked Sendable {
     var confirming = 0
     /// Nodes that gave no sign any more, and until when that counts: a process that comes back has a lane of its own.
     var missed: [NodeID: Deadline] = [:]
+    /// The last sign of a holder that has since been silent while the log took a command.
+    var doubtedPulse: UInt64?
     /// Sessions that listen.
     var listeners: [Int32: @Sendable ([Notices.Notice]?) -> Void] = [:]
     /// Of what was said, how much they have heard.

@@ -49,6 +49,18 @@ import Testing
         #expect(kept == nil)
     }
 
+    /// A slow disk or an election holds up the holder's signs too, and must not cost it its transaction.
+    @Test func aWaiterTriesTheLogBeforeItPassesOverASilentHolder() throws {
+        let cluster = LocalCluster(seed: 1)
+        let database = cluster.addNode()
+        defer { database.stop() }
+        cluster.handLane(to: 1)
+        let length = cluster.logLength
+        try Self.write(DatabaseSession(database), ["CREATE TABLE t(v)"])
+        let actions = cluster.cut(after: length).prefix(3).map { DatabaseCommand.Action(rawValue: $0[0]) }
+        #expect(actions == [.ask, .ask, .seize])
+    }
+
     /// The schedule of `Database.settle`.
     @Test func nothingBuildsOnPagesWithoutACommitThatComesAgain() throws {
         let cluster = LocalCluster(seed: 1)
