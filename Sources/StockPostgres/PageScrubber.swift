@@ -35,11 +35,24 @@ struct PageScrubber {
         let session = try AdminSession(self.space.directory.connect(), isReplication: true)
         let keepWaiting = { !self.space.isEnded }
         if try self.space.directory.fileWithBadPageHeader(in: "data", keepWaiting) != nil { return .damaged }
+        // A table that is being dropped or rewritten also loses its file, but is gone at the second look.
+        if let file = try? self.missingFile(), file == (try? self.missingFile()) { return .damaged }
         do {
             let options = "TARGET 'blackhole', CHECKPOINT 'fast', WAIT false, MAX_RATE \(Self.kilobytesPerSecond)"
             try session.run("BASE_BACKUP (\(options))", keepWaiting)
             return .sound
         } catch let failure as Failure where ["XX001", "58030"].contains(failure.code) { return .damaged }
+    }
+
+    /// A base backup does not notice that a file is gone.
+    private func missingFile() throws -> String? {
+        let session = try AdminSession(self.space.directory.connect(), database: self.space.name)
+        try session.run("SET search_path = pg_catalog")
+        let query = """
+            SELECT file FROM pg_class, pg_relation_filepath(oid) file
+            WHERE relpersistence = 'p' AND file IS NOT NULL AND pg_stat_file(file, true) IS NULL ORDER BY file LIMIT 1
+            """
+        return try session.run(query).first
     }
 }
 
