@@ -4,6 +4,14 @@ package struct IncidentList: Decodable, Equatable, Sendable {
 }
 
 package struct IncidentInfo: Decodable, Equatable, Sendable {
+    package struct Failover: Decodable, Equatable, Sendable {
+        package var group: String
+        package var from: Int
+        package var to: Int
+        package var writes_lost: Int?
+        package var writes_lost_max: Int?
+    }
+
     /// 0 if only the node that was asked knows of it.
     package var id: UInt64
     package var kind: String
@@ -25,6 +33,7 @@ package struct IncidentInfo: Decodable, Equatable, Sendable {
     package var bytes_repaired: UInt64?
     package var actions: [String]?
     package var way_back_ms: Double?
+    package var groups: [Failover]?
     /// More than one for a link, a partition or an outage of all nodes.
     package var nodes: [Int]?
 }

@@ -9,7 +9,17 @@ package struct QuarantineList: Decodable, Equatable, Sendable {
         package var replayed: Bool
     }
 
+    /// Of a space of kind `postgres`.
+    package struct WAL: Decodable, Equatable, Sendable {
+        package var space: String
+        package var bytes: Int
+        package var node: Int
+        /// Within the node's directory.
+        package var path: String
+    }
+
     package var items: [Item]
+    package var wal: [WAL]?
 }
 
 package struct QuarantineContents: Codable, Equatable, Sendable {

@@ -56,7 +56,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
         case 2, 3, 8: call.reply.append(contentsOf: self.changeSpaces(command))
         case 5:
             let changes = GroupRecords.decode(UnsafeRawBufferPointer(rebasing: command[1...]))
-            self.records.apply(changes ?? [])
+            self.records.apply(changes ?? [], at: call.time)
         case 6: call.reply.append(contentsOf: self.changeNodes(command))
         case 7: call.reply.append(contentsOf: self.changeTails(command))
         case 9: call.reply.append(contentsOf: self.recover(command))
@@ -449,7 +449,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
     }
 
     /// The quarantine as the command line prints it, oldest first.
-    package func tailsJSON() -> String {
+    package func tailsJSON(walLosses: [GroupID: [WALLoss]] = [:]) -> String {
         let faults = self.tails.listed.isEmpty ? [] : self.faults()
         let rows = self.tails.listed.map { item in
             let fault = faults.last { $0.timing.changes.contains { $0.group == item.group && $0.term == item.term } }
@@ -460,6 +460,11 @@ package final class CatalogMachine: StateMachine, DigestedState {
                 "nodes":[\(item.holders.map { "\($0)" }.joined(separator: ","))]}
                 """
         }
-        return "{\"items\":[\(rows.joined(separator: ","))]}"
+        let wal = walLosses.sorted { $0.key < $1.key }.flatMap { group, losses in
+            losses.compactMap { $0.quarantineJSON(space: self.spaces[group]?.name ?? "\(group)") }.suffix(
+                WALLoss.maxQuarantined)
+        }
+        let more = wal.isEmpty ? "" : ",\"wal\":[\(wal.joined(separator: ","))]"
+        return "{\"items\":[\(rows.joined(separator: ","))]\(more)}"
     }
 }

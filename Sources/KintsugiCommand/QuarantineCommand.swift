@@ -24,13 +24,18 @@ struct QuarantineCommand: ParsableCommand {
 
         func run() throws {
             try QuarantineCommand.ask(.list, self.target) { (list: QuarantineList) in
-                guard !list.items.isEmpty else { return "No writes are quarantined." }
+                let wal = (list.wal ?? []).map {
+                    "\($0.space) lost \($0.bytes) bytes of WAL. Node \($0.node) saved them in \($0.path), for pg_waldump."
+                }
+                guard !list.items.isEmpty else {
+                    return wal.isEmpty ? "No writes are quarantined." : wal.joined(separator: "\n")
+                }
                 let rows = list.items.map { item in
                     item.id.padded(to: 10) + item.space.padded(to: 18) + (item.incident ?? "-").padded(to: 10)
                         + "\(item.writes)".leftPadded(to: 8) + "\(item.bytes)".leftPadded(to: 12)
                         + (item.replayed ? "  yes" : "  no")
                 }
-                return (["id        space             incident    writes       bytes  replayed"] + rows).joined(
+                return (["id        space             incident    writes       bytes  replayed"] + rows + wal).joined(
                     separator: "\n")
             }
         }

@@ -5,6 +5,8 @@ import PostgresFailover
 /// PostgreSQL takes the last history file of an unbroken series for the newest timeline, and promotes to the next number. The node
 /// writes these files, so that the numbers are the record's (rule 3).
 extension CopyDirectory {
+    static func quarantine(of timeline: Int) -> String { "quarantine/" + self.digits(LSN(clamping: timeline)) }
+
     /// A promotion copies the current segment, and each standby fetches it again, so small ones shorten a failover.
     static let segmentMegabytes: LSN = 4
     static let segmentBytes = Self.segmentMegabytes << 20

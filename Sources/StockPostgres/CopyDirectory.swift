@@ -17,6 +17,8 @@ struct CopyDirectory: Sendable {
     let path: String
     var data: String { self.path + "/data" }
     var log: String { self.path + "/postgres.log" }
+    /// Within the node's directory.
+    var relativePath: String { self.path.fields("/").suffix(2).joined(separator: "/") }
 
     init(of group: GroupID, in parent: String) {
         (self.parent, self.path) = (parent, "\(parent)/\(group.rawValue >> 32)")

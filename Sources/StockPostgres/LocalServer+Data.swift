@@ -1,4 +1,5 @@
 import ByteText
+import Catalog
 import Glibc
 import Platform
 import PostgresFailover
@@ -8,7 +9,6 @@ import SQLText
 extension LocalServer {
     private static let data = ChildProcess.home + "/data"
     private static let newData = ChildProcess.home + "/data.new"
-    private static let maxQuarantined = 16
 
     func initialize(_ keepWaiting: KeepWaiting) throws {
         let database = quoted(self.space.name)
@@ -107,10 +107,12 @@ extension LocalServer {
 
     /// Keeps the WAL between `fork` and `end` for `pg_waldump`, and returns where.
     func quarantine(from fork: LSN, to end: WALPosition) throws -> String {
-        let name = "quarantine/" + CopyDirectory.digits(LSN(end.timeline))
+        let name = CopyDirectory.quarantine(of: end.timeline)
         let (parent, path) = (self.directory.path + "/quarantine", "\(self.directory.path)/\(name)")
         self.directory.remove(name)
-        for old in Files.list(parent).dropLast(Self.maxQuarantined - 1) { self.directory.remove("quarantine/" + old) }
+        for old in Files.list(parent).dropLast(WALLoss.maxQuarantined - 1) {
+            self.directory.remove("quarantine/" + old)
+        }
         for directory in [parent, path] { try Files.makeDirectory(directory) }
         let segments =
             CopyDirectory.segment(at: WALPosition(timeline: end.timeline, lsn: fork))...CopyDirectory.segment(at: end)

@@ -125,7 +125,10 @@ final class RunningPostgres {
         state.isServing = record.isServing(with: available)
         state.recovering = record.holders.filter { !record.isInService($0) }.map { NodeID(UInt32(clamping: $0)) }
         state.losses = record.losses.map {
-            WALLoss(term: Self.term($0.nextTerm), maxBytes: $0.maxBytes, bytes: $0.bytes)
+            WALLoss(
+                term: Self.term($0.nextTerm), maxBytes: $0.maxBytes, bytes: $0.bytes,
+                node: NodeID(UInt32(clamping: $0.ended.primary)),
+                path: "\(space.directory.relativePath)/\(CopyDirectory.quarantine(of: $0.ended.term))")
         }
         guard !shared.isDropped, self.supervised.updateValue(state, forKey: space.group) != state else { return }
         self.host.supervise(space.group, as: state)

@@ -88,6 +88,20 @@ def test_a_corrupt_page_is_found_and_its_copy_rebuilt(cluster, shop, role, offse
     assert shop.run_directly(node, "select sum(id) from t") == [500500]
 
 
+@pytest.mark.parametrize("role", [0, 1])
+def test_a_deleted_table_file_is_found_and_its_copy_rebuilt(cluster, shop, role):
+    node = shop.roles()[role]
+    shop.run("insert into t values (7)")
+    eventually("the replay", lambda: shop.run_directly(node, "select 1 from t where id = 7"))
+    file = shop.path(node) / "data" / shop.run("select pg_relation_filepath('t')")[0]
+    cluster.ask("scrub", "--now")
+    file.unlink()
+    cluster.ask("scrub", "--now")
+    eventually("the repair", file.exists)
+    assert shop.roles()[0] != node
+    assert shop.run_directly(node, "table t") == [7]
+
+
 def test_all_nodes_crash_during_a_transaction_with_many_savepoints(cluster, shop):
     roles = shop.roles()
     connection = shop.connect()
@@ -156,7 +170,8 @@ def test_primary_backup_reports_and_keeps_what_it_loses(cluster, create):
     assert space.failovers()[-1]["writes_lost"] is None
     cluster.start(a)
     assert space.failovers()[-1]["wal_bytes_lost"] > 0
-    (kept,) = (space.path(a) / "quarantine").iterdir()
+    (listed,) = cluster.ask("quarantine", "list")["wal"]
+    kept = cluster.folder / str(listed["node"]) / listed["path"]
     waldump = Path(f"/proc/{space.postmaster(b)}/exe").resolve().with_name("pg_waldump")
     assert b"COMMIT" in subprocess.check_output([waldump, "--path", kept, *(kept / "range").read_text().split()])
 

@@ -89,3 +89,11 @@ def test_writes_lost_while_all_nodes_were_down_are_shown(cluster):
     eventually(
         "the metric", lambda: f"kintsugi_quarantined_writes {item['writes']}\n" in page(cluster, backup, "/metrics")
     )
+
+    def losses():
+        incidents = cluster.ask("incidents")["incidents"]
+        return [
+            (group["from"], group["to"], group["writes_lost"]) for incident in incidents for group in incident["groups"]
+        ]
+
+    eventually("an incident with the loss", lambda: (primary, backup, item["writes"]) in losses())

@@ -144,11 +144,15 @@ package struct IncidentTracker {
     }
 
     /// This node was down from `window` before its start, and no peer recorded it. The cluster served again after `repair`.
-    mutating func wasDown(run: Run, window: Nanoseconds, repair: Nanoseconds, start: Instant, wall: WallTime) {
+    mutating func wasDown(
+        run: Run, window: Nanoseconds, repair: Nanoseconds, changes: [Incident.GroupChange], start: Instant,
+        wall: WallTime
+    ) {
         self.add(self.me, run: run, .allDown, isPlanned: false, window: window, led: [], now: start, wall: wall)
         let last = self.open.count - 1
         self.open[last].account.repair = repair
         self.open[last].account.back = repair
+        self.open[last].account.changes = changes
     }
 
     // MARK: Links

@@ -153,7 +153,9 @@ extension NodeCore {
     }
 
     /// Items of the quarantine, as the command line has them.
-    package func tailsJSON() -> [UInt8] { Array(self.catalog.tailsJSON().utf8) }
+    package func tailsJSON() -> [UInt8] {
+        Array(self.catalog.tailsJSON(walLosses: self.supervised.mapValues(\.losses)).utf8)
+    }
 
     package var listedTails: [TailLedger.Item] { self.catalog.tails.listed }
 
