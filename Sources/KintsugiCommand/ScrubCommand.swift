@@ -24,6 +24,8 @@ struct ScrubCommand: ParsableCommand {
 
     /// How long what was found may take to be repaired, once the pass is over.
     private static let patience = 60.0
+    /// A node that scrubs or repairs is busy, and one late reply must not end the wait for it.
+    private static let replyTimeoutMilliseconds = 5000
 
     private struct Output: Encodable {
         var nodes: [ScrubStatus]
@@ -54,7 +56,7 @@ struct ScrubCommand: ParsableCommand {
         _ nodes: [(id: Int, address: HostPort)], now: Bool, _ access: Access
     ) -> [ScrubStatus] {
         nodes.map { id, address in
-            let reply = ClusterView.ask(address, .scrub(now: now), as: access)
+            let reply = ClusterView.ask(address, .scrub(now: now), as: access, patience: Self.replyTimeoutMilliseconds)
             return reply?.decoded(ScrubStatus.self)
                 ?? ScrubStatus(id: id, state: ClusterView.refusal(reply) != nil ? "refused" : "down")
         }

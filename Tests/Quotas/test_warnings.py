@@ -2,6 +2,7 @@
 
 import os
 import signal
+import threading
 import subprocess
 from urllib.request import urlopen
 
@@ -97,3 +98,10 @@ def test_writes_lost_while_all_nodes_were_down_are_shown(cluster):
         ]
 
     eventually("an incident with the loss", lambda: (primary, backup, item["writes"]) in losses())
+
+
+def test_a_scrub_waits_for_a_slow_node(cluster):
+    cluster.start(*NODES)
+    os.kill(cluster.pid(3), signal.SIGSTOP)
+    threading.Timer(3, os.kill, [cluster.pid(3), signal.SIGCONT]).start()
+    assert [bool(node["last_pass"]) for node in cluster.ask("scrub", "--now")["nodes"]] == [True] * 3
