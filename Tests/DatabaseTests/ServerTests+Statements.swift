@@ -138,6 +138,14 @@ extension ServerTests {
         }
     }
 
+    @Test func aParameterOfAnIgnoredOptionHasItsType() async throws {
+        try await Self.withServer { _, ports in
+            let (client, query) = (try Self.connect(ports[0]), "select pg_get_constraintdef(0, $1::boolean)")
+            #expect(try client.run(query, ["true"]).errors.isEmpty)
+            #expect(try client.run(query, ["perhaps"]).errors.count == 1)
+        }
+    }
+
     /// 1. A statement's commit is refused, and its client hears so. 2. The next one is cut by a fail-over, and runs again.
     /// 3. The first must not run with it.
     @Test func whatHasFailedDoesNotRunAgain() async throws {

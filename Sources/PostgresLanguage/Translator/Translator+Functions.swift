@@ -186,6 +186,9 @@ extension Translator {
         func argument(_ index: Int, _ type: PostgresType? = nil) throws -> String {
             try self.expression(try Self.argument(nodes, index, of: name), expecting: type).sql
         }
+        // These ignore their options, but a parameter among them still gets the type of its cast.
+        for option in nodes.dropFirst() where name.hasPrefix("pg_get_") && option.kind == PG_QUERY__NODE__NODE_TYPE_CAST
+        { _ = try self.expression(option) }
         switch name {
         case "now", "transaction_timestamp", "statement_timestamp": return Expression("pg_now()", .timestamptz)
         case "clock_timestamp": return Expression("pg_clock()", .timestamptz)
