@@ -81,7 +81,7 @@ extension Functions {
                 let table = try Self.numberedTable(name, connection)
                 return try Self.rows(
                     """
-                    SELECT json_array(1, 1, 9223372036854775807, 1, 0, (SELECT seq FROM sqlite_sequence WHERE name = ?1), ?1, \
+                    SELECT json_array(1, 1, 9223372036854775807, 1, 0, (SELECT seq FROM main.sqlite_sequence WHERE name = ?1), ?1, \
                     (SELECT name FROM pragma_table_info(?1) WHERE pk = 1), iif(\(NumberSequence.isSerial), 'a', 'i')) \
                     FROM main.sqlite_schema t WHERE name = ?1
                     """, [table], connection)[0][0]
@@ -143,11 +143,11 @@ extension Functions {
         guard try self.isSequence(name, connection) else {
             let table = try self.numberedTable(name, connection)
             let counter = SequenceCounter(table: self.text(table), isKey: true)
-            let next = "UPDATE sqlite_sequence SET seq = seq + 1 WHERE name = ?1 RETURNING seq"
+            let next = "UPDATE main.sqlite_sequence SET seq = seq + 1 WHERE name = ?1 RETURNING seq"
             if case .integer(let number) = try self.rows(next, [table], connection).first?.first {
                 return (number, 1, counter)
             }
-            _ = try self.rows("INSERT INTO sqlite_sequence (name, seq) VALUES (?1, 1)", [table], connection)
+            _ = try self.rows("INSERT INTO main.sqlite_sequence (name, seq) VALUES (?1, 1)", [table], connection)
             return (1, 1, counter)
         }
         let row = try self.rows(
@@ -180,10 +180,10 @@ extension Functions {
         guard try self.isSequence(name, connection) else {
             let table = try self.numberedTable(name, connection)
             let last = (number ?? 1) &- (isCalled ? 0 : 1)
-            let change = "UPDATE sqlite_sequence SET seq = ?2 WHERE name = ?1 RETURNING seq"
+            let change = "UPDATE main.sqlite_sequence SET seq = ?2 WHERE name = ?1 RETURNING seq"
             if try self.rows(change, [table, .integer(last)], connection).isEmpty {
                 _ = try self.rows(
-                    "INSERT INTO sqlite_sequence (name, seq) VALUES (?1, ?2)", [table, .integer(last)], connection)
+                    "INSERT INTO main.sqlite_sequence (name, seq) VALUES (?1, ?2)", [table, .integer(last)], connection)
             }
             return .integer(number ?? 1)
         }

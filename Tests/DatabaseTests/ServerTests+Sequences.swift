@@ -41,6 +41,19 @@ extension ServerTests {
         }
     }
 
+    @Test func aTemporaryTableDoesNotHideTheSequences() async throws {
+        try await Self.withSequences { _, ports in
+            let client = try Self.connect(ports[0])
+            _ = try client.query(Self.draws[2] + "; create temp table x(id serial primary key)")
+            #expect(try client.query("select nextval('t_id_seq')").rows == [["2"]])
+            _ = try client.query("select setval('t_id_seq', 100)")
+            #expect(try client.query(Self.draws[2]).rows == [["101"]])
+            #expect(try client.query("select last_value from t_id_seq").rows == [["101"]])
+            #expect(try client.query("alter table t drop constraint t_pkey").errors.isEmpty)
+            #expect(try client.query(Self.draws[2]).rows == [["102"]])
+        }
+    }
+
     @Test func aCrashDoesNotUndoARestart() async throws {
         try await Self.withSequences { cluster, ports in
             let client = try Self.connect(ports[0])

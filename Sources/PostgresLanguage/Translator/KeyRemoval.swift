@@ -19,7 +19,7 @@ struct KeyRemoval {
         self.definition.constraints.removeAll { $0.kind == .primaryKey }
         for place in definition.columns.indices {
             guard let column = table.column(definition.columns[place].name), column.keyPlace > 0 else { continue }
-            try self.makeOrdinary(place, column, of: name, table)
+            try self.makeOrdinary(place, column, of: name, table, in: schema)
         }
         var unreferred = self.definition
         _ = unreferred.remove(of: name) { $0.target == name }
@@ -42,9 +42,9 @@ struct KeyRemoval {
         }
     }
 
-    private mutating func makeOrdinary(_ place: Int, _ column: Schema.Column, of name: String, _ table: Schema.Table)
-        throws
-    {
+    private mutating func makeOrdinary(
+        _ place: Int, _ column: Schema.Column, of name: String, _ table: Schema.Table, in schema: Schema
+    ) throws {
         var clauses = ["NOT NULL"]
         if table.integerKey != nil {
             self.definition.columns[place].type = column.type.declaration
@@ -52,7 +52,7 @@ struct KeyRemoval {
         }
         if table.isAutoIncrement {
             let sequence = NumberSequence(NumberSequence.name(name, column.name), of: (name, column.name))
-            self.sql += try sequence.sql(continuingKeyOf: name)
+            self.sql += try sequence.sql(continuingKeyOf: name, in: schema)
             clauses.append("DEFAULT (nextval(\(literal(quoted(sequence.name)))))")
         }
         self.definition.columns[place].constraints.removeAll { $0.kind == .primaryKey }

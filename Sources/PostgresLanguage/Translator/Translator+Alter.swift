@@ -82,7 +82,7 @@ extension Translator {
         }
 
         /// - Parameter value: nil: none.
-        mutating func setDefault(of name: String, to value: String?) throws {
+        mutating func setDefault(of name: String, in schema: Schema, to value: String?) throws {
             // Rows from before a column was added have no value of it, but read the default.
             self.before.append("UPDATE \(quoted(self.table)) SET \(quoted(name)) = \(quoted(name))")
             var wasNumbered = false
@@ -97,7 +97,7 @@ extension Translator {
             guard wasNumbered else { return }
             // SQLite would go on numbering its own key. Its count becomes a sequence like any other.
             let sequence = NumberSequence(NumberSequence.name(self.table, name), of: (self.table, name))
-            self.before += try sequence.sql(continuingKeyOf: self.table)
+            self.before += try sequence.sql(continuingKeyOf: self.table, in: schema)
         }
 
         mutating func change(_ column: String, _ body: (inout TableDefinition.Column) throws -> Void) throws {
@@ -202,7 +202,8 @@ extension Translator {
             guard let column = table.column(name) else {
                 throw LanguageError("42703", "column \"\(name)\" of relation \"\(alteration.table)\" does not exist")
             }
-            try alteration.setDefault(of: name, to: try command.def.map { try self.defaultValue($0, column.type) })
+            try alteration.setDefault(
+                of: name, in: self.schema, to: try command.def.map { try self.defaultValue($0, column.type) })
         case PG_QUERY__ALTER_TABLE_TYPE__AT_AddIdentity:
             var sequence = NumberSequence(NumberSequence.name(alteration.table, name), of: (alteration.table, name))
             let identity = command.def.constraint
@@ -370,7 +371,7 @@ extension Translator {
             alteration.isReindexed = true
         }
         if let value = old.defaultValue, case let new = try self.converted(value, of: old, to: type), new != value {
-            try alteration.setDefault(of: name, to: "(\(new))")
+            try alteration.setDefault(of: name, in: self.schema, to: "(\(new))")
         }
         // Computed once, by this session, in its time zone.
         self.definesSchema = false

@@ -100,8 +100,8 @@ package struct NumberSequence {
     }
 
     /// Creates it in place of the count of a key that SQLite has numbered so far.
-    func sql(continuingKeyOf table: String) throws -> [String] {
-        let count = "FROM sqlite_sequence WHERE name = \(literal(table))"
+    func sql(continuingKeyOf table: String, in schema: Schema) throws -> [String] {
+        let count = schema.keyCount(of: table)
         return try self.sql() + [
             "UPDATE \(quoted(self.name)) SET last_value = seq, is_called = 1 \(count) AND seq > 0", "DELETE \(count)",
         ]
@@ -235,7 +235,7 @@ extension Translator {
                 && table.value.columns.contains { $0.keyPlace == 1 && NumberSequence.name(table.key, $0.name) == name }
         }
         guard let table else { return nil }
-        let count = "FROM sqlite_sequence WHERE name = \(literal(table.key))"
+        let count = self.schema.keyCount(of: table.key)
         return Query(
             sql: """
                 (SELECT coalesce((SELECT seq \(count)), 1) AS last_value, 0 AS log_cnt, EXISTS (SELECT 1 \(count)) AS is_called)
@@ -258,5 +258,12 @@ extension Translator {
         let named = try node.constantText.map(self.named) ?? self.expression(node, expecting: .text).sql
         let rest = try nodes.dropFirst().map { try self.expression($0).sql }
         return Expression("\(name)(\(([named] + rest).joined(separator: ", ")))", .int8)
+    }
+}
+
+extension Schema {
+    /// The clauses that find the last key that SQLite gave a row. Temporary tables have a list of their own, which hides the other.
+    fileprivate func keyCount(of table: String) -> String {
+        "FROM \(self.temporary[table] == nil ? "main" : "temp").sqlite_sequence WHERE name = \(literal(table))"
     }
 }
