@@ -18,6 +18,8 @@ package protocol SupervisingService: RunningService {
     func recover(_ space: GroupID, _ completion: @escaping AdminCompletion)
     func amend(_ info: inout SpaceInfo, of space: GroupID)
     func amend(_ status: inout ScrubStatus, startsPass: Bool)
+    /// Returns why the node's copies cannot move, if so.
+    func amend(_ plan: inout NodeChangePlan, without node: Int, successor: Int?) -> String?
     /// Gives up its primaries, while the node still serves.
     func prepareToStop(_ done: @escaping () -> Void)
     /// Returns when the other program has left the data directory.
@@ -34,7 +36,10 @@ extension ServiceHost {
     package var voters: [NodeID] { self.node.core.nodes.map(\.node) }
 
     package func supervise(_ group: GroupID, as space: SupervisedSpace?) { self.input.supervise(group, as: space) }
-    package func copyFailed(_ cause: Incident.Cause) { self.input.supervisedCopyFailed(cause) }
+
+    package func copyFailed(_ cause: Incident.Cause, of group: GroupID, window: Nanoseconds) {
+        self.input.supervisedCopyFailed(cause, of: group, window: window)
+    }
 
     package func copyRepaired(_ cause: Incident.Cause, action: String) {
         self.input.supervisedCopyRepaired(cause, action: action)

@@ -148,9 +148,10 @@ final class Agent {
     // MARK: Reports
 
     private func observe(_ server: LocalServer) throws -> CopyState {
+        let began = Instant.now
         let copy: CopyState
         do { copy = try server.observe() } catch {
-            self.open(.postgresFailed)
+            self.open(.postgresFailed, window: .now - began + Self.idlePause)
             throw error
         }
         try self.takeVerdict()
@@ -160,9 +161,18 @@ final class Agent {
         case .following(let term) where server.isStreaming: self.report.term = term
         default: self.report.term = nil
         }
-        if self.report.term != nil || !self.space.record.keeps(self.space.node.me), self.report.port != 0 {
+        let shared = self.space.shared.value
+        self.report.isStalled = server.gate?.isStalled ?? false
+        if self.report.isStalled {
+            self.report.problem =
+                "too few standbys acknowledge its WAL: check them, and their access to port \(self.report.port)"
+            // A node that is down has an incident of its own.
+            if shared.record.isServing(with: shared.view.surroundings.available) {
+                self.open(.postgresFailed, window: CommitGate.timeout)
+            }
+        } else if self.report.term != nil || !self.space.record.keeps(self.space.node.me), self.report.port != 0 {
             (self.report.problem, self.failures) = (nil, 0)
-            self.close(.postgresFailed, "PostgreSQL of \(self.space.name) was restarted")
+            self.close(.postgresFailed, "PostgreSQL of \(self.space.name) works again")
             if !self.report.isDamaged { self.close(.corruptPage, "the copy of \(self.space.name) is sound again") }
         }
         return copy
@@ -177,10 +187,11 @@ final class Agent {
         self.space.shared.quietly { if $0.verdict == verdict { $0.verdict = nil } }
     }
 
-    private func open(_ cause: Incident.Cause) {
+    private func open(_ cause: Incident.Cause, window: Nanoseconds = 0) {
         guard self.incidents.insert(cause).inserted else { return }
         if cause == .corruptPage { self.space.shared.quietly { $0.damage.found += 1 } }
-        self.space.node.onCoreLoop { $0.host.copyFailed(cause) }
+        self.space.node.onCoreLoop { [group = self.space.group] in $0.host.copyFailed(cause, of: group, window: window)
+        }
     }
 
     private func close(_ cause: Incident.Cause, _ action: String) {

@@ -19,13 +19,15 @@ final class CommitGate: @unchecked Sendable {
         var primacy: Primacy
         var isOpen = true
         var sessions = 0
+        /// For which a reply has waited in vain.
+        var unmet: LSN?
         /// Of each standby: counts its connections, as only the latest speaks for it.
         var streams: [Int: Int] = [:]
         var progress: (lsn: [Int: LSN], count: Int) = ([:], 0)
     }
 
     /// For how long a reply waits while no standby makes progress.
-    private static let timeout = Nanoseconds.seconds(10)
+    static let timeout = Nanoseconds.seconds(10)
 
     let term: Int
     private let space: PostgresSpace
@@ -42,6 +44,14 @@ final class CommitGate: @unchecked Sendable {
     }
 
     var isOpen: Bool { self.state.quietly { $0.isOpen } }
+
+    /// From a reply's timeout until the quorum has what it waited for.
+    var isStalled: Bool {
+        self.state.quietly { state in
+            if let lsn = state.unmet, state.primacy.release(lsn) { state.unmet = nil }
+            return state.unmet != nil
+        }
+    }
 
     func close() {
         self.state.change { $0.isOpen = false }
@@ -81,6 +91,7 @@ final class CommitGate: @unchecked Sendable {
             case nil: continue
             }
         }
+        self.state.quietly { $0.unmet = lsn }
         throw Failure("too few standbys answer")
     }
 

@@ -1,6 +1,7 @@
 import AdminAPI
 import NIOCore
 import Node
+import NodeCore
 import PostgresFailover
 import Replication
 
@@ -95,6 +96,7 @@ extension RunningPostgres: SupervisingService {
         info.leader = record.isServing(with: available) ? record.primary : nil
         info.bytes = record.nodes[record.primary]?.bytes ?? 0
         info.survives = max(0, min(info.survives, serving.count - info.min_copies))
+        if record.isStalled { info.survives = 0 }
         info.settled = record.quorum.members == record.holders
         let unsettled = Set(record.holders).symmetricDifference(record.quorum.members).sorted()
         info.awaits = unsettled.contains(where: available.contains) ? [] : unsettled
@@ -112,6 +114,27 @@ extension RunningPostgres: SupervisingService {
             PostgresInfo.Copy(node: $0, state: state(of: $0), problem: record.nodes[$0]?.problem)
         }
         info.postgres = postgres
+    }
+
+    func amend(_ plan: inout NodeChangePlan, without node: Int, successor: Int?) -> String? {
+        for space in self.spaces.values.sorted(by: { $0.name < $1.name }) {
+            let shared = space.shared.value
+            let (record, surroundings) = (shared.record, shared.view.surroundings)
+            guard let version = record.specification?.version, record.keeps(node) else { continue }
+            let present = record.quorum.members.filter(surroundings.available.contains)
+            guard present.contains(record.primary) || present.count >= record.quorum.witnesses else {
+                return
+                    "'\(space.name)' cannot move, as too few of its copies are there: start their nodes, or see `kintsugi space recover` and `drop`"
+            }
+            let others = (surroundings.eligible + [successor ?? node]).filter { !record.keeps($0) }
+            if others.contains(where: { record.nodes[$0]?.versions.contains(version) ?? true }) {
+                plan.copyBytes += record.nodes[record.primary]?.bytes ?? 0
+            } else if let other = others.last, !plan.isUnderWay {
+                plan.warning =
+                    plan.warning ?? "'\(space.name)' would lose a copy, as node \(other) lacks PostgreSQL \(version)"
+            }
+        }
+        return nil
     }
 
     func amend(_ status: inout ScrubStatus, startsPass: Bool) {

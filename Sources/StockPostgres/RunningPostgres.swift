@@ -171,8 +171,10 @@ final class RunningPostgres {
 }
 
 extension FailoverRecord {
+    var isStalled: Bool { self.nodes[self.primary]?.isStalled == true }
+
     func isServing(with available: [Int]) -> Bool {
-        self.phase == .serving && available.contains(self.primary)
+        self.phase == .serving && available.contains(self.primary) && !self.isStalled
             && self.quorum.members.count(where: available.contains) >= self.quorum.size
     }
 }

@@ -6,6 +6,7 @@ import signal
 import subprocess
 from pathlib import Path
 
+import psycopg
 import pytest
 
 from harness.nodes import NODES, eventually
@@ -35,6 +36,22 @@ def test_a_crashed_server_is_an_incident(cluster, shop):
     os.kill(shop.postmaster(a), signal.SIGKILL)
     await_incident(cluster, a, "postgres failed")
     assert shop.run("table t") == [1]
+    assert shop.failovers()[-1]["cause"] == "postgres failed"
+    assert shop.failovers()[-1]["recovery_ms"][0] > 0
+
+
+def test_a_primary_that_cannot_commit_is_not_shown_as_serving(cluster, shop):
+    a, b, c = shop.roles()
+    receivers = [shop.run_directly(node, "select pid from pg_stat_wal_receiver")[0] for node in (b, c)]
+    for pid in receivers:
+        os.kill(pid, signal.SIGSTOP)
+    with pytest.raises(psycopg.OperationalError):
+        shop.run("insert into t values (1)")
+    eventually("the outage to show", lambda: shop.info().get("leader") is None)
+    for pid in receivers:
+        os.kill(pid, signal.SIGCONT)
+    assert shop.roles()[0] == a
+    await_incident(cluster, a, "postgres failed")
 
 
 @pytest.mark.parametrize("is_interrupted", [False, True])

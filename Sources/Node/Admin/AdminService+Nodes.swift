@@ -89,12 +89,17 @@ extension AdminService {
         _ change: NodeRegister.Change, isForced: Bool, isDry: Bool, _ reply: @escaping AdminCompletion
     ) {
         func refuse(_ reason: String) { reply(.failure(.refused(reason))) }
-        let plan: NodeChangePlan
+        var plan: NodeChangePlan
         do throws(SpaceRefusal) { plan = try self.core.plan(change) } catch {
             return reply(.failure(AdminError(error)))
         }
-        if let overfilling = plan.overfilling, !isForced, !isDry {
-            return refuse("\(overfilling): add a node first, or pass --force")
+        if let (node, successor) = change.departure,
+            let refusal = self.node.supervisor?.amend(&plan, without: node, successor: successor)
+        {
+            return refuse(refusal)
+        }
+        if let warning = plan.warning, !isForced, !isDry {
+            return refuse("\(warning): add a node first, or pass --force")
         }
         guard plan.after >= plan.before || isForced || isDry else {
             return refuse(
@@ -104,7 +109,7 @@ extension AdminService {
         let response = AdminResponse.nodePlan(
             NodePlan(
                 survives: NodePlan.Survives(before: plan.before, after: plan.after), nodes: plan.nodes,
-                copy_bytes: plan.copyBytes, seconds: plan.seconds, warning: plan.overfilling))
+                copy_bytes: plan.copyBytes, seconds: plan.seconds, warning: plan.warning))
         // Said again where it is under way already, so that an interrupted command can be given again.
         guard !isDry, !plan.isUnderWay else { return reply(.success(response)) }
         let carryOut = {
@@ -132,6 +137,15 @@ extension AdminService {
 }
 
 extension NodeRegister.Change {
+    /// The node that gives up its copies.
+    fileprivate var departure: (node: Int, successor: Int?)? {
+        switch self {
+        case .remove(let node), .drain(let node, true): (node.number, nil)
+        case .replace(let node, let successor): (node.number, successor.number)
+        default: nil
+        }
+    }
+
     fileprivate init(_ change: NodeRequest.Change) {
         switch change {
         case .remove(let node): self = .remove(NodeID(requested: node))

@@ -192,7 +192,8 @@ package struct IncidentTracker {
     /// Something that this node has at rest is bad, or its state is. One fault until it is repaired, whatever is found
     /// besides. `window`: for how long it may have been so; 0 where that is not known.
     package mutating func damaged(
-        _ cause: Incident.Cause, run: Run, window: Nanoseconds, now: Instant, wall: WallTime
+        _ cause: Incident.Cause, run: Run, window: Nanoseconds, led: [(group: GroupID, term: Term)] = [], now: Instant,
+        wall: WallTime
     ) {
         if let at = self.ownDamage(cause) {
             // An earlier run's is found to be there still: this one says when it is not.
@@ -200,7 +201,7 @@ package struct IncidentTracker {
             return
         }
         self.add(
-            self.me, run: run, cause, kind: .data, isPlanned: false, window: window, led: [], now: now, wall: wall)
+            self.me, run: run, cause, kind: .data, isPlanned: false, window: window, led: led, now: now, wall: wall)
     }
 
     /// Some of it was put right.
@@ -284,7 +285,10 @@ package struct IncidentTracker {
     }
 
     mutating func note(_ request: Impact.Waiting, now: Instant) {
-        for at in self.open.indices where !self.open[at].isOver && self.open[at].kind != .data {
+        for at in self.open.indices where !self.open[at].isOver {
+            guard self.open[at].kind != .data || self.open[at].account.affected.contains(request.group) else {
+                continue
+            }
             let isSlow = self.open[at].cause == .slowLink
             if isSlow || !self.open[at].leaderless.isEmpty { self.open[at].impact?.disturb(now: now) }
             let isAffected = isSlow || self.open[at].account.affected.contains(request.group)

@@ -117,7 +117,10 @@ extension NodeCore {
         let peers = isAsked ? self.peers.count(where: self.isServing) : 0
         self.tickDiskAccount(serving: peers + 1)
         self.tickClockAccount(serving: peers + 1)
-        let serving = peers + (isAsked && self.groups.allSatisfy(\.isSound) && !self.lacksContents ? 1 : 0)
+        let isWhole =
+            isAsked && self.groups.allSatisfy(\.isSound) && !self.lacksContents
+            && self.hasSupervisedCopies(self.configuration.me.node)
+        let serving = peers + (isWhole ? 1 : 0)
         let system = self.wake(.system)!
         let spaces = self.catalog.spaces
         self.incidents.dropped { spaces.hasDropped($0) }

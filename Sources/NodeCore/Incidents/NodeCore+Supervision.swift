@@ -30,8 +30,13 @@ extension NodeCore {
     }
 
     /// Opens an incident for this node's copy.
-    package func supervisedCopyFailed(_ cause: Incident.Cause) {
-        self.incidents.damaged(cause, run: self.configuration.run, window: 0, now: self.now, wall: self.wall)
+    package func supervisedCopyFailed(_ cause: Incident.Cause, of group: GroupID, window: Nanoseconds) {
+        // A primary with a corrupt page serves until it has handed over.
+        let led = self.supervisedGroups(ledBy: self.configuration.me.node).filter {
+            $0.group == group && cause == .postgresFailed
+        }
+        self.incidents.damaged(
+            cause, run: self.configuration.run, window: window, led: led, now: self.now, wall: self.wall)
     }
 
     package func supervisedCopyRepaired(_ cause: Incident.Cause, action: String) {

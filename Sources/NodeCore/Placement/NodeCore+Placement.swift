@@ -253,8 +253,14 @@ extension NodeCore {
             && self.recovered[space.group.id]?.isDropped == false
     }
 
-    /// Whether some placed space has a copy at a node still: the cluster does not let go of it.
+    /// Whether some placed or supervised space has a copy at a node still: the cluster does not let go of it.
     func holdsCopies(_ node: NodeID) -> Bool {
-        self.hasPlacedSpaces && self.catalog.spaces.spaces.contains { $0.placement?.holders.contains(node) ?? false }
+        if let member = self.register[node]?.member,
+            self.groups.contains(where: { $0.kind == .postgres && $0.machine.needs(member) })
+        {
+            return true
+        }
+        return self.hasPlacedSpaces
+            && self.catalog.spaces.spaces.contains { $0.placement?.holders.contains(node) ?? false }
     }
 }

@@ -13,8 +13,8 @@ package struct NodeChangePlan: Sendable {
     package var isUnderWay = false
     /// A node that leaves and does not answer: what only it has is lost.
     package var givenUp: NodeID?
-    /// A clause about a node that would get more than it has memory for.
-    package var overfilling: String?
+    /// A clause about harm that only `--force` accepts, such as a node that would get more than it has memory for.
+    package var warning: String?
 
     /// About 50 MB a second beside what clients do, and a moment to begin.
     package var seconds: Int { 1 + self.copyBytes / 50_000_000 }
@@ -83,7 +83,7 @@ extension NodeCore {
         }
         var next = register
         if (try? next.apply(change, madeOf: next.version)) != nil {
-            plan.overfilling = self.overfilling(by: self.moves(of: self.spaces, by: next))
+            plan.warning = self.overfilling(by: self.moves(of: self.spaces, by: next))
         }
         return plan
     }
