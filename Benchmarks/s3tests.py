@@ -13,22 +13,31 @@ from files import BUCKET, Cluster
 
 # A part of the test's name, or a mark, and why it is not run.
 LEFT_OUT = {
-    "there are no versions": r"version|delete_marker",
     "there is no object lock": r"object_lock",
-    "there are no access control lists, and no requests without a signature": r"acl|anon|access_bucket|grant|public"
-    r"|object_ownership|expected_bucket_owner|object_raw_get$|object_raw_get_bucket_gone|object_raw_get_object_gone"
-    r"|object_raw_put$|object_raw_response_headers_anon",
-    "there are no policies": r"policy|policies",
-    "there is no lifecycle": r"lifecycle|expiration",
     "there is no encryption by the server": r"encrypt|sse|copy_enc",
     "there is no logging": r"logging",
-    "there are no uploads by HTML forms": r"post_object",
-    "there is one user": r"iam_|nonowner|not_owned|tenant|usage",
-    "there are no other places to store in": r"cloud_|storage_class|target_by_bucket|restore",
-    "it is about one of the above": r"_current_|test_100_continue|cors_origin|special_key_names|upload_owner"
-    r"|delete_key_bucket_gone|cors_presigned_.*_v2",
+    "there are no other places to store in": r"cloud_|storage_class|target_by_bucket|restore|transition",
+    "all buckets have one owner": r"iam_|nonowner|not_owned_bucket|tenant|usage|access_bucket|recreate_.*_acl"
+    r"|bucket_owner|object_writer|upload_owner|policy_multipart|policy_upload_part_copy",
+    "the only ACLs are private and public-read": r"acl_grant|acl_(read|write|revoke|full_control)|policy_acl$"
+    r"|canned_(publicreadwrite|authenticatedread|bucketowner)",
+    "it needs public-read-write": r"post_object_.*(anonymous|success_)|anon_put_write|test_100_continue$",
+    "without a signature, all that is not public is a 403": r"(raw_get|delete_key)_bucket_gone|list_buckets_anonymous",
+    "policies only let everybody read their own bucket": r"policy_(another|set_condition|get_obj|put_obj)"
+    r"|tags_.*_public|bucket_with_policy|with_policy_prefix",
+    "there is no public access block, and no policy status": r"_(put|delete)_public_block|public_block_deny"
+    r"|block_public|ignore_public|policy_status",
+    "a filter with several terms needs And": r"lifecycle_expiration_(size|(versioned_|noncur_)?tags)",
+    "it needs days that last seconds": r"test_lifecycle(v2|_noncur|_deletemarker|_multipart)?_expiration"
+    r"($|_versioning|_newer|_with_days)",
+    "rules run at once, before the test has counted its objects": r"lifecycle_expiration_date",
+    "each field of a form needs a condition": r"post_object_upload_checksum",
+    "x-amz-delete-marker is sent only if true": r"delete_marker_(nonversioned|expiration)",
+    "only a preflight names the allowed methods": r"cors_origin",
+    "Signature Version 2 is only for links and forms": r"cors_presigned_.*_v2",
     "ceph's own": r"unordered|appendobject|bucket_head_extended",
-    "S3 itself has no such conditions": r"put_object_ifnonmatch_(good|failed)$|delete_objects?_if_match",
+    "S3 itself has no such conditions": r"put_object_ifnonmatch_(good|failed)$|current_(object_)?if_"
+    r"|delete_objects?_(version_)?if_match",
     "S3 answers as Kintsugi does, says its documentation": r"expires_out|authenticated_expired|object_checksum_"
     r"|put_object_if_match|resend_first|prefix_unreadable$",
     "keys may have any bytes": r"object_read_unreadable",

@@ -72,6 +72,13 @@ package struct FilesClient: Sendable {
         try await self.onCore { node, answer in answer(node.spaces.contentsView) }
     }
 
+    /// Whether all nodes have agreed on at least this protocol version.
+    package func hasAgreed(on version: UInt16) async throws -> Bool {
+        if try await self.view().agreedVersion >= version { return true }
+        _ = try await self.currentSpaces()
+        return try await self.view().agreedVersion >= version
+    }
+
     /// Reports the progress of a space, and returns the current view.
     func exchange(_ progress: ContentsProgress, of group: GroupID) async throws -> ContentsView {
         try await self.onCore { node, answer in

@@ -9,15 +9,7 @@ extension FilesQuery {
             out.append(1)
             out.append(string: key)
             out.append(littleEndian: snapshot)
-            let fields: (UInt8, UInt64, UInt64) =
-                switch range {
-                case .all: (0, 0, 0)
-                case .from(let first, let last): (1, first, last)
-                case .last(let count): (2, count, 0)
-                }
-            out.append(fields.0)
-            out.append(littleEndian: fields.1)
-            out.append(littleEndian: fields.2)
+            out.append(range: range)
             out.append(littleEndian: limit)
         case .handle(let handle, let offset, let limit):
             out.append(2)
@@ -27,10 +19,7 @@ extension FilesQuery {
         case .list(let listing, let snapshot):
             out.append(3)
             out.append(littleEndian: snapshot)
-            out.append(string: listing.prefix)
-            out.append(string: listing.delimiter)
-            out.append(string: listing.after)
-            out.append(littleEndian: listing.limit)
+            out.append(listing: listing)
         case .uploads(let prefix, let afterKey, let afterUpload, let limit):
             out.append(4)
             out.append(string: prefix)
@@ -74,6 +63,17 @@ extension FilesQuery {
             out.append(littleEndian: snapshot)
             out.append(string: after)
             out.append(littleEndian: limit)
+        case .version(let key, let version, let range, let limit):
+            out.append(16)
+            out.append(string: key)
+            out.append(littleEndian: version.number)
+            out.append(range: range)
+            out.append(littleEndian: limit)
+        case .versions(let listing, let version):
+            out.append(17)
+            out.append(listing: listing)
+            out.append(optional: version?.number)
+        case .withAccess(let query): out = [18] + query.encoded
         case .locate(let inode, let start):
             out.append(15)
             out.append(littleEndian: inode)
@@ -92,16 +92,7 @@ extension FilesQuery {
         case 1:
             let key = try reader.string()
             let snapshot = try reader.read(UInt64.self)
-            let kind = try reader.read(UInt8.self)
-            let first = try reader.read(UInt64.self)
-            let second = try reader.read(UInt64.self)
-            let range: FileRange
-            switch kind {
-            case 0: range = .all
-            case 1: range = .from(first, last: second)
-            case 2: range = .last(first)
-            default: throw MalformedBytes("an unknown range")
-            }
+            let range = try reader.range()
             self = .object(key: key, snapshot: snapshot, range, limit: try reader.read(UInt32.self))
         case 2:
             let handle = try reader.handle()
@@ -109,12 +100,7 @@ extension FilesQuery {
             self = .handle(handle, offset: offset, limit: try reader.read(UInt32.self))
         case 3:
             let snapshot = try reader.read(UInt64.self)
-            var listing = Listing()
-            listing.prefix = try reader.string()
-            listing.delimiter = try reader.string()
-            listing.after = try reader.string()
-            listing.limit = try reader.read(UInt32.self)
-            self = .list(listing, snapshot: snapshot)
+            self = .list(try reader.listing(), snapshot: snapshot)
         case 4:
             let prefix = try reader.string()
             let afterKey = try reader.string()
@@ -154,8 +140,58 @@ extension FilesQuery {
         case 15:
             let inode = try reader.read(UInt64.self)
             self = .locate(inode: inode, from: try reader.string())
+        case 16:
+            let key = try reader.string()
+            let version = VersionID(number: try reader.read(UInt64.self))
+            self = .version(key: key, version, try reader.range(), limit: try reader.read(UInt32.self))
+        case 17: self = .versions(try reader.listing(), after: try reader.optionalVersion())
+        case 18: self = .withAccess(try FilesQuery(try reader.message(inside: 18)))
         default: throw MalformedBytes("an unknown query")
         }
         try reader.end()
+    }
+}
+
+extension [UInt8] {
+    fileprivate mutating func append(range: FileRange) {
+        let fields: (UInt8, UInt64, UInt64) =
+            switch range {
+            case .all: (0, 0, 0)
+            case .from(let first, let last): (1, first, last)
+            case .last(let count): (2, count, 0)
+            }
+        self.append(fields.0)
+        self.append(littleEndian: fields.1)
+        self.append(littleEndian: fields.2)
+    }
+
+    fileprivate mutating func append(listing: FilesQuery.Listing) {
+        self.append(string: listing.prefix)
+        self.append(string: listing.delimiter)
+        self.append(string: listing.after)
+        self.append(littleEndian: listing.limit)
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func range() throws(MalformedBytes) -> FileRange {
+        let kind = try self.read(UInt8.self)
+        let first = try self.read(UInt64.self)
+        let second = try self.read(UInt64.self)
+        switch kind {
+        case 0: return .all
+        case 1: return .from(first, last: second)
+        case 2: return .last(first)
+        default: throw MalformedBytes("an unknown range")
+        }
+    }
+
+    fileprivate mutating func listing() throws(MalformedBytes) -> FilesQuery.Listing {
+        var listing = FilesQuery.Listing()
+        listing.prefix = try self.string()
+        listing.delimiter = try self.string()
+        listing.after = try self.string()
+        listing.limit = try self.read(UInt32.self)
+        return listing
     }
 }

@@ -115,6 +115,21 @@ extension FilesReply {
             out.append(session)
         case .noSession: out.append(21)
         case .outdated: out.append(22)
+        case .deleted(let outcomes):
+            out.append(23)
+            out.append(all: outcomes) { $0.append(outcome: $1) }
+        case .versions(let page):
+            out.append(24)
+            out.append(page: page)
+        case .noted(let notes, let reply):
+            out.append(25)
+            out.append(notes: notes)
+            reply.encode(into: &out)
+        case .withAccess(let policy, let acl, let reply):
+            out.append(26)
+            out.append(string: policy)
+            out.append(string: acl)
+            reply.encode(into: &out)
         case .entries(let entries, let isTruncated):
             out.append(19)
             out.append(all: entries) {
@@ -262,6 +277,12 @@ extension FilesReply {
         case 20: self = .session(try reader.mountSession())
         case 21: self = .noSession
         case 22: self = .outdated
+        case 23: self = .deleted(try reader.all { reader throws(MalformedBytes) in try reader.deletionOutcome() })
+        case 24: self = .versions(try reader.versionPage())
+        case 25: self = .noted(try reader.notes(), try FilesReply(try reader.message(inside: 25)))
+        case 26:
+            let (policy, acl) = (try reader.string(), try reader.string())
+            self = .withAccess(policy: policy, acl: acl, try FilesReply(try reader.message(inside: 26)))
         default: throw MalformedBytes("an unknown reply")
         }
         try reader.end()

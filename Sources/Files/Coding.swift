@@ -28,7 +28,7 @@ extension [UInt8] {
     }
 
     mutating func append(_ position: ContentPosition) {
-        self.append(position.isKept ? 1 : 0)
+        self.append(position.section.rawValue)
         self.append(string: position.key)
         self.append(littleEndian: position.offset)
     }
@@ -63,6 +63,11 @@ extension [UInt8] {
             self.append(littleEndian: word)
         }
         self.append(string: Array(snapshot.label.utf8))
+    }
+
+    mutating func append(optional number: (some FixedWidthInteger & BitwiseCopyable)?) {
+        self.append(number == nil ? 0 : 1)
+        if let number { self.append(littleEndian: number) }
     }
 
     mutating func append<Item>(all items: [Item], _ body: (inout [UInt8], Item) -> Void) {
@@ -104,7 +109,10 @@ extension ByteReader {
 
     mutating func contentPosition() throws(MalformedBytes) -> ContentPosition {
         var position = ContentPosition()
-        position.isKept = try self.flag()
+        guard let section = ContentPosition.Section(rawValue: try self.read(UInt8.self)) else {
+            throw MalformedBytes("an unknown section")
+        }
+        position.section = section
         position.key = try self.string()
         position.offset = try self.read(UInt64.self)
         return position
@@ -146,6 +154,19 @@ extension ByteReader {
 
     mutating func flag() throws(MalformedBytes) -> Bool { try self.read(UInt8.self) != 0 }
 
+    mutating func optional<Number: FixedWidthInteger & BitwiseCopyable>(_ type: Number.Type) throws(MalformedBytes)
+        -> Number?
+    {
+        try self.flag() ? try self.read(type) : nil
+    }
+
+    /// The rest, as a message inside one of this kind. Its own kind must be lower, which bounds the nesting.
+    mutating func message(inside kind: UInt8) throws(MalformedBytes) -> UnsafeRawBufferPointer {
+        let inner = try self.take(self.remaining)
+        guard let first = inner.first, first < kind else { throw MalformedBytes("nested too deeply") }
+        return inner
+    }
+
     /// Each element takes a byte at least: no count makes it reserve more than came.
     mutating func all<Element>(
         _ body: (inout ByteReader) throws(MalformedBytes) -> Element
@@ -166,6 +187,8 @@ extension ByteReader {
 extension FilesCommand {
     static let numberedKind: UInt8 = 21
     private static let restoreKind: UInt8 = 22
+    private static let configureKind: UInt8 = 23
+    static let amendKind: UInt8 = 26
 
     /// The first byte of the command, or of the one inside it if it is numbered.
     private static func kind(of command: UnsafeRawBufferPointer) -> UInt8? {
@@ -175,10 +198,11 @@ extension FilesCommand {
         return try? reader.read(UInt8.self)
     }
 
-    /// A mount needs a session before it can delete anything, so sessions count as freeing, here and in `removes`.
+    /// A mount needs a session before it can delete anything, so sessions count as freeing, here and in `removes`. So do the bucket's
+    /// settings, which are bounded: a full bucket can be made private, or given lifecycle rules.
     static func onlyFrees(_ command: UnsafeRawBufferPointer) -> Bool {
         switch Self.kind(of: command) {
-        case 1, 2, 3, 6, 9, 11, 12, 14, 15, 16, 18, 19, 20: true
+        case 1, 2, 3, 6, 9, 11, 12, 14, 15, 16, 18, 19, 20, 23, 24, 25: true
         default: false
         }
     }
@@ -186,7 +210,15 @@ extension FilesCommand {
     /// Objects, parts of an upload, or what a snapshot keeps.
     static func removes(_ command: UnsafeRawBufferPointer) -> Bool {
         switch Self.kind(of: command) {
-        case 6, 9, 14, 15, 16, 19, 20: true
+        case 6, 9, 14, 15, 16, 19, 20, 23, 24, 25: true
+        default: false
+        }
+    }
+
+    /// Whether it deletes by key alone. With versioning, that adds a delete marker.
+    static func deletesKeys(_ command: UnsafeRawBufferPointer) -> Bool {
+        switch Self.kind(of: command) {
+        case 6, 16: true
         default: false
         }
     }
@@ -282,6 +314,19 @@ extension FilesCommand {
             out.append(Self.restoreKind)
             out.append(all: entries) { $0 += $1.encoded }
             out.append(littleEndian: lastNumber)
+        case .configure(let setting, let value):
+            out += [Self.configureKind, setting.rawValue, value == nil ? 0 : 1]
+            if let value { out.append(string: value) }
+        case .removeVersions(let names, let condition):
+            out.append(24)
+            out.append(all: names) { $0.append(name: $1) }
+            out.append(condition)
+        case .close: out.append(25)
+        case .amend(let key, let number, let old, let new):
+            out.append(Self.amendKind)
+            out.append(string: key)
+            out.append(littleEndian: number)
+            for metadata in [old, new] { out.append(string: metadata) }
         case .numbered(let ticket, let command):
             out.append(Self.numberedKind)
             out.append(ticket)
@@ -403,10 +448,22 @@ extension FilesCommand {
         case Self.restoreKind:
             let entries = try reader.all { reader throws(MalformedBytes) in try RestoredEntry(&reader) }
             self = .restore(entries, lastNumber: try reader.read(UInt64.self))
+        case Self.configureKind:
+            guard let setting = BucketSetting(rawValue: try reader.read(UInt8.self)) else {
+                throw MalformedBytes("an unknown setting")
+            }
+            self = .configure(setting, try reader.flag() ? try reader.string() : nil)
+        case 24:
+            let names = try reader.all { reader throws(MalformedBytes) in try reader.objectName() }
+            self = .removeVersions(names, try reader.condition())
+        case 25: self = .close
+        case Self.amendKind:
+            let (key, number) = (try reader.string(), try reader.read(UInt64.self))
+            self = .amend(key: key, number: number, from: try reader.string(), to: try reader.string())
         case Self.numberedKind:
             let ticket = try reader.mountTicket()
             let inner = try reader.take(reader.remaining)
-            guard let kind = inner.first, kind < 18 || kind == Self.restoreKind else {
+            guard let kind = inner.first, kind < 18 || kind == Self.restoreKind || kind == Self.configureKind else {
                 throw MalformedBytes("a command that takes no number")
             }
             self = .numbered(ticket, try FilesCommand(inner))

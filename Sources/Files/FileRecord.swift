@@ -17,6 +17,10 @@ internal import Replication
 //     m session(8)                 a mount's session: nonce, last use, highest request, requests that it may wait for
 //     n session(8) request(8)      the reply to one of those requests
 //     b name                       setting of the space
+//     v key ~rank(8)               HistoryEntry: its file, and since when it is noncurrent
+//     x key                        rank of the null version, if that is in the key's history
+//     t                            Sweep
+//     z                            the bucket is closed
 //     k snapshot(8) file(8)        key of a file that lost its name when this was the newest snapshot, which names it
 //     q snapshot(8)                one that was dropped: files noted for the first or later ones, below the third, that are younger
 //                                  than the second are still to go
@@ -51,15 +55,23 @@ enum Key {
         [0x6e] + bigEndian(session) + bigEndian(request)
     }
     static func setting(_ name: [UInt8]) -> [UInt8] { [0x62] + name }
+    static func nullRank(_ key: [UInt8]) -> [UInt8] { [0x78] + key }
+    static let sweep: [UInt8] = [0x74]
+    static let closed: [UInt8] = [0x7a]
 
     /// Uploads of one key stand together, keys in order: a zero in the key becomes 00 FF, and 00 00 ends it.
     static func upload(_ key: [UInt8], _ upload: UInt64) -> [UInt8] { Self.uploads(key) + [0, 0] + bigEndian(upload) }
-    static func uploads(_ prefix: [UInt8]) -> [UInt8] {
-        var key: [UInt8] = [0x75]
+    static func uploads(_ prefix: [UInt8]) -> [UInt8] { Self.escaped(prefix, in: 0x75) }
+    /// Likewise, with the newest version first.
+    static func history(_ key: [UInt8], rank: UInt64) -> [UInt8] { Self.history(key) + bigEndian(~rank) }
+    static func history(_ key: [UInt8]) -> [UInt8] { Self.histories(key) + [0, 0] }
+    static func histories(_ prefix: [UInt8]) -> [UInt8] { Self.escaped(prefix, in: 0x76) }
+    private static func escaped(_ prefix: [UInt8], in section: UInt8) -> [UInt8] {
+        var key = [section]
         for byte in prefix { key += byte == 0 ? [0, 0xff] : [byte] }
         return key
     }
-    static func uploadKey(_ entry: [UInt8]) -> (key: [UInt8], upload: UInt64) {
+    static func keyAndNumber(_ entry: [UInt8]) -> (key: [UInt8], number: UInt64) {
         var key: [UInt8] = []
         var isAfterZero = false
         for byte in entry.dropFirst().dropLast(10) {
@@ -149,6 +161,17 @@ struct FileRecord {
     /// The only one, of `size`; a file with others has them in entries of their own.
     var extent: Extent?
     var metadata: [UInt8] = []
+    var version = VersionID.null
+    var isDeleteMarker = false
+    /// A mount wrote it into a bucket with versioning, and may still have the file open.
+    var isDraft = false
+
+    /// They share a word with the tag's parts. None is set unless the bucket has versioning.
+    private enum Flag {
+        static let hasVersion: UInt64 = 1 << 32
+        static let deleteMarker: UInt64 = 1 << 33
+        static let draft: UInt64 = 1 << 34
+    }
 
     init() {}
 
@@ -161,14 +184,26 @@ struct FileRecord {
         self.upload = bytes.word(at: 40)
         let extent = Extent(bytes, at: 48)
         self.extent = extent.length == 0 ? nil : extent
-        self.metadata = Array(bytes[64...])
+        let flags = bytes.word(at: 32)
+        (self.isDeleteMarker, self.isDraft) = (flags & Flag.deleteMarker != 0, flags & Flag.draft != 0)
+        if flags & Flag.hasVersion != 0 { self.version = VersionID(number: bytes.word(at: 64)) }
+        self.metadata = Array(bytes[(self.version == .null ? 64 : 72)...])
+    }
+
+    /// Whether both are commits of one opening of a file. Only the last stays as a version, or a database would leave millions.
+    func continues(_ earlier: FileRecord) -> Bool {
+        self.isDraft && earlier.isDraft && self.tag.isInSeries(with: earlier.tag)
     }
 
     var encoded: [UInt8] {
+        var flags = self.version == .null ? 0 : Flag.hasVersion
+        if self.isDeleteMarker { flags |= Flag.deleteMarker }
+        if self.isDraft { flags |= Flag.draft }
         var out = [UInt8](
-            words: self.size, self.modified.nanoseconds, self.tag.md5.low, self.tag.md5.high, UInt64(self.tag.parts),
-            self.upload)
+            words: self.size, self.modified.nanoseconds, self.tag.md5.low, self.tag.md5.high,
+            UInt64(self.tag.parts) | flags, self.upload)
         out += (self.extent ?? Extent(chunk: 0, start: 0, length: 0)).encoded
+        if self.version != .null { out.append(littleEndian: self.version.number) }
         out += self.metadata
         return out
     }

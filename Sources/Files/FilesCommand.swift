@@ -16,6 +16,15 @@ package struct EntityTag: Hashable, Sendable, BitwiseCopyable, CustomStringConve
     /// Marks the tags that mounts make: no tag of S3 has so many parts.
     package static let mountParts = UInt32(FilesMachine.maxPartNumber) + 1
 
+    /// A mount counts up the tags of a file from one opening to the next. Their upper bits so name a series of commits.
+    package var nextInSeries: EntityTag {
+        EntityTag(md5: Hash128(low: self.md5.low, high: self.md5.high &+ 1), parts: self.parts)
+    }
+
+    func isInSeries(with other: EntityTag) -> Bool {
+        self.md5.low == other.md5.low && self.md5.high >> 24 == other.md5.high >> 24
+    }
+
     /// Equal to no file's.
     package static let none = EntityTag(md5: .zero, parts: .max)
 
@@ -88,7 +97,7 @@ package enum ContentSource: Hashable, Sendable {
     ///
     /// - placement: the version that they were written for.
     case chunks([Chunk], placement: UInt64)
-    /// A part of another file's contents, by reference; while the file is still the one with that number.
+    /// A part of another file's contents, by reference; while the key, or a noncurrent version of it, has that number.
     ///
     /// - snapshot: the one that names it; 0 for the living tree.
     case file(key: [UInt8], snapshot: UInt64 = 0, number: UInt64, offset: UInt64, length: UInt64)
@@ -119,7 +128,7 @@ package enum FilesCommand: Hashable, Sendable {
     case write(ContentSource, to: ContentDestination, EntityTag, metadata: [UInt8])
     /// Replaces an object's metadata, while it is still the one with that number.
     case describe(key: [UInt8], number: UInt64, metadata: [UInt8])
-    /// Replies with one outcome for each key.
+    /// Replies with one outcome for each key: `removed`, or with versioning `deleted`.
     case remove([[UInt8]], Condition)
     /// As file systems do: a directory goes only if it holds nothing, and the one that held it stays.
     ///
@@ -145,17 +154,28 @@ package enum FilesCommand: Hashable, Sendable {
     case closeSession(MountSessionID)
     /// Adds entries of a backup. Later files get numbers above `lastNumber`, so they share no inode with restored ones.
     case restore([RestoredEntry], lastNumber: UInt64)
+    /// As `describe`, if the metadata is still `from`. Otherwise a change of tags could bring back an ACL that was just withdrawn.
+    case amend(key: [UInt8], number: UInt64, from: [UInt8], to: [UInt8])
+    /// Nil removes the setting.
+    case configure(BucketSetting, [UInt8]?)
+    /// Permanently. The condition is about the version that is named.
+    case removeVersions([ObjectName], Condition)
+    /// Refuses all later writes, if the bucket is empty.
+    case close
     /// A mount's change, which takes effect at most once. These are not nested.
     indirect case numbered(MountTicket, FilesCommand)
 
     /// From this version on mounts have sessions, and nodes that keep no chunks may write them.
     package static let sessionVersion: UInt16 = 7
+    /// From this version on buckets have public access, versioning and lifecycle rules.
+    package static let webVersion: UInt16 = 7
 
     /// That entries have from which on all nodes' programs know the command.
     var version: UInt16 {
         switch self {
         case .unlink, .rename, .write(.parts, _, _, _), .write(.several, _, _, _): 3
         case .dismiss, .openSession, .closeSession, .numbered, .restore: Self.sessionVersion
+        case .amend, .configure, .removeVersions, .close: Self.webVersion
         default: 2
         }
     }
@@ -207,6 +227,12 @@ package enum FilesQuery: Hashable, Sendable {
     case kept(after: [UInt8], limit: UInt32)
     /// Looks for an inode number among the next files from this key on. The reply is a page with at most one item.
     case locate(inode: UInt64, from: [UInt8])
+    /// As `object`, of one version.
+    case version(key: [UInt8], VersionID, FileRange, limit: UInt32)
+    /// - after: the listing begins with the older versions of its key `after`.
+    case versions(Listing, after: VersionID?)
+    /// Adds the bucket's policy and ACL of the same instant to the reply. These are not nested.
+    indirect case withAccess(FilesQuery)
 
     package struct Listing: Hashable, Sendable {
         package var prefix: [UInt8]
@@ -225,10 +251,13 @@ package enum FilesQuery: Hashable, Sendable {
     }
 }
 
-/// A place among the contents of all objects, and then of those that only snapshots have.
+/// A place among the contents of all files.
 package struct ContentPosition: Hashable, Sendable {
-    /// Whether it is among the latter, where `key` is a place in their order.
-    package var isKept = false
+    /// Current objects, files that only snapshots have, and noncurrent versions.
+    enum Section: UInt8 { case current, kept, history }
+
+    var section = Section.current
+    /// A place in the section's order.
     package var key: [UInt8] = []
     package var offset: UInt64 = 0
 
@@ -309,6 +338,15 @@ package enum FilesReply: Hashable, Sendable {
     /// The mount no longer waits for this request. This attempt had no effect.
     case outdated
     case refused(Refusal)
+    case deleted([DeletionOutcome])
+    case versions(VersionPage)
+    /// A reply about one object, from a bucket with versioning or lifecycle rules.
+    indirect case noted(ObjectNotes, FilesReply)
+    /// A setting that the bucket lacks is empty.
+    indirect case withAccess(policy: [UInt8], acl: [UInt8], FilesReply)
+
+    package var withoutNotes: FilesReply { if case .noted(_, let reply) = self { reply } else { self } }
+    package var notes: ObjectNotes { if case .noted(let notes, _) = self { notes } else { ObjectNotes() } }
 
     package enum Refusal: UInt8, Error {
         case malformed = 1
@@ -331,6 +369,11 @@ package enum FilesReply: Hashable, Sendable {
         case notEmpty = 14
         /// A directory would lie in itself.
         case insideItself = 15
+        case noSuchVersion = 16
+        /// Versions belong to keys, so a directory cannot take its files to other keys in one step.
+        case keepsVersions = 17
+        /// The bucket is being deleted.
+        case closed = 18
     }
 
     /// As file systems see it.

@@ -96,6 +96,7 @@ extension FilesMachine {
         self.restored.pending = bytes
         if isLast {
             guard bytes.isEmpty, self.restored.part == .contents else { throw MalformedBytes("files end early") }
+            self.decodeSettings()
         }
     }
 

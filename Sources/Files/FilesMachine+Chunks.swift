@@ -158,19 +158,30 @@ extension FilesMachine {
                 return left > 0
             }
         }
-        if !next.isKept {
+        if next.section == .current {
             var walk = self.names.walk(from: next.key)
             while left > 0, let (key, file) = self.names.next(&walk) { look(into: file, at: key, key, snapshot: "") }
             if left <= 0 { return .owners(owners, next: next) }
             next = ContentPosition()
-            next.isKept = true
+            next.section = .kept
         }
-        self.forEach(in: Key.keptFiles, from: Key.keptFiles + next.key) { place, key in
-            let file = Key.number(in: place, from: 9)
-            if let newest = self.snapshots(naming: file, notedFor: Key.number(in: place, from: 1)).last {
-                let label = self.snapshots[newest].description.label
-                look(into: file, at: Array(place.dropFirst()), key, snapshot: label)
+        if next.section == .kept {
+            self.forEach(in: Key.keptFiles, from: Key.keptFiles + next.key) { place, key in
+                let file = Key.number(in: place, from: 9)
+                if let newest = self.snapshots(naming: file, notedFor: Key.number(in: place, from: 1)).last {
+                    let label = self.snapshots[newest].description.label
+                    look(into: file, at: Array(place.dropFirst()), key, snapshot: label)
+                }
+                return left > 0
             }
+            if left <= 0 { return .owners(owners, next: next) }
+            next = ContentPosition()
+            next.section = .history
+        }
+        self.forEach(in: Key.histories([]), from: Key.histories([]) + next.key) { place, value in
+            let entry = HistoryEntry(place, value)
+            let name = entry.key + "?versionId=\(self.record(entry.file).version)".utf8
+            look(into: entry.file, at: Array(place.dropFirst()), name, snapshot: "")
             return left > 0
         }
         return .owners(owners, next: left > 0 ? nil : next)

@@ -202,11 +202,13 @@ extension FilesMachine {
         case .bytes: return []
         case .chunks, .several: throw .malformed
         case .file(let key, let snapshot, let number, let offset, let length):
-            guard let file = try self.tree(snapshot).file(at: key) else { throw .noSuchKey }
-            guard file == number else { throw .changed }
-            let size = self.record(file).size
+            if snapshot != 0 || !self.isNoncurrentVersion(number, of: key) {
+                guard let file = try self.tree(snapshot).file(at: key) else { throw .noSuchKey }
+                guard file == number else { throw .changed }
+            }
+            let size = self.record(number).size
             guard offset <= size, length <= size - offset else { throw .rangeOutside }
-            return [(file, offset, length)]
+            return [(number, offset, length)]
         case .parts(let upload, let key, let parts, var offset, var length):
             guard self.map[Key.upload(key, upload)] != nil else { throw .noSuchUpload }
             var stretches: [(UInt64, UInt64, UInt64)] = []

@@ -36,15 +36,24 @@ extension FilesMachine {
         if !self.leaveToSnapshots(file, key) { self.drop(file) }
     }
 
-    func remove(_ key: [UInt8], _ condition: Condition) -> FilesReply.Refusal? {
-        do throws(FilesReply.Refusal) { try self.check(condition, at: key) } catch { return error }
+    func delete(_ name: ObjectName, _ condition: Condition, at time: WallTime) -> DeletionOutcome {
+        do throws(FilesReply.Refusal) {
+            if let version = name.version { return .success(try self.remove(version, of: name.key, condition)) }
+            try self.check(condition, at: name.key)
+        } catch { return .failure(error) }
+        let notes = self.markDeleted(name.key, at: time)
+        self.removeName(name.key)
+        return .success(notes)
+    }
+
+    func removeName(_ key: [UInt8]) {
         var path: [(directory: UInt64, name: ArraySlice<UInt8>, entry: DirectoryEntry)] = []
         for name in NameTree.names(in: key) {
             let directory = path.last?.entry.directory ?? NameTree.root
-            guard let entry = self.names.entry(directory, name) else { return nil }
+            guard let entry = self.names.entry(directory, name) else { return }
             path.append((directory, name, entry))
         }
-        guard let last = path.last, last.entry.file != 0 else { return nil }
+        guard let last = path.last, last.entry.file != 0 else { return }
         self.lose(last.entry.file, key)
         path[path.count - 1].entry.file = 0
         // A directory that nobody made goes with the last that it held.
@@ -53,12 +62,13 @@ extension FilesMachine {
             self.setEntry(directory, name, isKept ? entry : nil)
             if isKept { break }
         }
-        return nil
     }
 
     func check(_ condition: Condition, at key: [UInt8]) throws(FilesReply.Refusal) {
-        if condition == .none { return }
-        let file = self.names.file(at: key)
+        if condition != .none { try self.check(condition, of: self.names.file(at: key)) }
+    }
+
+    func check(_ condition: Condition, of file: UInt64?) throws(FilesReply.Refusal) {
         switch condition {
         case .none: return
         case .absent: guard file == nil else { throw .conditionFailed }
@@ -76,7 +86,7 @@ extension FilesMachine {
         case .object(let key, let condition):
             guard Self.isKey(key) else { throw .malformed }
             try self.check(condition, at: key)
-            return .written(self.put(try self.take(source), record, at: key))
+            return .written(self.publish(try self.take(source), record, at: key, time: record.modified))
         case .part(let upload, let key, let number):
             guard (1...Self.maxPartNumber).contains(number) else { throw .invalidPart }
             guard self.map[Key.upload(key, upload)] != nil else { throw .noSuchUpload }
@@ -89,6 +99,41 @@ extension FilesMachine {
         }
     }
 
+    func describe(_ key: [UInt8], number: UInt64, _ metadata: [UInt8], ifStill old: [UInt8]? = nil) throws(FilesReply
+        .Refusal) -> FileDescription
+    {
+        let isCurrent = !self.isNoncurrentVersion(number, of: key)
+        if isCurrent {
+            guard let file = self.names.file(at: key) else { throw .noSuchKey }
+            guard file == number else { throw .changed }
+        }
+        var record = self.record(number)
+        guard old == nil || old == record.metadata else { throw .conditionFailed }
+        record.metadata = metadata
+        // A snapshot has it as it was: this is another file, with the same contents.
+        if isCurrent, self.isInSnapshot(number) {
+            return self.put(self.share(number, from: 0, length: record.size), record, at: key)
+        }
+        self.map[Key.file(number)] = record.encoded
+        return record.description(number)
+    }
+
+    func object(_ name: ObjectName, _ range: FileRange, limit: UInt32) throws(FilesReply.Refusal) -> FilesReply {
+        guard let (file, isCurrent) = self.file(at: name.key, version: name.version) else {
+            throw name.version == nil || self.versioning == nil && name.version == .null ? .noSuchKey : .noSuchVersion
+        }
+        return self.noting(try self.object(file, range, limit: limit), of: file, at: name.key, isCurrent: isCurrent)
+    }
+
+    func object(_ file: UInt64, _ range: FileRange, limit: UInt32) throws(FilesReply.Refusal) -> FilesReply {
+        let record = self.record(file)
+        guard !record.isDeleteMarker else { return .refused(.noSuchKey) }
+        let (offset, length) = try range.resolved(in: record.size)
+        let pieces = self.pieces(of: file, record, from: offset, length: length, limit: Int(limit))
+        return .object(record.description(file), offset: offset, length: length, pieces)
+    }
+
+    /// Replaces the key's file without making a version.
     func put(_ extents: [Extent], _ record: FileRecord, at key: [UInt8]) -> FileDescription {
         let file = self.newFile()
         let stored = self.store(record, extents, as: file)

@@ -1,3 +1,5 @@
+internal import Replication
+
 /// What file systems ask for, and S3 has no word for.
 extension FilesMachine {
     private func entry(
@@ -61,27 +63,36 @@ extension FilesMachine {
         return (directory, name, entry)
     }
 
-    func unlink(_ key: [UInt8], number: UInt64) throws(FilesReply.Refusal) {
+    func unlink(_ key: [UInt8], number: UInt64, at time: WallTime) throws(FilesReply.Refusal) {
         let (directory, name, entry) = try self.entry(at: key, number: number)
         if entry.directory != 0, self.names.holdsAnything(entry.directory) { throw .notEmpty }
-        if entry.file != 0 { self.lose(entry.file, key) }
+        if entry.file != 0 {
+            self.markDeleted(key, at: time)
+            self.lose(entry.file, key)
+        }
         self.setEntry(directory, name, nil)
     }
 
-    func rename(_ key: [UInt8], number: UInt64, to newKey: [UInt8]) throws(FilesReply.Refusal) -> FilesReply {
+    func rename(_ key: [UInt8], number: UInt64, to newKey: [UInt8], at time: WallTime) throws(FilesReply.Refusal)
+        -> FilesReply
+    {
         let isDirectory = key.last == NameTree.slash
         guard Self.isKey(newKey), isDirectory == (newKey.last == NameTree.slash) else { throw .malformed }
         let (directory, name, entry) = try self.entry(at: key, number: number)
         guard key != newKey else { return .done }
         guard isDirectory else {
             // A file has one name for as long as it lives, which is what snapshots go by: this makes another, with its contents.
-            let record = self.record(entry.file)
-            let file = self.put(self.share(entry.file, from: 0, length: record.size), record, at: newKey)
+            var record = self.record(entry.file)
+            record.isDraft = false
+            let extents = self.share(entry.file, from: 0, length: record.size)
+            let file = self.publish(extents, record, at: newKey, time: time)
+            self.markDeleted(key, at: time)
             self.lose(entry.file, key)
             self.setEntry(directory, name, nil)
             return .written(file)
         }
         guard !newKey.starts(with: key) else { throw .insideItself }
+        guard self.versioning == nil else { throw .keepsVersions }
         // What is in a directory goes by its number, so nothing below changes.
         if let (newDirectory, newName) = self.names.place(of: newKey),
             let old = self.names.entry(newDirectory, newName)

@@ -37,7 +37,7 @@ extension FilesMachine {
             extents += self.forget(file)
         }
         self.endUpload(upload, key)
-        return .written(self.put(extents, record, at: key))
+        return .written(self.publish(extents, record, at: key, time: record.modified))
     }
 
     /// With the parts that are left.
@@ -64,7 +64,7 @@ extension FilesMachine {
                 isTruncated = true
                 return false
             }
-            let (name, number) = Key.uploadKey(key)
+            let (name, number) = Key.keyAndNumber(key)
             uploads.append(
                 FilesReply.Upload(key: name, number: number, begun: WallTime(nanoseconds: value.word(at: 0))))
             return true

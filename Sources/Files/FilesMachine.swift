@@ -22,6 +22,9 @@ package final class FilesMachine: StateMachine {
     var fileBytes: UInt64 = 0
     /// Oldest first.
     var snapshots: [Snapshot] = []
+    /// Decoded from the settings in `map`.
+    var versioning: Versioning?
+    var lifecycle = Lifecycle()
 
     var checkpoint: Checkpoint?
     /// Of a state that is being restored: bytes that do not make a record yet.
@@ -48,12 +51,20 @@ package final class FilesMachine: StateMachine {
 
     /// What only takes away is taken also where memory is short.
     package func growth(by command: UnsafeRawBufferPointer) throws(Refusal) -> Int {
-        FilesCommand.onlyFrees(command) || self.shortens(command) ? 0 : command.count
+        if self.addsDeleteMarkers(command) { return command.count }
+        return FilesCommand.onlyFrees(command) || self.shortens(command) ? 0 : command.count
     }
 
-    /// Whether a mount replaces a file by a shorter one, as `truncate` does.
+    private func addsDeleteMarkers(_ command: UnsafeRawBufferPointer) -> Bool {
+        self.versioning != nil && FilesCommand.deletesKeys(command)
+    }
+
+    /// Whether a mount replaces a file by a shorter one, as `truncate` does, or an object loses its ACL or tags.
     private func shortens(_ command: UnsafeRawBufferPointer) -> Bool {
-        guard command.first == FilesCommand.numberedKind,
+        if command.first == FilesCommand.amendKind, case .amend(_, _, let old, let new) = try? FilesCommand(command) {
+            return new.count < old.count
+        }
+        guard self.versioning == nil, command.first == FilesCommand.numberedKind,
             case .numbered(_, .write(let source, .object(let key, _), _, _)) = try? FilesCommand(command),
             let file = self.names.file(at: key)
         else { return false }
@@ -66,15 +77,18 @@ package final class FilesMachine: StateMachine {
         }
     }
 
-    package func freesDisk(_ command: UnsafeRawBufferPointer) -> Bool { FilesCommand.removes(command) }
+    package func freesDisk(_ command: UnsafeRawBufferPointer) -> Bool {
+        FilesCommand.removes(command) && !self.addsDeleteMarkers(command)
+    }
 
     package func advance(_ call: inout Call) {
         if self.created.nanoseconds == 0 { self.created = call.time }
         self.releaseFiles()
+        self.expire(at: call.time)
     }
 
-    /// A dropped snapshot's files go also where nobody writes.
-    package var nextChange: WallTime? { self.hasFilesToRelease ? WallTime(nanoseconds: 0) : nil }
+    /// A dropped snapshot's files, and expired objects, go also if nobody writes.
+    package var nextChange: WallTime? { self.hasFilesToRelease ? WallTime(nanoseconds: 0) : self.sweep?.due }
 
     // MARK: Commands
 
@@ -83,20 +97,31 @@ package final class FilesMachine: StateMachine {
         var reply = FilesReply.refused(.malformed)
         if let command = try? FilesCommand(command), command.version <= call.version {
             reply = self.outcome(of: command, at: call.time, version: call.version)
+            switch (command, reply) {
+            case (.write(_, .object(let key, _), _, _), .written(let file)),
+                (.completeUpload(_, let key, _, _, _, _), .written(let file)):
+                reply = self.noting(reply, of: file.number, at: key)
+            default: break
+            }
         }
         reply.encode(into: &call.reply)
         return .done
     }
 
-    private func outcome(of command: FilesCommand, at time: WallTime, version: UInt16) -> FilesReply {
-        do throws(FilesReply.Refusal) { return try self.carryOut(command, at: time, version: version) } catch {
+    private func outcome(of command: FilesCommand, at time: WallTime, version: UInt16, isFromMount: Bool = false)
+        -> FilesReply
+    {
+        do throws(FilesReply.Refusal) {
+            try self.checkIsOpen(for: command)
+            return try self.carryOut(command, at: time, version: version, isFromMount: isFromMount)
+        } catch {
             return .refused(error)
         }
     }
 
     /// What throws has changed nothing.
     private func carryOut(
-        _ command: FilesCommand, at time: WallTime, version: UInt16
+        _ command: FilesCommand, at time: WallTime, version: UInt16, isFromMount: Bool
     ) throws(FilesReply.Refusal) -> FilesReply {
         let mayAllWrite = version >= FilesCommand.sessionVersion
         switch command {
@@ -117,7 +142,9 @@ package final class FilesMachine: StateMachine {
             self.closeSession(session)
             return .done
         case .numbered(let ticket, let change):
-            return self.once(ticket, at: time) { self.outcome(of: change, at: time, version: version) }
+            return self.once(ticket, at: time) {
+                self.outcome(of: change, at: time, version: version, isFromMount: true)
+            }
         case .discard(let handle):
             if let file = self.map[Key.handle(handle)]?.word(at: 0) {
                 self.map[Key.handle(handle)] = nil
@@ -129,24 +156,23 @@ package final class FilesMachine: StateMachine {
             record.modified = time
             record.tag = tag
             record.metadata = metadata
+            record.isDraft = isFromMount && self.versioning != nil
             return try self.write(source, to: destination, record)
         case .describe(let key, let number, let metadata):
-            guard let file = self.names.file(at: key) else { throw .noSuchKey }
-            guard file == number else { throw .changed }
-            var record = self.record(file)
-            record.metadata = metadata
-            // A snapshot has it as it was: this is another file, with the same contents.
-            if self.isInSnapshot(file) {
-                return .written(self.put(self.share(file, from: 0, length: record.size), record, at: key))
-            }
-            self.map[Key.file(file)] = record.encoded
-            return .written(record.description(file))
+            return .written(try self.describe(key, number: number, metadata))
+        case .amend(let key, let number, let old, let new):
+            return .written(try self.describe(key, number: number, new, ifStill: old))
         case .remove(let keys, let condition):
-            return .removed(keys.map { self.remove($0, condition) })
+            let outcomes = keys.map { self.delete(ObjectName($0), condition, at: time) }
+            guard self.versioning == nil else { return .deleted(outcomes) }
+            return .removed(outcomes.map { if case .failure(let refusal) = $0 { refusal } else { nil } })
+        case .removeVersions(let names, let condition):
+            guard names.allSatisfy({ $0.version != nil }) else { throw .malformed }
+            return .deleted(names.map { self.delete($0, condition, at: time) })
         case .unlink(let key, let number):
-            try self.unlink(key, number: number)
+            try self.unlink(key, number: number, at: time)
             return .done
-        case .rename(let key, let number, let newKey): return try self.rename(key, number: number, to: newKey)
+        case .rename(let key, let number, let newKey): return try self.rename(key, number: number, to: newKey, at: time)
         case .beginUpload(let key, let metadata):
             guard Self.isKey(key) else { throw .malformed }
             self.lastNumber += 1
@@ -166,10 +192,17 @@ package final class FilesMachine: StateMachine {
         case .setting(let name, let value):
             guard name.count <= Self.maxKeyLength else { throw .malformed }
             self.map[Key.setting(name)] = value
+            self.decodeSettings()
+            return .done
+        case .configure(let setting, let value):
+            try self.configure(setting, value, at: time)
+            return .done
+        case .close:
+            try self.close()
             return .done
         case .snapshot(let label): return try self.takeSnapshot(label, at: time)
         case .dropSnapshot(let label): return try self.dropSnapshot(label)
-        case .restore(let entries, let lastNumber): return try self.restore(entries, lastNumber: lastNumber)
+        case .restore(let entries, let lastNumber): return try self.restore(entries, lastNumber: lastNumber, at: time)
         case .release: return .releasing(self.hasFilesToRelease)
         }
     }
@@ -179,25 +212,27 @@ package final class FilesMachine: StateMachine {
     // MARK: Queries
 
     package func read(_ query: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {
-        let reply: FilesReply
-        do throws(FilesReply.Refusal) {
-            guard let query = try? FilesQuery(query) else { throw .malformed }
-            reply = try self.answer(query)
-        } catch {
-            reply = .refused(error)
-        }
+        let reply = (try? FilesQuery(query)).map(self.reply(to:)) ?? .refused(.malformed)
         reply.encode(into: &call.reply)
         return .done
     }
 
+    private func reply(to query: FilesQuery) -> FilesReply {
+        do throws(FilesReply.Refusal) { return try self.answer(query) } catch { return .refused(error) }
+    }
+
     private func answer(_ query: FilesQuery) throws(FilesReply.Refusal) -> FilesReply {
         switch query {
+        case .object(let key, 0, let range, let limit): return try self.object(ObjectName(key), range, limit: limit)
         case .object(let key, let snapshot, let range, let limit):
             guard let file = try self.tree(snapshot).file(at: key) else { throw .noSuchKey }
-            let record = self.record(file)
-            let (offset, length) = try range.resolved(in: record.size)
-            let pieces = self.pieces(of: file, record, from: offset, length: length, limit: Int(limit))
-            return .object(record.description(file), offset: offset, length: length, pieces)
+            return try self.object(file, range, limit: limit)
+        case .version(let key, let version, let range, let limit):
+            return try self.object(ObjectName(key, version: version), range, limit: limit)
+        case .versions(let listing, let version): return .versions(self.versionPage(listing, after: version))
+        case .withAccess(let query):
+            return .withAccess(
+                policy: self.value(of: .policy) ?? [], acl: self.value(of: .acl) ?? [], self.reply(to: query))
         case .handle(let handle, let offset, let limit):
             guard let file = self.map[Key.handle(handle)]?.word(at: 0) else { throw .notHeld }
             return .pieces(self.pieces(of: file, self.record(file), from: offset, length: .max, limit: Int(limit)))

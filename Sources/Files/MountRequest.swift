@@ -18,6 +18,8 @@ package enum MountRequest: Hashable, Sendable {
     /// Of kind and length.
     package static let prefixBytes = 5
     package static let maxBytes = 1 << 20
+    /// Of the keys of uploads in which mounts keep the contents of open files.
+    package static let uploadPrefix = Array(".kintsugi-mount/".utf8)
 
     package var encoded: [UInt8] {
         var fields: [UInt8] = []
@@ -102,7 +104,7 @@ package enum MountRequest: Hashable, Sendable {
     package var isForBackups: Bool {
         switch self {
         case .ask(.settings), .ask(.snapshots), .send(.setting), .send(.snapshot), .send(.dropSnapshot),
-            .send(.restore):
+            .send(.restore), .send(.configure):
             true
         case .numbered(_, let request): request.isForBackups
         case .ask, .read, .send, .store: false

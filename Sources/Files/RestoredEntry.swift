@@ -43,7 +43,9 @@ package struct RestoredEntry: Hashable, Sendable {
 }
 
 extension FilesMachine {
-    func restore(_ entries: [RestoredEntry], lastNumber: UInt64) throws(FilesReply.Refusal) -> FilesReply {
+    func restore(_ entries: [RestoredEntry], lastNumber: UInt64, at time: WallTime) throws(FilesReply.Refusal)
+        -> FilesReply
+    {
         guard entries.count <= RestoredEntry.maxCount, lastNumber < 1 << 62,
             entries.allSatisfy({ NameTree.names(in: $0.key).allSatisfy { $0.count <= Self.maxKeyLength } }),
             entries.allSatisfy({ $0.file == nil ? $0.key.last == NameTree.slash : !$0.key.isEmpty })
@@ -59,7 +61,7 @@ extension FilesMachine {
             }
             var record = FileRecord()
             (record.modified, record.tag, record.metadata) = (file.modified, file.tag, file.metadata)
-            _ = self.put(try self.take(entry.contents), record, at: entry.key)
+            _ = self.publish(try self.take(entry.contents), record, at: entry.key, time: time)
         }
         return .done
     }

@@ -69,6 +69,8 @@ package struct Attributes: Hashable, Sendable {
         var out: [UInt8] = []
         for line in Self.lines(metadata) {
             let isOwn = Self.names.contains { line.starts(with: "\(Self.prefix)\($0):".utf8) }
+            // This copy of the metadata may be stale, and must not bring back an ACL that was withdrawn since.
+            if line.starts(with: "x-upload-acl:".utf8) { continue }
             let isOfContents = line.starts(with: "x-amz-checksum-".utf8) || line.starts(with: "x-upload-".utf8)
             if !isOwn, !(isOfContents && newPieces != nil) { out += line + [UInt8(ascii: "\n")] }
         }

@@ -1,5 +1,6 @@
 import Files
 import Glibc
+import Replication
 
 /// Commits the writes to an open file. They are a patch: each commit names the version of the file that it was built on, and if another
 /// client has changed the file since, the patch is applied to the new version and committed again. Otherwise:
@@ -108,7 +109,9 @@ extension MountedSpace {
         _ write: (_ key: [UInt8], EntityTag, _ metadata: [UInt8]) throws(PosixError) -> FileDescription
     ) throws(PosixError) {
         let metadata = node.attributes.written(into: node.file?.metadata ?? [], newPieces: pieces)
-        let tag = Space.tag(node.number)
+        var tag = Space.tag(node.number)
+        if let last = node.lastTag, last.md5.low == node.number { tag = last.nextInSeries }
+        node.lastTag = node.openCount > 0 ? tag : nil
         node.uncertainCommit = tag
         let file = try write(self.tree.key(of: node), tag, metadata)
         node.uncertainCommit = nil

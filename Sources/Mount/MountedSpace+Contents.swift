@@ -15,6 +15,7 @@ extension MountedSpace {
         return try node.lock.withLock { () throws(PosixError) in
             try self.refresh(node)
             if node.image == nil { node.image = FileImage(objectSize: node.file?.size ?? 0) }
+            if isWriter { node.lastTag = nil }
             if Int32(bitPattern: flags) & O_TRUNC != 0 {
                 node.image?.empty()
                 node.attributes.modified = self.now()
@@ -44,6 +45,7 @@ extension MountedSpace {
             let (node, entry) = try self.make(name, in: parent, mode: mode, owner)
             return node.lock.withLock {
                 if node.image == nil { node.image = FileImage(objectSize: 0) }
+                node.lastTag = node.file?.tag
                 return (entry, self.opened(node))
             }
         } catch {
@@ -69,6 +71,7 @@ extension MountedSpace {
         node.lock.withLock {
             node.openCount -= 1
             guard node.openCount == 0 else { return }
+            node.lastTag = nil
             node.image = nil
             self.abortUploads(of: node)
         }

@@ -58,7 +58,7 @@ package final class MountedSpace: Sendable {
         _ store: any MountStore, _ options: MountOptions, now: @escaping @Sendable () -> UInt64,
         notify: @escaping @Sendable (FuseNotice) -> Void, report: @escaping @Sendable (String) -> Void
     ) {
-        self.space = Space(store: store, uploadKey: Array(".kintsugi-mount/\(options.name)".utf8))
+        self.space = Space(store: store, uploadKey: MountRequest.uploadPrefix + options.name.utf8)
         self.options = options
         self.now = now
         self.notify = notify

@@ -27,6 +27,8 @@ final class Node: @unchecked Sendable {
     var hasNewAttributes = false
     /// Of an open file.
     var image: FileImage?
+    /// Of the last commit since the file was opened for writing. A bucket with versioning keeps one version of such a series.
+    var lastTag: EntityTag?
     /// The tag of a commit that failed, and may have taken effect.
     var uncertainCommit: EntityTag?
     var openCount = 0

@@ -35,7 +35,9 @@ struct Space: Sendable {
         case .insideItself: PosixError(EINVAL)
         // By a node's program of before, while programs are exchanged.
         case .malformed: PosixError(EOPNOTSUPP)
-        case .noSuchSnapshot: PosixError(ENODEV)
+        case .noSuchSnapshot, .closed: PosixError(ENODEV)
+        // `mv` then moves the files one by one.
+        case .keepsVersions: PosixError(EXDEV)
         default: PosixError(EIO)
         }
     }

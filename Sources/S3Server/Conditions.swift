@@ -23,13 +23,20 @@ extension S3Request {
         list == "*" || list.fields(",").contains { EntityTag(quoted: $0) == tag }
     }
 
-    /// Objects have one version, which S3 calls `null`.
-    static func checkVersion(_ version: String?) throws(S3Error) {
-        guard ["null", ""].contains(version ?? "") else { throw .notImplemented("versioning") }
+    /// An empty ID counts as none.
+    static func version(_ text: String?) throws(S3Error) -> VersionID? {
+        guard let text, !text.isEmpty else { return nil }
+        guard let version = VersionID(text) else { throw .invalidArgument("Invalid version id specified.") }
+        return version
     }
 
-    /// Buckets have one owner.
-    func checkOwner() throws(S3Error) {
+    func object() throws(S3Error) -> ObjectName {
+        ObjectName(self.key, version: try Self.version(self.value("versionId")))
+    }
+
+    /// The key's length, and the bucket's owner.
+    func checkTarget() throws(S3Error) {
+        guard self.key.count <= FilesMachine.maxKeyLength else { throw .keyTooLong }
         for name in ["x-amz-expected-bucket-owner", "x-amz-source-expected-bucket-owner"] {
             guard let owner = self.header(name), owner != Exchange.ownerID else { continue }
             throw S3Error(

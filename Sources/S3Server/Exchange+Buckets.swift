@@ -16,30 +16,6 @@ extension Exchange {
         }
     }
 
-    /// There are no access control lists: the answer is that of a bucket that nobody changed.
-    static var ownersAccess: XMLText {
-        var document = XMLText()
-        document.element("AccessControlPolicy", isRoot: true) {
-            Self.owner(&$0, "Owner")
-            $0.element("AccessControlList") {
-                $0.element("Grant") {
-                    let type = #" xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type="CanonicalUser""#
-                    $0.element("Grantee", attributes: type) {
-                        $0.element("ID", Self.ownerID)
-                        $0.element("DisplayName", Self.ownerID)
-                    }
-                    $0.element("Permission", "FULL_CONTROL")
-                }
-            }
-        }
-        return document
-    }
-
-    func getACL(in bucket: Bucket) async throws {
-        if !self.request.key.isEmpty { _ = try await self.look(self.request.key, limit: 0, in: bucket) }
-        try await self.answer(Self.ownersAccess)
-    }
-
     func listBuckets(_ buckets: [Bucket]) async throws {
         var shown: [(name: String, created: Timestamp)] = []
         let limit = try self.request.number("max-buckets", default: 10_000, 1...10_000)
@@ -85,6 +61,13 @@ extension Exchange {
         }
         guard case .snapshots([]) = try await self.node.ask(.snapshots(label: ""), in: bucket.group) else {
             throw S3Error(.conflict, "BucketNotEmpty", "The bucket you tried to delete has snapshots.")
+        }
+        do {
+            _ = try await Self.ifUnderstood { try await self.node.send(.close, to: bucket.group) }
+        } catch FilesFailure.refused(.notEmpty) {
+            throw S3Error(
+                .conflict, "BucketNotEmpty",
+                "The bucket you tried to delete is not empty. You must delete all versions in the bucket.")
         }
         try await self.change { $0.drop(bucket.name, .files, $1) }
         self.audit("DeleteBucket \(bucket.name)")
@@ -134,6 +117,12 @@ extension Exchange {
             }
         }
         self.audit("CreateBucket \(name)")
+        if let acl = try await self.initialACL().setting {
+            guard let made = try await self.bucket(name, of: try await self.node.currentSpaces()) else {
+                throw S3Error.noSuchBucket
+            }
+            try await self.configure(.acl, acl, of: made)
+        }
         try await self.answer(.ok, [("location", "/\(name)")])
     }
 
@@ -164,86 +153,5 @@ extension Exchange {
     func putTags(of bucket: Bucket) async throws {
         let tags = try Tags(try await self.document())
         try await self.change(setting: Tags.setting, to: Array(tags.query.utf8), of: bucket)
-    }
-
-    // MARK: Listing
-
-    /// ListObjects, ListObjectsV2 and, as each object has one version, ListObjectVersions.
-    func listObjects(in bucket: Bucket) async throws {
-        let request = self.request
-        let isSecond = request.value("list-type") == "2"
-        let isVersions = request.has("versions")
-        guard ["1", "2"].contains(request.value("list-type") ?? "1") else {
-            throw S3Error.notImplemented("such list-type")
-        }
-        try S3Request.checkVersion(request.value("version-id-marker"))
-        let isURL = request.value("encoding-type") == "url"
-        if let type = request.value("encoding-type"), type != "url" {
-            throw S3Error.invalidArgument("Invalid Encoding Method specified in Request.")
-        }
-        func shown(_ key: [UInt8]) -> [UInt8] {
-            isURL ? Array(PercentEncoding.encode(key, keepingSlashes: true).utf8) : key
-        }
-        let limit = try request.number("max-keys", default: 1000, 0...1000)
-        var listing = FilesQuery.Listing(
-            prefix: request.bytes("prefix") ?? [], delimiter: request.bytes("delimiter") ?? [], limit: UInt32(limit))
-        let marker = request.bytes(isSecond ? "start-after" : isVersions ? "key-marker" : "marker") ?? []
-        listing.after = marker
-        // An empty token is none, and is given back like any other.
-        if isSecond, let token = request.value("continuation-token"), !token.isEmpty {
-            guard let after = Self.continuation(token) else {
-                throw S3Error.invalidArgument("The continuation token provided is incorrect.")
-            }
-            listing.after = after
-        }
-        guard
-            case .page(let page) = try await self.node.ask(.list(listing, snapshot: bucket.snapshot), in: bucket.group)
-        else {
-            throw S3Error.internalError
-        }
-        let withOwner = !isSecond || request.value("fetch-owner") == "true"
-        var document = XMLText()
-        document.element(isVersions ? "ListVersionsResult" : "ListBucketResult", isRoot: true) {
-            $0.element("Name", self.request.bucket)
-            $0.element("Prefix", shown(listing.prefix))
-            $0.element("MaxKeys", "\(limit)")
-            if !listing.delimiter.isEmpty { $0.element("Delimiter", shown(listing.delimiter)) }
-            if isURL { $0.element("EncodingType", "url") }
-            $0.element("IsTruncated", "\(page.next != nil)")
-            if isSecond {
-                $0.element("KeyCount", "\(page.items.count)")
-                if !marker.isEmpty { $0.element("StartAfter", shown(marker)) }
-                if let token = request.value("continuation-token") { $0.element("ContinuationToken", token) }
-                if let next = page.next { $0.element("NextContinuationToken", Self.token(next)) }
-            } else {
-                $0.element(isVersions ? "KeyMarker" : "Marker", shown(marker))
-                if let next = page.next { $0.element(isVersions ? "NextKeyMarker" : "NextMarker", shown(next)) }
-                if isVersions, page.next != nil { $0.element("NextVersionIdMarker", "null") }
-            }
-            for case .object(let key, let file) in page.items {
-                $0.element(isVersions ? "Version" : "Contents") {
-                    $0.element("Key", shown(key))
-                    if isVersions {
-                        $0.element("VersionId", "null")
-                        $0.element("IsLatest", "true")
-                    }
-                    $0.element("LastModified", Timestamp(file.modified).iso)
-                    $0.element("ETag", "\"\(file.tag)\"")
-                    $0.element("Size", "\(file.size)")
-                    if withOwner { Self.owner(&$0, "Owner") }
-                    $0.element("StorageClass", "STANDARD")
-                }
-            }
-            for case .commonPrefix(let prefix) in page.items {
-                $0.element("CommonPrefixes") { $0.element("Prefix", shown(prefix)) }
-            }
-        }
-        try await self.answer(document)
-    }
-
-    /// Opaque to clients: the key after which to go on.
-    private static func token(_ key: [UInt8]) -> String { "k" + PercentEncoding.encode(key) }
-    private static func continuation(_ token: String) -> [UInt8]? {
-        token.removing(prefix: "k").map { PercentEncoding.decode($0.utf8) }
     }
 }

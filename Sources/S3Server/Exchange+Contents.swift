@@ -1,6 +1,7 @@
 import Chunks
 import Files
 import NIOCore
+import NIOHTTP1
 import Replication
 
 /// Contents on their way in and out, in pieces where they are large.
@@ -31,17 +32,55 @@ extension Exchange {
         in group: GroupID
     ) async throws -> FileDescription {
         let reply = try await self.node.send(.write(source, to: destination, tag, metadata: metadata), to: group)
-        guard case .written(let file) = reply else { throw S3Error.internalError }
+        return try self.written(reply)
+    }
+
+    func written(_ reply: FilesReply) throws -> FileDescription {
+        guard case .written(let file) = reply.withoutNotes else { throw S3Error.internalError }
+        if case .noted(let notes, _) = reply {
+            // S3 does not name a null version when it is written.
+            self.notes = ObjectNotes(version: notes.version == .null ? nil : notes.version, expiry: notes.expiry)
+        }
         return file
     }
 
     // MARK: Out
 
-    func look(_ key: [UInt8], _ range: FileRange = .all, limit: Int, in bucket: Bucket) async throws -> FoundObject {
-        let reply = try await self.node.ask(
-            .object(key: key, snapshot: bucket.snapshot, range, limit: UInt32(limit)), in: bucket.group)
-        guard case .object(let file, let offset, let length, let pieces) = reply else { throw S3Error.internalError }
-        return FoundObject(key: key, file: file, offset: offset, length: length, pieces: pieces)
+    /// Finds the object, or the version, that the request is about.
+    func lookAtTarget(_ range: FileRange = .all, limit: Int = 0, in bucket: Bucket) async throws -> FoundObject {
+        let found = try await self.look(try self.request.object(), range, limit: limit, in: bucket)
+        self.notes = found.notes
+        return found
+    }
+
+    func look(_ name: ObjectName, _ range: FileRange, limit: Int, in bucket: Bucket) async throws -> FoundObject {
+        let reply = try await self.find(name, range, limit: UInt32(limit), in: bucket)
+        if reply.notes.isDeleteMarker {
+            var error =
+                name.version == nil
+                ? S3Error.noSuchKey
+                : S3Error(.methodNotAllowed, "MethodNotAllowed", "The specified version is a delete marker.")
+            error.headers = reply.notes.headers
+            throw error
+        }
+        guard case .object(let file, let offset, let length, let pieces) = reply.withoutNotes else {
+            throw S3Error.internalError
+        }
+        return FoundObject(name: name, notes: reply.notes, file: file, offset: offset, length: length, pieces: pieces)
+    }
+
+    private func find(_ name: ObjectName, _ range: FileRange, limit: UInt32, in bucket: Bucket) async throws
+        -> FilesReply
+    {
+        if let version = name.version {
+            let query = FilesQuery.version(key: name.key, version, range, limit: limit)
+            if bucket.snapshot == 0, let reply = try await Self.ifUnderstood({ try await self.ask(query, in: bucket) })
+            {
+                return reply
+            }
+            guard version == .null else { throw S3Error(.noSuchVersion) }
+        }
+        return try await self.ask(.object(key: name.key, snapshot: bucket.snapshot, range, limit: limit), in: bucket)
     }
 
     /// Holds on to what was found, so that it can be read to its end whatever becomes of the object. Throws
@@ -71,7 +110,7 @@ extension Exchange {
                 isHeld = true
                 return try await inTurn { try await self.pieces(of: handle, from: $0, in: bucket.group) }
             }
-        } catch FilesFailure.declined(.disksFull) where !isHeld {
+        } catch FilesFailure.declined(.disksFull) where !isHeld, FilesFailure.declined(.outOfMemory) where !isHeld {
             // Nothing can be written, so nothing is replaced, either: the object is read where it lies.
             return try await inTurn { try await self.pieces(of: found, from: $0, in: bucket) }
         }
@@ -87,7 +126,7 @@ extension Exchange {
     /// Of what nobody holds: throws where it was replaced meanwhile.
     private func pieces(of found: FoundObject, from offset: UInt64, in bucket: Bucket) async throws -> [ContentPiece] {
         let rest = FileRange.from(found.offset + offset, last: found.offset + found.length - 1)
-        let now = try await self.look(found.key, rest, limit: S3Service.pieceBytes, in: bucket)
+        let now = try await self.look(found.name, rest, limit: S3Service.pieceBytes, in: bucket)
         guard now.file.number == found.file.number else { throw FilesFailure.refused(.changed) }
         return now.pieces
     }
@@ -122,7 +161,8 @@ extension Exchange {
 
 /// An object as it was a moment ago, and the first pieces of the part that is wanted.
 struct FoundObject {
-    var key: [UInt8]
+    var name: ObjectName
+    var notes: ObjectNotes
     var file: FileDescription
     var offset: UInt64
     var length: UInt64
@@ -133,7 +173,8 @@ struct FoundObject {
     /// The part by reference; `bucket` is where it was found.
     func source(in bucket: Bucket) -> ContentSource {
         .file(
-            key: self.key, snapshot: bucket.snapshot, number: self.file.number, offset: self.offset, length: self.length
+            key: self.name.key, snapshot: bucket.snapshot, number: self.file.number, offset: self.offset,
+            length: self.length
         )
     }
 

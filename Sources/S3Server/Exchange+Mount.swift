@@ -28,8 +28,10 @@ extension Exchange {
         } catch FilesFailure.refused(let refusal) {
             reply = .refused(refusal)
         }
+        // Mounts without sessions know no such refusal.
+        if case .send = request, reply == .refused(.keepsVersions) { reply = .refused(.malformed) }
         var out: [UInt8] = []
-        reply.encode(into: &out)
+        reply.withoutNotes.encode(into: &out)
         try await self.answer(.ok, [("content-type", "application/octet-stream")], out)
     }
 

@@ -7,16 +7,21 @@ import Replication
 
 /// Requests for one object.
 extension Exchange {
-    func putObject(in bucket: Bucket) async throws {
+    func receiveObject(in bucket: Bucket) async throws -> FileDescription {
         let condition = try self.request.writeCondition()
-        var metadata = try ObjectMetadata(self.request.headers)
-        let payload = self.payload!
-        let file = try await self.receive(to: .object(key: self.request.key, condition), in: bucket.group) {
-            if let (name, value) = payload.checksumHeader { metadata[name] = value }
+        var metadata = try ObjectMetadata(self.request.headers, acl: try await self.initialACL())
+        return try await self.receive(to: .object(key: self.request.key, condition), in: bucket.group) {
+            if let (name, value) = self.payload!.checksumHeader { metadata[name] = value }
             return metadata.encoded
         }
+    }
+
+    func putObject(in bucket: Bucket) async throws {
+        let file = try await self.receiveObject(in: bucket)
         var headers = [("etag", "\"\(file.tag)\"")]
-        if let checksum = payload.checksumHeader { headers += [checksum, ("x-amz-checksum-type", "FULL_OBJECT")] }
+        if let checksum = self.payload!.checksumHeader {
+            headers += [checksum, ("x-amz-checksum-type", "FULL_OBJECT")]
+        }
         try await self.answer(.ok, headers)
     }
 
@@ -35,7 +40,7 @@ extension Exchange {
         var (part, partCount): (Int?, Int?) = (nil, nil)
         if self.request.has("partNumber") {
             let number = try self.request.number("partNumber", default: 1, 1...Int(FilesMachine.maxPartNumber))
-            let whole = try await self.look(self.request.key, limit: 0, in: bucket)
+            let whole = try await self.lookAtTarget(in: bucket)
             let sizes = ObjectMetadata(whole.file.metadata)[ObjectMetadata.parts]
             guard let place = UploadedParts.place(of: number, in: sizes ?? "\(whole.file.size)") else {
                 throw S3Error(.badRequest, "InvalidPart", "The object has no part \(number).")
@@ -45,11 +50,10 @@ extension Exchange {
         }
         var ranged: UInt64?
         if part == nil, range != .all, self.request.header("if-range") != nil {
-            let file = try await self.look(self.request.key, limit: 0, in: bucket).file
+            let file = try await self.lookAtTarget(in: bucket).file
             if self.request.wantsRange(of: file) { ranged = file.number } else { range = .all }
         }
-        let found = try await self.look(
-            self.request.key, range, limit: isHead ? 0 : S3Service.pieceBytes, in: bucket)
+        let found = try await self.lookAtTarget(range, limit: isHead ? 0 : S3Service.pieceBytes, in: bucket)
         guard ranged == nil || ranged == found.file.number else { throw FilesFailure.refused(.changed) }
         do throws(S3Error) { try self.request.checkRead(of: found.file) } catch {
             guard error.status == .notModified else { throw error }
@@ -107,7 +111,7 @@ extension Exchange {
         guard !wanted.isEmpty else { throw S3Error.invalidRequest("x-amz-object-attributes is missing.") }
         let limit = min(max(self.request.header("x-amz-max-parts").flatMap { Int($0) } ?? 1000, 0), 1000)
         let after = min(max(self.request.header("x-amz-part-number-marker").flatMap { Int($0) } ?? 0, 0), 10_000)
-        let file = try await self.look(self.request.key, limit: 0, in: bucket).file
+        let file = try await self.lookAtTarget(in: bucket).file
         try self.request.checkRead(of: file)
         let metadata = ObjectMetadata(file.metadata)
         var document = XMLText()
@@ -136,17 +140,34 @@ extension Exchange {
     }
 
     func getObjectTags(in bucket: Bucket) async throws {
-        let found = try await self.look(self.request.key, limit: 0, in: bucket)
+        let found = try await self.lookAtTarget(in: bucket)
         try await self.answer(Tags(query: ObjectMetadata(found.file.metadata)["x-amz-tagging"] ?? "").document)
     }
 
     func tag(_ tags: String?, in bucket: Bucket) async throws {
-        let found = try await self.look(self.request.key, limit: 0, in: bucket)
-        var metadata = ObjectMetadata(found.file.metadata)
-        metadata["x-amz-tagging"] = tags
-        _ = try await self.node.send(
-            .describe(key: self.request.key, number: found.file.number, metadata: metadata.encoded), to: bucket.group)
+        try await self.changeMetadata("x-amz-tagging", to: tags, in: bucket)
         try await self.answer(tags == nil ? .noContent : .ok)
+    }
+
+    func changeMetadata(_ name: String, to value: String?, in bucket: Bucket) async throws {
+        let key = self.request.key
+        for _ in 0..<5 {
+            let file = try await self.lookAtTarget(in: bucket).file
+            self.notes.expiry = nil
+            var metadata = ObjectMetadata(file.metadata)
+            metadata[name] = value
+            let amend = FilesCommand.amend(key: key, number: file.number, from: file.metadata, to: metadata.encoded)
+            do {
+                if try await Self.ifUnderstood({ try await self.node.send(amend, to: bucket.group) }) == nil {
+                    _ = try await self.node.send(
+                        .describe(key: key, number: file.number, metadata: metadata.encoded), to: bucket.group)
+                }
+                return
+            } catch FilesFailure.refused(.conditionFailed) {
+                // Another request has changed the metadata.
+            }
+        }
+        throw S3Error(.changed)
     }
 
     // MARK: Copies
@@ -155,7 +176,9 @@ extension Exchange {
     func copySource(_ range: FileRange) async throws -> (bucket: Bucket, found: FoundObject) {
         let text = self.request.header("x-amz-copy-source") ?? ""
         let (source, query) = text.cut(at: "?") ?? (text, "")
-        guard query.isEmpty || query == "versionId=null" else { throw S3Error.notImplemented("versioning") }
+        guard let version = query.isEmpty ? "" : query.removing(prefix: "versionId=") else {
+            throw S3Error.invalidArgument("The only parameter of a copy's source is versionId.")
+        }
         let path = PercentEncoding.decode(source.utf8, plusIsSpace: false).drop { $0 == UInt8(ascii: "/") }
         guard let slash = path.firstIndex(of: UInt8(ascii: "/")), slash + 1 < path.endIndex else {
             throw S3Error.invalidArgument("Copy Source must mention the source bucket and key: sourcebucket/sourcekey.")
@@ -166,7 +189,8 @@ extension Exchange {
         }
         guard self.mayRead(bucket) else { throw S3Error.accessDenied }
         let found = try await self.look(
-            Array(path[(slash + 1)...]), range, limit: S3Service.pieceBytes, in: bucket)
+            ObjectName(Array(path[(slash + 1)...]), version: try S3Request.version(version)), range,
+            limit: S3Service.pieceBytes, in: bucket)
         try self.request.checkRead(of: found.file, prefix: "x-amz-copy-source-")
         return (bucket, found)
     }
@@ -189,13 +213,15 @@ extension Exchange {
             throw S3Error.notImplemented("way to give a copy a checksum that its source lacks")
         }
         let replaces = try self.replaces("x-amz-metadata-directive")
-        let new = try ObjectMetadata(self.request.headers)
+        let new = try ObjectMetadata(self.request.headers, acl: try await self.initialACL())
+        // A copy does not inherit the ACL.
+        metadata.acl = new.acl
         if replaces {
             let old = metadata
             metadata = new
             for (name, value) in old.lines where name.hasPrefix("x-amz-checksum-") { metadata[name] = value }
             metadata["x-amz-tagging"] = old["x-amz-tagging"]
-        } else if source.group == bucket.group, source.snapshot == 0, found.key == self.request.key {
+        } else if source.group == bucket.group, source.snapshot == 0, found.name == ObjectName(self.request.key) {
             throw S3Error.invalidRequest(
                 "This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata, storage class, website redirect location or encryption attributes."
             )
@@ -205,7 +231,7 @@ extension Exchange {
         }
         let file = try await self.store(
             found, from: source, to: .object(key: self.request.key, condition), metadata.encoded, in: bucket)
-        try await self.answer(Self.copyResult("CopyObjectResult", file))
+        try await self.answerCopy("CopyObjectResult", file, of: found)
     }
 
     private func replaces(_ directive: String) throws(S3Error) -> Bool {
@@ -216,12 +242,13 @@ extension Exchange {
         }
     }
 
-    static func copyResult(_ name: String, _ file: FileDescription) -> XMLText {
+    func answerCopy(_ name: String, _ file: FileDescription, of source: FoundObject) async throws {
         var document = XMLText()
         document.element(name, isRoot: true) {
             $0.element("LastModified", Timestamp(file.modified).iso)
             $0.element("ETag", "\"\(file.tag)\"")
         }
-        return document
+        let version = source.notes.version.map { [("x-amz-copy-source-version-id", "\($0)")] } ?? []
+        try await self.answer(.ok, [("content-type", "application/xml")] + version, document.bytes)
     }
 }

@@ -13,7 +13,7 @@ extension Exchange {
     private static func text(_ upload: UInt64) -> String { String(upload, radix: 16) }
 
     func beginUpload(in bucket: Bucket) async throws {
-        var metadata = try ObjectMetadata(self.request.headers)
+        var metadata = try ObjectMetadata(self.request.headers, acl: try await self.initialACL())
         let algorithm = try ChecksumAlgorithm(namedIn: self.request)
         let type = try UploadCompletion.checksumType(in: self.request, of: algorithm)
         metadata[ObjectMetadata.checksum] = algorithm?.header
@@ -54,7 +54,7 @@ extension Exchange {
         let (source, found) = try await self.copySource(range)
         if case .from(_, let last) = range, last >= found.file.size { throw S3Error(.rangeOutside) }
         let file = try await self.store(found, from: source, to: destination, [], in: bucket)
-        try await self.answer(Self.copyResult("CopyPartResult", file))
+        try await self.answerCopy("CopyPartResult", file, of: found)
     }
 
     func putPart(in bucket: Bucket) async throws {
@@ -105,7 +105,7 @@ extension Exchange {
             .completeUpload(
                 upload, key: key, parts: completion.parts, completion.tag, metadata: metadata.encoded, condition),
             to: bucket.group)
-        guard case .written(let file) = reply else { throw S3Error.internalError }
+        let file = try self.written(reply)
         return (file, ObjectMetadata(file.metadata))
     }
 
@@ -160,6 +160,11 @@ extension Exchange {
         // They are no part of a snapshot.
         if bucket.snapshot != 0 { (uploads, isTruncated) = ([], false) }
         let (prefix, delimiter) = (self.request.bytes("prefix") ?? [], self.request.bytes("delimiter") ?? [])
+        let end = isTruncated ? uploads.last : nil
+        // Tools abort all uploads that they find, and these hold the open files of mounts.
+        if !prefix.starts(with: MountRequest.uploadPrefix) {
+            uploads.removeAll { $0.key.starts(with: MountRequest.uploadPrefix) }
+        }
         func commonPrefix(of key: [UInt8]) -> [UInt8]? {
             guard !delimiter.isEmpty else { return nil }
             return key.dropFirst(prefix.count).firstRange(of: delimiter).map { Array(key[..<$0.upperBound]) }
@@ -173,7 +178,7 @@ extension Exchange {
             $0.element("MaxUploads", "\(limit)")
             $0.element("IsTruncated", "\(isTruncated)")
             if isURL { $0.element("EncodingType", "url") }
-            if isTruncated, let last = uploads.last {
+            if let last = end {
                 $0.element("NextKeyMarker", shown(last.key))
                 $0.element("NextUploadIdMarker", Self.text(last.number))
             }

@@ -22,8 +22,12 @@ final class Exchange {
     private(set) var space = ""
     /// The client sends its body only once it is told to.
     private var isAwaited: Bool
-    private(set) var payload: Payload?
+    var payload: Payload?
     private var key: AccessKey?
+    /// Of a request without a signature.
+    var publicRead: PublicRead?
+    /// About the request's object, for the headers of a successful answer.
+    var notes = ObjectNotes()
     var client: SocketAddress?
     /// Called when a user's signature has been verified.
     var onLogin: (Login) -> Void = { _ in }
@@ -74,10 +78,33 @@ final class Exchange {
             self.commonHeaders =
                 try await self.corsHeaders(of: bucket, origin: origin, method: self.request.method.rawValue) ?? []
         }
+        if self.isForm { return try await self.serveForm(in: bucket, of: buckets) }
         try self.request.adoptQueryHeaders()
-        guard let signature = try Signature(self.request, now: .now) else { throw S3Error.accessDenied }
+        let signature: (any RequestSignature)? =
+            if self.request.isLegacyLink { try LegacySignature(self.request, now: .now) } else {
+                try Signature(self.request, now: .now)
+            }
+        let operation: Operation
+        if let signature {
+            let signatures = try await self.admit(signature, to: bucket, of: buckets)
+            operation = try Route.operation(of: self.request)
+            self.payload = try Payload(
+                self.request, self.parts, payload: signature.payload, signatures: signatures,
+                // It is this exchange's own, and goes with it: each would keep the other else.
+                proceed: { [unowned self] in try await self.proceed() })
+        } else {
+            operation = try await self.admitPublic(to: bucket)
+        }
+        try self.request.checkTarget()
+        try await self.serve(operation, in: bucket, of: buckets)
+    }
+
+    /// Verifies the signature, and that its key may use this method on the bucket.
+    func admit(_ signature: any RequestSignature, to bucket: Bucket?, of buckets: [Bucket]) async throws
+        -> ChunkSignatures?
+    {
         let key: AccessKey
-        let signatures: ChunkSignatures
+        let signatures: ChunkSignatures?
         do {
             key = try await self.server.keys.key(signature.accessKey, for: bucket, of: buckets, self.node)
             signatures = try signature.verify(self.request, secret: key.secret)
@@ -106,15 +133,7 @@ final class Exchange {
                 "\(self.request.bucket) is a snapshot of \(bucket.name), and stays as it is. Write to \(bucket.name): objects can be copied back there."
             )
         }
-        let operation = try Route.operation(of: self.request)
-        try self.request.checkOwner()
-        try S3Request.checkVersion(self.request.value("versionId"))
-        guard self.request.key.count <= FilesMachine.maxKeyLength else { throw S3Error.keyTooLong }
-        self.payload = try Payload(
-            self.request, self.parts, payload: signature.payload, signatures: signatures,
-            // It is this exchange's own, and goes with it: each would keep the other else.
-            proceed: { [unowned self] in try await self.proceed() })
-        try await self.serve(operation, in: bucket, of: buckets)
+        return signatures
     }
 
     private func serve(_ operation: Operation, in found: Bucket?, of buckets: [Bucket]) async throws {
@@ -130,10 +149,20 @@ final class Exchange {
         case .headBucket: try await self.headBucket(bucket)
         case .deleteBucket: try await self.deleteBucket(bucket)
         case .listObjects: try await self.listObjects(in: bucket)
+        case .listVersions: try await self.listVersions(in: bucket)
         case .listUploads: try await self.listUploads(in: bucket)
         case .deleteObjects: try await self.deleteObjects(in: bucket)
         case .mount: try await self.serveMount(in: bucket)
-        case .getBucketACL, .getObjectACL: try await self.getACL(in: bucket)
+        case .getBucketACL: try await self.getACL(of: bucket)
+        case .putBucketACL: try await self.putACL(of: bucket)
+        case .getPolicy: try await self.getPolicy(of: bucket)
+        case .putPolicy: try await self.putPolicy(of: bucket)
+        case .deletePolicy: try await self.delete(.policy, of: bucket)
+        case .getLifecycle: try await self.getLifecycle(of: bucket)
+        case .putLifecycle: try await self.putLifecycle(of: bucket)
+        case .deleteLifecycle: try await self.delete(.lifecycle, of: bucket)
+        case .getVersioning: try await self.getVersioning(of: bucket)
+        case .putVersioning: try await self.putVersioning(of: bucket)
         case .getCORS: try await self.getCORS(of: bucket)
         case .putCORS: try await self.putCORS(of: bucket)
         case .deleteCORS: try await self.change(setting: CORSRules.setting, to: nil, of: bucket)
@@ -153,6 +182,8 @@ final class Exchange {
         case .copyObject: try await self.copyObject(in: bucket)
         case .deleteObject: try await self.deleteObject(in: bucket)
         case .describeObject: try await self.describeObject(in: bucket)
+        case .getObjectACL: try await self.getObjectACL(in: bucket)
+        case .putObjectACL: try await self.putObjectACL(in: bucket)
         case .getObjectTags: try await self.getObjectTags(in: bucket)
         case .putObjectTags: try await self.tag(Tags(try await self.document()).query, in: bucket)
         case .deleteObjectTags: try await self.tag(nil, in: bucket)
@@ -188,12 +219,16 @@ final class Exchange {
         self.key.map { $0.login?.account.isAdministrator ?? ($0.bucket == nil && $0.mayWrite) } ?? false
     }
 
+    func mayAdminister(_ bucket: Bucket) -> Bool {
+        self.mayManageBuckets || self.key?.login?.account.has(.admin, in: bucket.name) == true
+    }
+
     func audit(_ action: String) {
         self.server.keys.authenticator.note(action, .done, by: self.key?.login, from: self.client?.ipAddress ?? "")
     }
 
     /// `Expect: 100-continue` is answered once nothing speaks against the request: clients wait for it for a second.
-    private func proceed() async throws {
+    func proceed() async throws {
         guard self.isAwaited else { return }
         self.isAwaited = false
         try await self.outbound.write(.head(HTTPResponseHead(version: self.version, status: .continue)))
@@ -223,7 +258,7 @@ final class Exchange {
         // and the connection goes on.
         let isRead = self.isAwaited ? false : try await self.parts.skipBody(limit: 1 << 20)
         if !isRead { self.isKeptAlive = false }
-        try await self.answer(error.status, [("content-type", "application/xml")], body)
+        try await self.answer(error.status, [("content-type", "application/xml")] + error.headers, body)
         if !isRead, !self.isAwaited { try await self.parts.linger() }
     }
 
@@ -245,6 +280,7 @@ final class Exchange {
         self.hasAnswered = true
         if self.isAwaited { self.isKeptAlive = false }
         var fields = HTTPHeaders(headers + self.commonHeaders)
+        if status.code < 400 { fields.add(contentsOf: self.notes.headers) }
         fields.add(name: "content-length", value: "\(length)")
         fields.add(name: "x-amz-request-id", value: self.request.id)
         fields.add(name: "date", value: Timestamp.now.http)
@@ -271,8 +307,8 @@ final class Exchange {
     }
 
     /// The document that a request brings.
-    func document() async throws -> XMLElement {
-        let bytes = try await self.payload!.all(limit: 2 << 20)
+    func document(limit: Int = 2 << 20) async throws -> XMLElement {
+        let bytes = try await self.payload!.all(limit: limit)
         do { return try XMLElement(parsing: bytes) } catch { throw S3Error.malformedXML }
     }
 }

@@ -14,6 +14,8 @@ struct ObjectMetadata {
     /// What an upload's object is to have: the header's name, and `FULL_OBJECT` or `COMPOSITE`.
     static let checksum = "x-upload-checksum"
     static let checksumType = "x-upload-checksum-type"
+    /// Only public objects have it.
+    static let aclLine = "x-upload-acl"
 
     /// Of `x-amz-meta-` alone, as S3 has it.
     private static let maxUserBytes = 2048
@@ -22,7 +24,7 @@ struct ObjectMetadata {
         "x-amz-website-redirect-location", "x-amz-tagging",
     ]
 
-    init(_ headers: HTTPHeaders) throws(S3Error) {
+    init(_ headers: HTTPHeaders, acl: CannedACL) throws(S3Error) {
         var userBytes = 0
         for (name, value) in headers {
             let name = name.lowercased()
@@ -46,7 +48,12 @@ struct ObjectMetadata {
                 .badRequest, "MetadataTooLarge",
                 "Your metadata headers exceed the maximum allowed metadata size of 2 KB.")
         }
-        if let tags = self["x-amz-tagging"] { try Tags(query: tags).check() }
+        if let tags = self["x-amz-tagging"].map(Tags.init(query:)) {
+            try tags.check()
+            // Lifecycle rules compare tags in this spelling.
+            self["x-amz-tagging"] = tags.query
+        }
+        self.acl = acl
     }
 
     init(_ bytes: [UInt8]) {
@@ -66,6 +73,11 @@ struct ObjectMetadata {
             self.lines.removeAll { $0.name == name }
             if let newValue { self.lines.append((name, newValue)) }
         }
+    }
+
+    var acl: CannedACL {
+        get { self[Self.aclLine].flatMap(CannedACL.init(rawValue:)) ?? .private }
+        set { self[Self.aclLine] = newValue == .private ? nil : newValue.rawValue }
     }
 
     /// Of the parts, in order, with the header's name.

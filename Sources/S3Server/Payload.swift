@@ -10,7 +10,7 @@ final class RequestParts {
     private let watch: ClientWatch
     /// The request that is being read has come to its end.
     private(set) var isAtEnd = true
-    /// Of heads and bodies, until a request's signature has been verified.
+    /// Of heads and bodies, until a signature has been verified or a public read allowed.
     private var bytesBeforeLogin: Int? = 0
 
     /// The client has sent more than it may without a valid signature.
@@ -123,11 +123,14 @@ struct AnswerParts {
 /// The contents that a request brings: without the form they travel in, and checked against all that the client said of
 /// them. They count only once `fill` has said that they are at their end.
 final class Payload {
+    static let unsigned = "UNSIGNED-PAYLOAD"
+
     private let request: S3Request
     private let parts: RequestParts
     private let proceed: () async throws -> Void
     private var hasBegun = false
     private var decoder: ChunkedDecoder?
+    private var form: FormDecoder?
     private var pending: [UInt8] = []
     private var taken = 0
 
@@ -149,7 +152,7 @@ final class Payload {
         self.parts = parts
         self.proceed = proceed
         switch payload {
-        case "UNSIGNED-PAYLOAD": break
+        case Self.unsigned: break
         case "STREAMING-UNSIGNED-PAYLOAD-TRAILER": self.decoder = ChunkedDecoder(signatures: nil)
         case "STREAMING-AWS4-HMAC-SHA256-PAYLOAD", "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER":
             self.decoder = ChunkedDecoder(signatures: signatures)
@@ -182,6 +185,13 @@ final class Payload {
 
     /// A line of an object's metadata, where the client gave a checksum.
     var checksumHeader: (String, String)? { self.checksum.map { ($0.name, $0.value) } }
+
+    /// Makes the contents those of a form's file. The decoder has read the fields, and perhaps more.
+    func readFile(of form: FormDecoder) throws(S3Error) {
+        self.form = form
+        try self.form!.decodeFile([], into: &self.pending)
+        try self.countPending()
+    }
 
     /// Reads until `piece` has `limit` bytes. False once there is no more, and all checks have passed.
     func fill(_ piece: inout [UInt8], to limit: Int) async throws -> Bool {
@@ -217,11 +227,18 @@ final class Payload {
         guard let buffer = try await self.parts.body() else { return false }
         self.pending.removeAll(keepingCapacity: true)
         self.taken = 0
-        if self.decoder == nil {
+        if self.form != nil {
+            try buffer.withUnsafeReadableBytes { try self.form!.decodeFile($0, into: &self.pending) }
+        } else if self.decoder == nil {
             buffer.withUnsafeReadableBytes { self.pending.append(contentsOf: $0) }
         } else {
             try buffer.withUnsafeReadableBytes { try self.decoder!.decode($0, into: &self.pending) }
         }
+        try self.countPending()
+        return true
+    }
+
+    private func countPending() throws(S3Error) {
         self.length += self.pending.count
         if let expectedLength, self.length > expectedLength { throw S3Error.incompleteBody }
         self.pending.withUnsafeBytes {
@@ -229,10 +246,10 @@ final class Payload {
             self.sha256?.digest.update($0)
             self.checksum?.update($0)
         }
-        return true
     }
 
     private func finish() throws(S3Error) {
+        try self.form?.finish()
         if let decoder {
             guard decoder.isEnded else { throw .incompleteBody }
             guard self.checksum != nil || decoder.trailers.isEmpty else { throw Checksum.malformedTrailer }

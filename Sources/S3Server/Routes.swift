@@ -5,15 +5,17 @@ import NIOHTTP1
 enum Operation: Equatable {
     case listBuckets
     case createBucket, headBucket, deleteBucket
-    case listObjects, listUploads, deleteObjects, mount
-    case getBucketACL, getCORS, putCORS, deleteCORS, getBucketTags, putBucketTags, deleteBucketTags
+    case listObjects, listVersions, listUploads, deleteObjects, mount
+    case getBucketACL, putBucketACL, getPolicy, putPolicy, deletePolicy
+    case getLifecycle, putLifecycle, deleteLifecycle, getVersioning, putVersioning
+    case getCORS, putCORS, deleteCORS, getBucketTags, putBucketTags, deleteBucketTags
     /// Of a setting that no bucket has here: the error that says so.
     case getAbsentSetting(code: String, message: String)
     case deleteAbsentSetting
     /// Of a setting that is always off: the name of its document.
     case getDefaultSetting(String)
     case getObject, putObject, copyObject, deleteObject, describeObject
-    case getObjectACL, getObjectTags, putObjectTags, deleteObjectTags
+    case getObjectACL, putObjectACL, getObjectTags, putObjectTags, deleteObjectTags
     case beginUpload, putPart, copyPart, listParts, completeUpload, abortUpload
 }
 
@@ -49,6 +51,7 @@ struct Route {
     // MARK: The table
 
     private static let all: [Route] = Self.ofBuckets + Self.ofSettings + Self.ofObjects
+    static let knownParameters = Set(Self.ofObjects.flatMap { $0.selectors + $0.parameters })
 
     private static let ofBuckets = [
         Route(
@@ -61,13 +64,26 @@ struct Route {
             .listObjects, .GET, .bucket, ["list-type"],
             parameters: Self.listing + ["continuation-token", "start-after", "marker"]),
         Route(
-            .listObjects, .GET, .bucket, ["versions"], parameters: Self.listing + ["key-marker", "version-id-marker"]),
+            .listVersions, .GET, .bucket, ["versions"], parameters: Self.listing + ["key-marker", "version-id-marker"]),
         Route(
             .listUploads, .GET, .bucket, ["uploads"],
             parameters: ["prefix", "delimiter", "encoding-type", "max-uploads", "key-marker", "upload-id-marker"]),
         Route(.deleteObjects, .POST, .bucket, ["delete"], headers: Self.checksums),
         Route(.mount, .POST, .bucket, ["mount"]),
         Route(.getBucketACL, .GET, .bucket, ["acl"]),
+        Route(.putBucketACL, .PUT, .bucket, ["acl"], headers: Self.checksums),
+        Route(.getPolicy, .GET, .bucket, ["policy"]),
+        Route(
+            .putPolicy, .PUT, .bucket, ["policy"], headers: Self.checksums + ["x-amz-confirm-remove-self-bucket-access"]
+        ),
+        Route(.deletePolicy, .DELETE, .bucket, ["policy"]),
+        Route(.getLifecycle, .GET, .bucket, ["lifecycle"]),
+        Route(
+            .putLifecycle, .PUT, .bucket, ["lifecycle"],
+            headers: Self.checksums + ["x-amz-transition-default-minimum-object-size"]),
+        Route(.deleteLifecycle, .DELETE, .bucket, ["lifecycle"]),
+        Route(.getVersioning, .GET, .bucket, ["versioning"]),
+        Route(.putVersioning, .PUT, .bucket, ["versioning"], headers: Self.checksums),
         Route(.getCORS, .GET, .bucket, ["cors"]),
         Route(.putCORS, .PUT, .bucket, ["cors"], headers: Self.checksums),
         Route(.deleteCORS, .DELETE, .bucket, ["cors"]),
@@ -84,16 +100,19 @@ struct Route {
             ]
         } + Self.defaultSettings.map { name, document in Route(.getDefaultSetting(document), .GET, .bucket, [name]) }
 
+    static let putObject = Route(.putObject, .PUT, .object, headers: Self.writeConditions + Self.checksums)
+
     private static let ofObjects = [
         Route(.getObject, .GET, .object, parameters: Self.reading, headers: Self.readConditions + ["if-range"]),
         Route(.getObject, .HEAD, .object, parameters: Self.reading, headers: Self.readConditions + ["if-range"]),
-        Route(.putObject, .PUT, .object, headers: Self.writeConditions + Self.checksums),
+        Self.putObject,
         Route(.copyObject, .PUT, .object, headers: Self.writeConditions + Self.copying),
         Route(.deleteObject, .DELETE, .object, parameters: ["versionId"], headers: Self.writeConditions),
         Route(
             .describeObject, .GET, .object, ["attributes"], parameters: ["versionId"],
             headers: ["x-amz-object-attributes", "x-amz-max-parts", "x-amz-part-number-marker"] + Self.readConditions),
         Route(.getObjectACL, .GET, .object, ["acl"], parameters: ["versionId"]),
+        Route(.putObjectACL, .PUT, .object, ["acl"], parameters: ["versionId"], headers: Self.checksums),
         Route(.getObjectTags, .GET, .object, ["tagging"], parameters: ["versionId"]),
         Route(.putObjectTags, .PUT, .object, ["tagging"], parameters: ["versionId"], headers: Self.checksums),
         Route(.deleteObjectTags, .DELETE, .object, ["tagging"], parameters: ["versionId"]),
@@ -127,8 +146,6 @@ struct Route {
         + Self.readConditions.map { "x-amz-copy-source-\($0)" }
 
     private static let absentSettings = [
-        ("policy", "NoSuchBucketPolicy", "The bucket policy does not exist."),
-        ("lifecycle", "NoSuchLifecycleConfiguration", "The lifecycle configuration does not exist."),
         (
             "encryption", "ServerSideEncryptionConfigurationNotFoundError",
             "The server side encryption configuration was not found."
@@ -146,7 +163,7 @@ struct Route {
         ("ownershipControls", "OwnershipControlsNotFoundError", "The bucket ownership controls were not found."),
     ]
     private static let defaultSettings = [
-        ("location", "LocationConstraint"), ("versioning", "VersioningConfiguration"),
+        ("location", "LocationConstraint"),
         ("logging", "BucketLoggingStatus"), ("notification", "NotificationConfiguration"),
         ("accelerate", "AccelerateConfiguration"), ("requestPayment", "RequestPaymentConfiguration"),
     ]
@@ -173,8 +190,7 @@ struct Route {
     /// - Throws: 501, which names what is not understood.
     static func operation(of request: S3Request) throws(S3Error) -> Operation {
         let target: Target = !request.key.isEmpty ? .object : request.bucket.isEmpty ? .service : .bucket
-        // Names that begin with `x-` are the client's own (`x-id`), or stand for headers.
-        let names = request.query.map(\.name).filter { !$0.lowercased().utf8.starts(with: "x-".utf8) }
+        let names = request.parameters
         guard Set(names).count == names.count else { throw .invalidArgument("A query parameter is given twice.") }
         let isCopy = request.header("x-amz-copy-source") != nil
         let routes = Self.all.filter { route in
@@ -187,19 +203,23 @@ struct Route {
             throw .notImplemented(
                 "call \(request.method.rawValue)\(query) for \(target == .object ? "an" : "a") \(target)")
         }
+        try route.checkHeaders(of: request)
+        return route.operation
+    }
+
+    func checkHeaders(of request: S3Request) throws(S3Error) {
         for (name, _) in request.headers {
             let name = name.lowercased()
-            guard !Self.changesMeaning(name) || route.headers.contains(name) else {
+            guard !Self.changesMeaning(name) || self.headers.contains(name) else {
                 throw .notImplemented("\(Self.feature(of: name)) for this call")
             }
         }
-        return route.operation
     }
 
     private static func feature(of header: String) -> String {
         let features = [
             ("server-side-encryption", "encryption by the server"), ("object-lock", "object lock"),
-            ("x-amz-grant-", "access control lists"),
+            ("x-amz-grant-", "grants other than canned ACLs"),
         ]
         return features.first { header.contains($0.0) }.map { "\($0.1) (\(header))" } ?? "header \(header)"
     }

@@ -8,6 +8,7 @@ struct S3Error: Error {
     var status: HTTPResponseStatus
     var code: String
     var message: String
+    var headers: [(String, String)] = []
 
     init(_ status: HTTPResponseStatus, _ code: String, _ message: String) {
         self.status = status
@@ -34,6 +35,13 @@ struct S3Error: Error {
     static let internalError = S3Error(
         .internalServerError, "InternalError", "We encountered an internal error. Please try again.")
     static let keyTooLong = S3Error(.badRequest, "KeyTooLongError", "Your key is too long.")
+    static let signatureMismatch = S3Error(
+        .forbidden, "SignatureDoesNotMatch",
+        "The request signature we calculated does not match the signature you provided. Check your key and signing method."
+    )
+    static let notUpgraded = S3Error.notImplemented("such call until all nodes are upgraded")
+
+    static func accessDenied(_ message: String) -> S3Error { S3Error(.forbidden, "AccessDenied", message) }
 
     static func notImplemented(_ what: String) -> S3Error {
         S3Error(.notImplemented, "NotImplemented", "This server has no \(what).")
@@ -76,6 +84,11 @@ struct S3Error: Error {
         case .snapshotExists: self.init(.conflict, "BucketAlreadyExists", "The space has a snapshot of that name.")
         case .notEmpty: self.init(.conflict, "DirectoryNotEmpty", "The directory is not empty.")
         case .insideItself: self = .invalidRequest("A directory cannot be moved into itself.")
+        case .noSuchVersion: self.init(.notFound, "NoSuchVersion", "The specified version does not exist.")
+        case .keepsVersions: self = .invalidRequest("A directory cannot be renamed in a bucket with versioning.")
+        case .closed:
+            self.init(
+                .notFound, "NoSuchBucket", "The bucket is being deleted. If that was interrupted, delete it again.")
         case .tooManySnapshots:
             self.init(.badRequest, "TooManyBuckets", "The space has as many snapshots as it may have.")
         }

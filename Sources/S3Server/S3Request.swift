@@ -9,14 +9,14 @@ struct S3Request {
     let method: HTTPMethod
     /// As they came, and as a signature covers them.
     let sentHeaders: HTTPHeaders
-    /// With those that stand in the query, after `adoptQueryHeaders`.
-    private(set) var headers: HTTPHeaders
+    /// With those that stand in the query, after `adoptQueryHeaders`. A form replaces them with its fields.
+    var headers: HTTPHeaders
     /// As it came.
     let uri: String
     /// Decoded.
     let path: [UInt8]
     /// Decoded, in order.
-    let query: [(name: String, value: [UInt8])]
+    var query: [(name: String, value: [UInt8])]
     /// Empty for the service itself.
     var bucket = ""
     /// Empty for the bucket itself.
@@ -77,13 +77,32 @@ struct S3Request {
         "x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-expires", "x-amz-signedheaders", "x-amz-signature",
     ]
 
+    var isLegacyLink: Bool {
+        (self.has("Signature") || self.has("AWSAccessKeyId")) && !self.has("X-Amz-Signature")
+            && !self.sentHeaders.contains(name: "authorization")
+    }
+
+    /// The names in the query that say what is asked for. Those that begin with `x-` are the client's own (`x-id`), or stand for headers.
+    var parameters: [String] {
+        let ofSignature = self.isLegacyLink ? LegacySignature.parameters : []
+        return self.query.map(\.name).filter {
+            !$0.lowercased().utf8.starts(with: "x-".utf8) && !ofSignature.contains($0)
+        }
+    }
+
+    static func isHeader(_ name: String, _ value: String) -> Bool {
+        !name.isEmpty && !value.hasControlCharacters
+            && name.utf8.allSatisfy { $0.isLetter || $0.isDigit || "!#$%&'*+-.^_`|~".utf8.contains($0) }
+    }
+
     /// Presigners move `x-amz-*` headers into the query, where the signature covers them.
     mutating func adoptQueryHeaders() throws(S3Error) {
-        for (given, bytes) in self.query where given.lowercased().utf8.starts(with: "x-amz-".utf8) {
+        let others = self.isLegacyLink ? LegacySignature.contentHeaders : []
+        for (given, bytes) in self.query
+        where given.lowercased().utf8.starts(with: "x-amz-".utf8) || others.contains(given) {
             let name = given.lowercased()
-            guard given.utf8.allSatisfy({ $0.isLetter || $0.isDigit || "!#$%&'*+-.^_`|~".utf8.contains($0) }),
-                let value = String(validating: bytes, as: UTF8.self), !value.hasControlCharacters
-            else { throw .invalidArgument("An x-amz- parameter of the query is not valid as a header.") }
+            guard let value = String(validating: bytes, as: UTF8.self), Self.isHeader(given, value)
+            else { throw .invalidArgument("A parameter of the query is not valid as a header.") }
             guard !Self.ofSignature.contains(name), !self.isPlaceholder(name, value) else { continue }
             if let sent = self.sentHeaders.first(name: name) {
                 guard sent.hasSameBytes(as: value) else {

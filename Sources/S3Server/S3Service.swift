@@ -16,6 +16,7 @@ final class S3Service: Sendable {
     let keys: AccessKeys
     let logger: Logger
     let domain: String?
+    let scheme: String
     private let id: UInt32
     private let run: UInt64
     private let lastNumber = Mutex<UInt64>(0)
@@ -30,6 +31,7 @@ final class S3Service: Sendable {
         self.keys = AccessKeys(S3Key(id: options.accessKey, secret: options.secretKey), options.authenticator)
         self.logger = logger
         self.domain = options.domain
+        self.scheme = options.tls == nil ? "http" : "https"
         self.id = options.node
         self.run = options.run
     }

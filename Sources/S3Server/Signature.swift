@@ -2,8 +2,17 @@ import ByteText
 import Digests
 import NIOHTTP1
 
+/// A request's claim to come from the holder of a key.
+protocol RequestSignature {
+    var accessKey: String { get }
+    /// What the client says of the body: its SHA-256, or how it comes.
+    var payload: String { get }
+    /// - Returns: how the chunks of the body are signed, if they can be.
+    func verify(_ request: S3Request, secret: String) throws(S3Error) -> ChunkSignatures?
+}
+
 /// AWS Signature Version 4, in the `Authorization` header or in the query of a presigned URL.
-struct Signature {
+struct Signature: RequestSignature {
     let accessKey: String
     /// Day, region, service and "aws4_request".
     private let scope: String
@@ -11,7 +20,6 @@ struct Signature {
     private let signature: String
     private let timestamp: String
     private let isInQuery: Bool
-    /// What the client says of the body: its SHA-256, or how it comes.
     let payload: String
 
     static let algorithm = "AWS4-HMAC-SHA256"
@@ -52,9 +60,6 @@ struct Signature {
             headers = request.value("X-Amz-SignedHeaders")
             signature = request.value("X-Amz-Signature")
             timestamp = request.value("X-Amz-Date")
-        } else if request.has("Signature") || request.has("AWSAccessKeyId") {
-            throw .invalidRequest(
-                "The authorization mechanism you have provided is not supported. Please use \(Self.algorithm).")
         } else {
             return nil
         }
@@ -67,8 +72,7 @@ struct Signature {
         }
         self.accessKey = accessKey
         self.scope = scope
-        let parts = scope.fields("/", keepingEmpty: true)
-        guard parts.count == 4, parts[3] == "aws4_request", timestamp.hasPrefix(parts[0]), parts[0].count == 8 else {
+        guard Self.isScope(scope, of: timestamp) else {
             throw S3Error(
                 .badRequest, "AuthorizationHeaderMalformed",
                 "The credential's scope is to be DATE/REGION/s3/aws4_request.")
@@ -102,7 +106,7 @@ struct Signature {
         try Self.checkCoverage(of: request, by: self.signedHeaders)
         // Who leaves it out has signed the digest of an empty body, as curl does.
         self.payload =
-            request.header("x-amz-content-sha256") ?? (self.isInQuery ? "UNSIGNED-PAYLOAD" : Self.sha256(""))
+            request.header("x-amz-content-sha256") ?? (self.isInQuery ? Payload.unsigned : Self.sha256(""))
     }
 
     /// Else whoever holds a presigned URL could add a header that turns its PUT into a copy of any object.
@@ -118,19 +122,24 @@ struct Signature {
         }
     }
 
-    /// For the chunks of a body, where the signature is right.
-    func verify(_ request: S3Request, secret: String) throws(S3Error) -> ChunkSignatures {
-        var key = Array("AWS4\(secret)".utf8)
-        for part in self.scope.fields("/") { key = HMACSHA256.code(of: Array(part.utf8), key: key) }
+    static func isScope(_ scope: String, of timestamp: String) -> Bool {
+        let parts = scope.fields("/", keepingEmpty: true)
+        return parts.count == 4 && parts[3] == "aws4_request" && timestamp.hasPrefix(parts[0]) && parts[0].count == 8
+    }
+
+    static func key(of secret: String, in scope: String) -> [UInt8] {
+        scope.fields("/").reduce(Array("AWS4\(secret)".utf8)) { HMACSHA256.code(of: Array($1.utf8), key: $0) }
+    }
+
+    static func matches(_ signature: String, _ text: String, key: [UInt8]) -> Bool {
+        areEqualInConstantTime(Hexadecimal.encode(HMACSHA256.code(of: Array(text.utf8), key: key)).utf8, signature.utf8)
+    }
+
+    func verify(_ request: S3Request, secret: String) throws(S3Error) -> ChunkSignatures? {
+        let key = Self.key(of: secret, in: self.scope)
         let text = [Self.algorithm, self.timestamp, self.scope, Self.sha256(self.canonical(request))].joined(
             separator: "\n")
-        let expected = Hexadecimal.encode(HMACSHA256.code(of: Array(text.utf8), key: key))
-        guard areEqualInConstantTime(Array(expected.utf8), Array(self.signature.utf8)) else {
-            throw S3Error(
-                .forbidden, "SignatureDoesNotMatch",
-                "The request signature we calculated does not match the signature you provided. Check your key and signing method."
-            )
-        }
+        guard Self.matches(self.signature, text, key: key) else { throw .signatureMismatch }
         return ChunkSignatures(key: key, timestamp: self.timestamp, scope: self.scope, previous: self.signature)
     }
 
@@ -168,8 +177,7 @@ struct ChunkSignatures {
     }
 
     private mutating func check(_ signature: String, _ lines: [String]) throws(S3Error) {
-        let expected = Hexadecimal.encode(HMACSHA256.code(of: Array(lines.joined(separator: "\n").utf8), key: self.key))
-        guard areEqualInConstantTime(Array(expected.utf8), Array(signature.utf8)) else {
+        guard Signature.matches(signature, lines.joined(separator: "\n"), key: self.key) else {
             throw S3Error(.forbidden, "SignatureDoesNotMatch", "The signature of a chunk does not match its contents.")
         }
         self.previous = signature

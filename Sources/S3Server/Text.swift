@@ -136,6 +136,14 @@ struct Timestamp: Comparable {
             time: [number(9..<11), number(11..<13), number(13..<15)])
     }
 
+    /// As `iso` writes it. The fraction of a second is optional, and is dropped.
+    init?(iso text: String) {
+        guard let time = text.removing(suffix: "Z") ?? text.removing(suffix: "+00:00") else { return nil }
+        let (whole, fraction) = time.cut(at: ".") ?? (time, "")
+        self.init(compact: whole.filter { $0 != "-" && $0 != ":" } + "Z")
+        guard fraction.utf8.allSatisfy(\.isDigit), self.iso == whole + ".000Z" else { return nil }
+    }
+
     /// As `http` writes it.
     init?(http text: String) {
         let words = text.fields(" ")

@@ -14,6 +14,22 @@ struct CommitTests {
 
     private func contents(_ path: String) throws -> [UInt8] { try Kernel(self.store).contents(path) }
 
+    @Test func eachOpeningBeginsASeriesOfTags() throws {
+        try self.one.put("f", [])
+        let node = try self.one.find("f").nodeid
+        func commit(_ handle: UInt64) throws -> EntityTag? {
+            try self.one.write(node, handle, 0, [1])
+            try self.one.flush(node, handle)
+            guard case .object(let file, _, _, _) = self.store.ask(.object(key: Array("f".utf8), .all, limit: 0)) else {
+                return nil
+            }
+            return file.tag
+        }
+        let handle = try self.one.open(node, O_RDWR).fh
+        let tags = try [commit(handle), commit(handle), commit(self.one.open(node, O_RDWR).fh)]
+        #expect(tags[1] == tags[0]?.nextInSeries && tags[2] != tags[1]?.nextInSeries)
+    }
+
     @Test func writesToAnEmptyFileAreMerged() throws {
         try self.one.put("f", [])
         let (a, b) = (try self.one.find("f").nodeid, try self.other.find("f").nodeid)

@@ -60,7 +60,7 @@ import Testing
         var served = [
             "ListBuckets": "listBuckets", "ListDirectoryBuckets": "listBuckets", "CreateBucket": "createBucket",
             "HeadBucket": "headBucket", "DeleteBucket": "deleteBucket", "ListObjects": "listObjects",
-            "ListObjectsV2": "listObjects", "ListObjectVersions": "listObjects", "ListMultipartUploads": "listUploads",
+            "ListObjectsV2": "listObjects", "ListObjectVersions": "listVersions", "ListMultipartUploads": "listUploads",
             "DeleteObjects": "deleteObjects", "GetBucketAcl": "getBucketACL", "GetBucketCors": "getCORS",
             "PutBucketCors": "putCORS", "DeleteBucketCors": "deleteCORS", "GetBucketTagging": "getBucketTags",
             "PutBucketTagging": "putBucketTags", "DeleteBucketTagging": "deleteBucketTags", "GetObject": "getObject",
@@ -69,17 +69,22 @@ import Testing
             "GetObjectTagging": "getObjectTags", "PutObjectTagging": "putObjectTags",
             "DeleteObjectTagging": "deleteObjectTags", "CreateMultipartUpload": "beginUpload", "UploadPart": "putPart",
             "UploadPartCopy": "copyPart", "ListParts": "listParts", "CompleteMultipartUpload": "completeUpload",
-            "AbortMultipartUpload": "abortUpload", "GetBucketLifecycleConfiguration": "getAbsentSetting",
+            "AbortMultipartUpload": "abortUpload", "GetBucketLifecycleConfiguration": "getLifecycle",
+            "GetBucketLifecycle": "getLifecycle", "PutBucketLifecycle": "putLifecycle",
+            "PutBucketLifecycleConfiguration": "putLifecycle", "DeleteBucketLifecycle": "deleteLifecycle",
+            "GetBucketPolicy": "getPolicy", "PutBucketPolicy": "putPolicy", "DeleteBucketPolicy": "deletePolicy",
+            "GetBucketVersioning": "getVersioning", "PutBucketVersioning": "putVersioning",
+            "PutBucketAcl": "putBucketACL", "PutObjectAcl": "putObjectACL",
             "GetObjectLockConfiguration": "getAbsentSetting",
         ]
         for name in [
-            "BucketPolicy", "BucketLifecycle", "BucketEncryption", "BucketWebsite", "BucketReplication",
+            "BucketEncryption", "BucketWebsite", "BucketReplication",
             "PublicAccessBlock", "BucketOwnershipControls",
         ] {
             (served["Get" + name], served["Delete" + name]) = ("getAbsentSetting", "deleteAbsentSetting")
         }
         for name in [
-            "Location", "Versioning", "Logging", "Notification", "NotificationConfiguration", "AccelerateConfiguration",
+            "Location", "Logging", "Notification", "NotificationConfiguration", "AccelerateConfiguration",
             "RequestPayment",
         ] { served["GetBucket" + name] = "getDefaultSetting" }
         return served
@@ -104,6 +109,20 @@ import Testing
             }
             for unknown in ["?future", ":x-amz-future"] {
                 #expect(call.operation(with: [unknown]) == nil, "\(call.name)")
+            }
+        }
+    }
+
+    @Test func aPublicBucketServesOnlyReadsWithoutASignature() async throws {
+        let reads = ["GetObject", "HeadObject", "HeadBucket", "ListObjects", "ListObjectsV2"]
+        try await withServer { (client) async throws in
+            for target in ["/photos/a", "/photos?acl="] {
+                try await client.store(target, headers: ["x-amz-acl": "public-read"])
+            }
+            for call in try Self.calls() where call.method != "GET" || Self.served[call.name] != nil {
+                let (target, headers) = call.head()
+                let answer = try await client.unsigned(call.method, target, headers: headers)
+                #expect(answer.status == (reads.contains(call.name) ? 200 : 403), "\(call.name)")
             }
         }
     }

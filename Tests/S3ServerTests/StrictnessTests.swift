@@ -103,7 +103,7 @@ extension S3Client {
                 try await client.post("/photos?delete=", "<Delete><Object><Key>a</Key>\(fields)</Object></Delete>")
             }
             #expect(try await delete("<ETag>\(String(repeating: "0", count: 32))</ETag>").code == "PreconditionFailed")
-            #expect(try await delete("<VersionId>old</VersionId>").status == 501)
+            #expect(try await delete("<VersionId>old</VersionId>").code == "InvalidArgument")
             #expect(try await delete("<Size>1</Size>").status == 501)
             let refusals = [
                 (["if-match": tag, "if-none-match": "*"], 412),

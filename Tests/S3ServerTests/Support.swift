@@ -18,8 +18,10 @@ final class LocalSpaces: SpaceGateway, SpaceDirectory {
     /// From a write to its answer.
     private let delay: TimeAmount
     private let loop: any EventLoop
+    private let version: UInt16
 
-    init(_ loop: any EventLoop, delay: TimeAmount) {
+    init(_ loop: any EventLoop, delay: TimeAmount, version: UInt16) {
+        self.version = version
         self.loop = loop
         self.delay = delay
     }
@@ -27,7 +29,9 @@ final class LocalSpaces: SpaceGateway, SpaceDirectory {
     private func call() -> Call {
         self.index += 1
         let now = UInt64(Date().timeIntervalSince1970 * 1000)
-        return Call(index: self.index, time: WallTime(nanoseconds: now * 1_000_000), random: 0)
+        var call = Call(index: self.index, time: WallTime(nanoseconds: now * 1_000_000), random: 0)
+        call.version = self.version
+        return call
     }
 
     func read(_ query: [UInt8], in group: GroupID, _ answer: @escaping (SpaceAnswer) -> Void) {
@@ -57,7 +61,7 @@ final class LocalSpaces: SpaceGateway, SpaceDirectory {
     var contentsView: ContentsView {
         ContentsView(
             round: 0, voters: [Self.member], votersVersion: 1, reachable: [Self.member], expected: [Self.member.node],
-            agreedVersion: Call().version)
+            agreedVersion: self.version)
     }
     static let member = MemberID(node: NodeID(1), incarnation: Incarnation(high: 1, low: 1))
     func isUp(_ node: NodeID) -> Bool { true }
@@ -73,6 +77,7 @@ final class LocalSpaces: SpaceGateway, SpaceDirectory {
 /// A server for one test, with the bucket "photos".
 func withServer(
     idleTimeout: TimeAmount = .seconds(60), delay: TimeAmount = .zero, memory: Int = 64 << 20, domain: String? = nil,
+    version: UInt16 = FilesCommand.webVersion,
     _ body: (S3Client) async throws -> Void
 ) async throws {
     let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
@@ -91,7 +96,7 @@ func withServer(
         loop: loop, chunkLoop: serverLoop, logger: Logger(label: "chunks"))
     defer { chunks.close() }
     let server = try await loop.submit {
-        let spaces = LocalSpaces(loop, delay: delay)
+        let spaces = LocalSpaces(loop, delay: delay, version: version)
         spaces.create("photos", .files) { _ in }
         var options = S3ServerOptions(node: 1, run: 1, accessKey: S3Client.accessKey, secretKey: S3Client.secret)
         options.idleTimeout = idleTimeout

@@ -92,7 +92,7 @@ struct BucketContents: SpaceContents {
             throw BackupError("the bucket's stream is malformed")
         }
         while case let name = try reader.record(), !name.isEmpty {
-            try bucket.call(.send(.setting(name: name, value: reader.record())))
+            try bucket.call(.send(.restoring(setting: name, reader.record())))
         }
         var loader = BucketLoader(bucket, lastNumber: lastNumber)
         while case let record = try reader.record(), !record.isEmpty {
