@@ -40,7 +40,8 @@ def test_a_replaced_node_stays_until_its_only_copy_has_moved(cluster, refusal):
     assert space.run("table t", 4) == [1]
 
 
-def test_a_successor_without_postgresql_needs_force(cluster, shop, refusal, tmp_path):
+def test_a_successor_without_postgresql_needs_force(cluster, refusal, tmp_path):
+    cluster.ask("space", "create", "shop", "--kind", "postgres")
     add_spare(cluster, 5, "--postgres-bin", str(tmp_path))
     replace = ["node", "replace", "4", "--with", "5"]
     eventually("the warning", lambda: cluster.ask(*replace, "--dry-run").get("warning"))

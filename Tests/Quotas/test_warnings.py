@@ -2,8 +2,8 @@
 
 import os
 import signal
-import threading
 import subprocess
+import threading
 from urllib.request import urlopen
 
 import pytest
