@@ -64,8 +64,11 @@ extension PostgresSession {
             } else {
                 table.define(name, as: sql)
             }
-            if schema.tables.updateValue(table, forKey: name) != nil { schema.hidden.insert(name) }
-            if source == "temp", !name.hasPrefix("sqlite_") { schema.temporary[name] = .init(of: name, sql) }
+            if source == "temp", !name.hasPrefix("sqlite_") {
+                if schema.tables[name] != nil { schema.hidden.insert(name) }
+                schema.temporary[name] = .init(of: name, sql)
+            }
+            schema.tables[name] = table
             names.insert(name)
         }
         try self.rows(of: "SELECT tbl_name, sql FROM \(source).sqlite_schema WHERE type = 'trigger'") { row in
