@@ -111,8 +111,8 @@ package struct CopyReport: Codable, Equatable, Sendable {
     /// In which its copy streams or leads.
     package var term: Int?
     package var isDamaged = false
-    /// It leads, but its standbys have stopped acknowledging.
-    package var isStalled = false
+    /// It leads, but its standbys have stopped acknowledging. Reports in older logs lack it.
+    package var isStalled: Bool?
     /// Of the settings in effect.
     package var settingsVersion = 0
     package var bytes = 0

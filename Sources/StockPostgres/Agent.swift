@@ -163,7 +163,7 @@ final class Agent {
         }
         let shared = self.space.shared.value
         self.report.isStalled = server.gate?.isStalled ?? false
-        if self.report.isStalled {
+        if self.report.isStalled == true {
             self.report.problem =
                 "too few standbys acknowledge its WAL: check them, and their access to port \(self.report.port)"
             // A node that is down has an incident of its own.
