@@ -20,6 +20,9 @@ struct TailReports {
     /// Files that were found missing or corrupt, and have not been fetched again or given up.
     var damaged: [String] = []
     var fetch: TailFetch?
+
+    /// A stream can end under consensus too: a repair may install a snapshot from before its beginning.
+    var isEmpty: Bool { self.kept.isEmpty && self.lost.isEmpty && self.ends.isEmpty }
 }
 
 extension NodeCore {
@@ -27,7 +30,7 @@ extension NodeCore {
     func reportTails() {
         let system = self.system
         self.forgetToldEnds()
-        guard !self.tails.kept.isEmpty || !self.tails.lost.isEmpty || !self.catalog.records.all.isEmpty,
+        guard !self.tails.isEmpty || !self.catalog.records.all.isEmpty,
             system.hasState, system.origin.state == .open, system.origin.isEmpty
         else { return }
         let ledger = self.catalog.tails
