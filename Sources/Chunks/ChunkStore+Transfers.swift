@@ -67,6 +67,7 @@ extension ChunkStore {
     package func read(_ piece: ContentPiece, in group: GroupID) async throws -> [UInt8] {
         switch piece {
         case .bytes(let bytes): bytes
+        case .packed(let piece): try await self.read(piece, in: group)
         case .chunk(let chunk, let start, let length):
             try await self.read(chunk, Int(start)..<Int(start) + Int(length), in: group)
         }

@@ -29,15 +29,14 @@ extension ChunkStore {
     /// Runs one task for each space, until it is cancelled.
     func keepUp() async {
         var tasks: [GroupID: Task<Void, Never>] = [:]
-        var watch: Task<Void, Never>?
-        defer {
-            watch?.cancel()
-            for task in tasks.values { task.cancel() }
-        }
+        var shared: [Task<Void, Never>] = []
+        defer { for task in shared + tasks.values { task.cancel() } }
         while !Task.isCancelled {
             let hasChanged = self.alarm.take()
             let spaces = (try? await self.client().spaces()) ?? []
-            if watch == nil, !spaces.isEmpty { watch = Task { await self.watchPorts() } }
+            if shared.isEmpty, !spaces.isEmpty {
+                shared = [Task { await self.watchPorts() }, Task { await self.keepPacking() }]
+            }
             for space in spaces {
                 if hasChanged { self.upkeep(of: space.group).alarm.ring() }
                 if tasks[space.group] == nil { tasks[space.group] = Task { await self.keepUp(space) } }

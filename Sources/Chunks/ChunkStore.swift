@@ -53,6 +53,7 @@ package final class ChunkStore: SpaceServer, Sendable {
     /// For what is on its way. Each block may be here twice, for this node's disk and for others; as much again is for what others
     /// bring, and for holders that lag.
     let room: Room
+    let blocks: Mutex<BlockCache>
     /// Told of each damaged copy, and when it is made good.
     let rot: @Sendable (ChunkRot) -> Void
     /// Rings when the spaces or the view have changed.
@@ -78,6 +79,7 @@ package final class ChunkStore: SpaceServer, Sendable {
         var holders: [ChunkHolder] = []
         var placement = Placement()
         var upkeep: SpaceUpkeep?
+        var lastCompacted: ChunkName?
     }
 
     /// What contents are cut into, where there is room in memory for that.
@@ -103,6 +105,7 @@ package final class ChunkStore: SpaceServer, Sendable {
         self.chunkLoop = chunkLoop
         self.logger = logger
         self.room = Room(blocks: options.memory / (4 * Self.blockBytes))
+        self.blocks = Mutex(BlockCache(blocks: options.memory / (4 * Self.blockBytes)))
         self.readers = NIOThreadPool(numberOfThreads: 2)
         self.readers.start()
         disk.onVanished { [weak self] in self?.foundVanished($0, with: $1) }
@@ -312,7 +315,7 @@ package final class ChunkStore: SpaceServer, Sendable {
     // MARK: Reading
 
     /// A part of a chunk, checked. From this node's disk, or else from whoever has it: that one holder lacks it says nothing.
-    func read(_ chunk: Chunk, _ range: Range<Int>, in group: GroupID) async throws -> [UInt8] {
+    func read(_ chunk: Chunk, _ range: Range<Int>, in group: GroupID, attempts: Int = 4) async throws -> [UInt8] {
         let disk = self.disk
         let found = try await self.readers.runIfActive { disk.read(chunk, range, in: group) }
         switch found {
@@ -321,7 +324,7 @@ package final class ChunkStore: SpaceServer, Sendable {
         case .absent: break
         }
         var reasons: [String] = []
-        for attempt in 0..<4 {
+        for attempt in 0..<attempts {
             if attempt > 1 { try await Task.sleep(for: .milliseconds(250)) }
             if attempt > 0 { try await self.lookForHolders(of: group) }
             reasons = []

@@ -72,6 +72,19 @@ package struct FilesClient: Sendable {
         try await self.onCore { node, answer in answer(node.spaces.contentsView) }
     }
 
+    /// Looks at this node's applied states, which may be behind.
+    func inspect<Answer: Sendable>(
+        _ groups: [GroupID], _ body: @escaping @Sendable (FilesMachine) -> Answer?
+    ) async throws -> [GroupID: Answer] {
+        try await self.onCore { node, answer in
+            var answers: [GroupID: Answer] = [:]
+            for group in groups {
+                answers[group] = (node.spaces.appliedState(of: group) as? FilesMachine).flatMap(body)
+            }
+            answer(answers)
+        }
+    }
+
     /// Whether all nodes have agreed on at least this protocol version.
     package func hasAgreed(on version: UInt16) async throws -> Bool {
         if try await self.view().agreedVersion >= version { return true }
@@ -108,13 +121,30 @@ package struct FilesClient: Sendable {
     }
 
     package func send(_ command: FilesCommand, to group: GroupID) async throws -> FilesReply {
-        try await self.settle(command.encoded, isWrite: true, group)
+        let bytes = command.encoded
+        if case .pack = command { return try await self.settle(bytes, isWrite: true, group) }
+        return try await self.settle(bytes, isWrite: true, group, pauses: bytes.count >= 1024 ? Self.maxPauses : 0)
     }
 
-    private func settle(_ bytes: [UInt8], isWrite: Bool, _ group: GroupID) async throws -> FilesReply {
+    /// Contents must not enter memory faster than they are packed. Where nothing can be packed, they enter after these pauses.
+    private static let maxPauses = 50
+    private static let pause = TimeAmount.milliseconds(10)
+
+    /// On the core loop.
+    private func write(_ bytes: [UInt8], to group: GroupID, pauses: Int, _ answer: @escaping (SpaceAnswer) -> Void) {
+        let (gateway, spaces) = self.node.value
+        guard pauses > 0, (spaces.appliedState(of: group) as? FilesMachine)?.isPackingBehind == true,
+            spaces.contentsView.agreedVersion >= Pack.version
+        else { return gateway.write(bytes, to: group, answer) }
+        self.loop.assumeIsolated().scheduleTask(in: Self.pause) {
+            self.write(bytes, to: group, pauses: pauses - 1, answer)
+        }
+    }
+
+    private func settle(_ bytes: [UInt8], isWrite: Bool, _ group: GroupID, pauses: Int = 0) async throws -> FilesReply {
         let answer: SpaceAnswer = try await self.onCore { node, answer in
             if isWrite {
-                node.gateway.write(bytes, to: group, answer)
+                self.write(bytes, to: group, pauses: pauses, answer)
             } else {
                 node.gateway.read(bytes, in: group, answer)
             }

@@ -36,6 +36,9 @@ extension FilesQuery {
             out.append(6)
             out.append(string: prefix)
         case .usage: out.append(7)
+        case .packed(let piece):
+            out.append(100)
+            out.append(packed: piece)
         case .chunks(let after, let limit):
             out.append(8)
             out.append(littleEndian: after)
@@ -146,6 +149,7 @@ extension FilesQuery {
             self = .version(key: key, version, try reader.range(), limit: try reader.read(UInt32.self))
         case 17: self = .versions(try reader.listing(), after: try reader.optionalVersion())
         case 18: self = .withAccess(try FilesQuery(try reader.message(inside: 18)))
+        case 100: self = .packed(try reader.packedPiece())
         default: throw MalformedBytes("an unknown query")
         }
         try reader.end()

@@ -148,6 +148,9 @@ extension FilesReply {
             case .bytes(let bytes):
                 out.append(0)
                 out.append(string: bytes)
+            case .packed(let piece):
+                out.append(100)
+                out.append(packed: piece)
             case .chunk(let chunk, let start, let length):
                 out.append(1)
                 out.append(chunk)
@@ -159,10 +162,15 @@ extension FilesReply {
 
     private static func pieces(_ reader: inout ByteReader) throws(MalformedBytes) -> [ContentPiece] {
         try reader.all { reader throws(MalformedBytes) -> ContentPiece in
-            guard try reader.flag() else { return .bytes(try reader.string()) }
-            let chunk = try reader.chunk()
-            let start = try reader.read(UInt32.self)
-            return .chunk(chunk, start: start, length: try reader.read(UInt32.self))
+            switch try reader.read(UInt8.self) {
+            case 0: return .bytes(try reader.string())
+            case 1:
+                let chunk = try reader.chunk()
+                let start = try reader.read(UInt32.self)
+                return .chunk(chunk, start: start, length: try reader.read(UInt32.self))
+            case 100: return .packed(try reader.packedPiece())
+            default: throw MalformedBytes("an unknown piece")
+            }
         }
     }
 

@@ -202,7 +202,7 @@ extension FilesCommand {
     /// settings, which are bounded: a full bucket can be made private, or given lifecycle rules.
     static func onlyFrees(_ command: UnsafeRawBufferPointer) -> Bool {
         switch Self.kind(of: command) {
-        case 1, 2, 3, 6, 9, 11, 12, 14, 15, 16, 18, 19, 20, 23, 24, 25: true
+        case 1, 2, 3, 6, 9, 11, 12, 14, 15, 16, 18, 19, 20, 23, 24, 25, 100: true
         default: false
         }
     }
@@ -234,6 +234,10 @@ extension FilesCommand {
         case .settle(let node, let writer, let below):
             out.append(2)
             for word in [node, writer, below] { out.append(littleEndian: word) }
+        case .pack(let packs, let placement):
+            out.append(100)
+            out.append(all: packs) { $0.append(pack: $1) }
+            out.append(littleEndian: placement)
         case .discard(let handle):
             out.append(3)
             out.append(handle)
@@ -467,6 +471,9 @@ extension FilesCommand {
                 throw MalformedBytes("a command that takes no number")
             }
             self = .numbered(ticket, try FilesCommand(inner))
+        case 100:
+            let packs = try reader.all { reader throws(MalformedBytes) in try reader.pack() }
+            self = .pack(packs, placement: try reader.read(UInt64.self))
         default: throw MalformedBytes("an unknown command")
         }
         try reader.end()

@@ -119,6 +119,8 @@ package enum FilesCommand: Hashable, Sendable {
     case claim(MemberID, run: Run, address: String)
     /// Of the chunks of a writer all with lower numbers are named, or never will be.
     case settle(node: UInt32, writer: UInt32, below: UInt32)
+    /// Moves small contents into chunks that were written for this placement.
+    case pack([Pack], placement: UInt64)
     /// Where chunks are to be from now on: the cluster's voters, as the entry of its log with this number has them.
     case place([MemberID], version: UInt64)
     /// A member has all that was named when this version came.
@@ -173,6 +175,7 @@ package enum FilesCommand: Hashable, Sendable {
     /// That entries have from which on all nodes' programs know the command.
     var version: UInt16 {
         switch self {
+        case .pack: Pack.version
         case .unlink, .rename, .write(.parts, _, _, _), .write(.several, _, _, _): 3
         case .dismiss, .openSession, .closeSession, .numbered, .restore: Self.sessionVersion
         case .amend, .configure, .removeVersions, .close: Self.webVersion
@@ -219,6 +222,8 @@ package enum FilesQuery: Hashable, Sendable {
     case usage
     /// Those with higher names.
     case chunks(after: UInt64, limit: UInt32)
+    /// Where the piece is now.
+    case packed(PackedPiece)
     /// Parts of objects that lie in any of these: of what comes next the first `limit` pieces are looked at.
     case owners(of: [ChunkName], from: ContentPosition, limit: UInt32)
     /// That of a label, or all: empty.
@@ -299,11 +304,13 @@ package struct SnapshotDescription: Hashable, Sendable {
 package enum ContentPiece: Hashable, Sendable {
     case bytes([UInt8])
     case chunk(Chunk, start: UInt32, length: UInt32)
+    case packed(PackedPiece)
 
     package var length: Int {
         switch self {
         case .bytes(let bytes): bytes.count
         case .chunk(_, _, let length): Int(length)
+        case .packed(let piece): Int(piece.length)
         }
     }
 }

@@ -150,7 +150,7 @@ extension FilesMachine {
             self.forEachExtent(of: file, self.record(file), from: next.offset) { extent, end in
                 left -= 1
                 next.offset = end
-                if wanted.contains(extent.chunk) {
+                if wanted.contains(self.packed(extent.chunk)?.chunk.name.rawValue ?? extent.chunk) {
                     let length = UInt64(extent.length)
                     owners.append(
                         FilesReply.FilePart(key: key, snapshot: snapshot, offset: end - length, length: length))

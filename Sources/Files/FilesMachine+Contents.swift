@@ -28,7 +28,7 @@ extension FilesMachine {
         if let name = ChunkName(rawValue: chunk) { return self.release(name) }
         let key = Key.references(chunk)
         switch self.map[key]?.word(at: 0) {
-        case nil: self.contents.remove(chunk)
+        case nil: self.discardContents(chunk)
         case 1: self.map[key] = nil
         case let count?: self.map[key] = [UInt8](words: count - 1)
         }
@@ -114,11 +114,11 @@ extension FilesMachine {
             if let name = ChunkName(rawValue: extent.chunk) {
                 pieces.append(.chunk(self.record(name).chunk(name), start: start, length: count))
             } else {
-                guard let bytes = self.contents[extent.chunk] else {
+                let taken = min(Int(count), room)
+                guard let piece = self.piece(of: extent.chunk, from: start, length: UInt32(taken)) else {
                     fatalError("invariant broken: file \(file) names contents \(extent.chunk), which are not there")
                 }
-                let taken = min(Int(count), room)
-                pieces.append(.bytes(Array(bytes[Int(start)...].prefix(taken))))
+                pieces.append(piece)
                 room -= taken
             }
             return extentEnd < end && room > 0 && pieces.count < Self.maxPieces

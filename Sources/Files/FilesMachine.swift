@@ -129,6 +129,7 @@ package final class FilesMachine: StateMachine {
             return try self.claim(member, run: run, address: address, mayAllWrite: mayAllWrite)
         case .settle(let node, let writer, let below):
             return self.settle(node: node, writer: writer, below: below)
+        case .pack(let packs, let placement): return try self.name(packs, placement: placement)
         case .place(let members, let version):
             guard (1...Placement.maxMembers).contains(members.count) else { throw .malformed }
             self.placement.begin(members, version: version)
@@ -256,6 +257,9 @@ package final class FilesMachine: StateMachine {
             return .settings(settings)
         case .usage: return .usage(files: self.fileCount, bytes: self.fileBytes, created: self.created)
         case .chunks(let after, let limit): return .chunks(self.chunkPage(after: after, limit: Int(min(limit, 4096))))
+        case .packed(let old):
+            guard let piece = self.piece(of: old.number, from: old.offset, length: old.length) else { throw .changed }
+            return .pieces([piece])
         case .owners(let chunks, let position, let limit):
             return self.owners(of: chunks, from: position, limit: Int(min(max(limit, 10), 1000)))
         case .snapshots(let label):

@@ -42,12 +42,15 @@ package protocol SpaceDirectory: AnyObject {
     func mayLoseWrites(_ group: GroupID) -> Bool
     /// For the service that keeps contents beside the log.
     var contentsView: ContentsView { get }
+    /// This node's applied state, which may be behind.
+    func appliedState(of group: GroupID) -> (any StateMachine)?
     func contentsChanged(_ progress: ContentsProgress, of group: GroupID)
     func probedChunkPort(of node: NodeID, isOpen: Bool)
 }
 
 extension SpaceDirectory {
     package func mayLoseWrites(_ group: GroupID) -> Bool { false }
+    package func appliedState(of group: GroupID) -> (any StateMachine)? { nil }
     package func contentsChanged(_ progress: ContentsProgress, of group: GroupID) {}
     package func probedChunkPort(of node: NodeID, isOpen: Bool) {}
 }

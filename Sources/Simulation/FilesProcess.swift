@@ -12,6 +12,7 @@ final class FilesProcess {
     private let life: Int
     private var writer = ChunkWriter()
     private var header: ChunkPage?
+    var packingTurn = PackingTurn()
     private var reconciler: ChunkReconciler
     /// The number of the reconciler's current rest; nil while it works.
     private var rest: Int? = 0
@@ -34,10 +35,11 @@ final class FilesProcess {
         self.group = group
         self.life = node.life
         self.reconciler = ChunkReconciler(group, me: node.member, run: node.run.run, timing: Self.timing)
+        self.keepPacking()
     }
 
-    private var core: NodeCore { self.node.core! }
-    private var bug: PlantedBug? { self.world.options.bug }
+    var core: NodeCore { self.node.core! }
+    var bug: PlantedBug? { self.world.options.bug }
 
     /// Runs `body` in this process: late if it is frozen, and never if it has ended.
     func after(_ delay: Nanoseconds, _ body: @escaping () throws -> Void) {
@@ -123,17 +125,30 @@ final class FilesProcess {
         chunks count: Int, name: @escaping ([Chunk], ContentSource) -> FilesCommand,
         done: @escaping (FilesReply?) throws -> Void
     ) throws {
-        let chunks = (0..<count).compactMap { _ in
+        try self.write(
+            lengths: Array(repeating: 1, count: count), name: { name($0, .chunks($0, placement: $1)) }, done: done)
+    }
+
+    /// - Parameter awaitsCopies: false is a planted bug: the chunks reach the disks some time after their entry.
+    func write(
+        lengths: [Int], awaitsCopies: Bool = true, name: @escaping ([Chunk], _ placement: UInt64) -> FilesCommand,
+        done: @escaping (FilesReply?) throws -> Void
+    ) throws {
+        let chunks = lengths.compactMap { length in
             self.writer.nextName().map {
-                Chunk(name: $0, length: 1, check: Hash128(low: self.world.random.next(), high: 0))
+                Chunk(name: $0, length: UInt32(length), check: Hash128(low: self.world.random.next(), high: 0))
             }
         }
         let finish = { (reply: FilesReply?) in
             for chunk in chunks { self.writer.settle(chunk.name) }
-            if case .written? = reply {} else { self.wake() }
+            if case .written? = reply {} else if reply != .done { self.wake() }
             try done(reply)
         }
         guard let placement = self.header?.placement, !chunks.isEmpty else { return try finish(nil) }
+        guard awaitsCopies else {
+            self.after(.milliseconds(5)) { for chunk in chunks { self.bring(chunk, placement) { _ in } } }
+            return self.submit(.write, name(chunks, placement.version).encoded, finish)
+        }
         var outcomes: [Bool] = []
         for chunk in chunks {
             self.bring(chunk, placement) { isEnough in
@@ -143,7 +158,7 @@ final class FilesProcess {
                 let pause = self.world.random.below(self.world.random.chance(1, in: 8) ? .milliseconds(400) : 100_000)
                 self.after(pause) {
                     guard !outcomes.contains(false) else { return try finish(nil) }
-                    self.submit(.write, name(chunks, .chunks(chunks, placement: placement.version)).encoded, finish)
+                    self.submit(.write, name(chunks, placement.version).encoded, finish)
                 }
             }
         }
@@ -195,7 +210,10 @@ final class FilesProcess {
             if case .chunks(after: .max, _) = query { self.checkFiles() }
             self.submit(.read, query.encoded) { reply in
                 defer { self.reconcile() }
-                guard case .chunks(let page)? = reply else { return self.reconciler.failed() }
+                guard case .chunks(var page)? = reply else { return self.reconciler.failed() }
+                if self.bug == .countsWithoutPacks, self.reconciler.progress.round < view.round {
+                    page.named.removeAll { self.world.files!.small.packs[$0] != nil && !self.disk.has($0.name) }
+                }
                 self.header = page
                 self.reconciler.received(page, disk: self.disk)
             }

@@ -43,6 +43,7 @@ private final class AgreedSpace: SpaceGateway, SpaceDirectory {
     func group(of name: String, _ kind: SpaceKind) -> GroupID? { photos }
     func names(of kind: SpaceKind) -> [String] { self.names }
     func isUp(_ node: NodeID) -> Bool { true }
+    func appliedState(of group: GroupID) -> (any StateMachine)? { self.machine }
     func isDropped(_ group: GroupID) -> Bool { false }
     func catchUp(_ answer: @escaping (Bool) -> Void) { answer(true) }
     func create(_ name: String, _ kind: SpaceKind, _ answer: @escaping (Result<GroupID, SpaceRefusal>) -> Void) {}
@@ -161,6 +162,27 @@ private final class Stores: Sendable {
         let stores = try await Stores()
         defer { stores.end() }
         try await body(stores)
+    }
+
+    @Test func aReaderFollowsContentsToAnotherPack() async throws {
+        try await withStores { stores in
+            let keys = (0..<40).map { Array("\($0)".utf8) }
+            for (at, key) in keys.enumerated() {
+                let source = ContentSource.bytes(Array(contents[at..<at + 60_000]))
+                _ = try await stores.client.send(
+                    .write(source, to: .object(key: key, .none), .none, metadata: []), to: photos)
+            }
+            #expect(try await stores[1].pack(photos))
+            let found = try await stores.client.ask(.object(key: keys[1], .all, limit: .max), in: photos)
+            guard case .object(_, _, _, let pieces) = found, case .packed = pieces[0] else {
+                throw FilesFailure.unreadable
+            }
+            _ = try await stores.client.send(.remove(Array(keys[2..<32]), .none), to: photos)
+            #expect(try await stores[2].pack(photos))
+            try await stores.lookAfterAll()
+            #expect(stores[3].usage(of: photos).chunks == 1)
+            #expect(try await stores[3].read(pieces[0], in: photos) == Array(contents[1..<60_001]))
+        }
     }
 
     /// A node that was away reads from the others what it missed, and then has it itself; what is removed goes everywhere.

@@ -51,6 +51,7 @@ extension FilesMachine {
         return pieces.flatMap { piece in
             switch piece {
             case .bytes(let bytes): bytes
+            case .packed(let piece): Array(chunks[piece.chunk.name]![piece.range])
             case .chunk(let chunk, let start, let length): Array(chunks[chunk.name]![Int(start)..<Int(start + length)])
             }
         }

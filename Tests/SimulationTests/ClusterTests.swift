@@ -189,8 +189,8 @@ import Testing
             ]
         case .keepsConnections, .answersBeforePredecessors:
             [.linearizability, .noAcknowledgedWriteLost, .transactionsAreWhole]
-        case .countsWithoutChunks: [.upWithChunks]
-        case .trustsDeletedChunks, .namesOneCopy: [.objectsReadable]
+        case .countsWithoutChunks, .countsWithoutPacks: [.upWithChunks]
+        case .trustsDeletedChunks, .namesOneCopy, .namesUnsyncedPacks, .freesPacksEarly: [.objectsReadable]
         case .retriesWithoutSession: [.exactlyOnce, .sessionOrder]
         case .sealsHalves: [.transactionsAreWhole]
         case .namesUnsyncedPages: [.snapshotReadable]

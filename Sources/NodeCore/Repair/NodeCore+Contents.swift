@@ -70,6 +70,11 @@ extension NodeCore {
             expected: [self.configuration.me.node] + expected.map(\.member.node), agreedVersion: self.agreedVersion)
     }
 
+    /// Unlike `machine(of:)`, it does not wake the group. Nil if the state is in doubt.
+    package func appliedState(of id: GroupID) -> (any StateMachine)? {
+        self.groups[id].flatMap { $0.hasState && $0.isSound ? $0.machine : nil }
+    }
+
     package func contentsChanged(_ progress: ContentsProgress, of id: GroupID) {
         guard !self.hasDropped(id) else { return }
         self.contents.progress[id] = progress

@@ -5,7 +5,7 @@ import Replication
 /// What must hold of a space of files.
 extension World {
     /// From the applied state of a running node.
-    private func ask(_ query: FilesQuery, at node: SimulatedNode) -> FilesReply? {
+    func ask(_ query: FilesQuery, at node: SimulatedNode) -> FilesReply? {
         guard let group = self.files?.group, let machine = node.core?.machine(of: group) else { return nil }
         var call = Call()
         _ = query.encoded.withUnsafeBytes { machine.read($0, &call) }
@@ -63,6 +63,7 @@ extension World {
     func checkFiles() throws {
         guard let load = self.files else { return }
         let first = self.present[0]
+        try self.checkSmallObjects(at: first)
         let named = self.namedChunks(at: first)
         for node in self.present {
             guard self.namedChunks(at: node) == named else {

@@ -56,6 +56,9 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case namesUnsyncedPages = "names-unsynced-pages"
     case countsWithoutChunks = "counts-without-chunks"
     case trustsDeletedChunks = "trusts-deleted-chunks"
+    case namesUnsyncedPacks = "names-unsynced-packs"
+    case countsWithoutPacks = "counts-without-packs"
+    case freesPacksEarly = "frees-packs-early"
     case evictsLocally = "evicts-locally"
     case evictsChangedKeys = "evicts-changed-keys"
     case evictsByAmounts = "evicts-by-amounts"
@@ -132,6 +135,9 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .answersBeforePredecessors: "A transaction ends well before those are committed whose rows it has read."
         case .namesUnsyncedPages: "A snapshot counts before the pages that it names are durable."
         case .countsWithoutChunks: "A node is up, and votes, as soon as it has the log: its chunks come later."
+        case .namesUnsyncedPacks: "Small contents leave the state before their pack is durable."
+        case .countsWithoutPacks: "A node counts when it has the names of small objects, without their packs."
+        case .freesPacksEarly: "A sparse pack is deleted before its contents are durable in another."
         case .trustsDeletedChunks: "A node does not check that its files of chunks still exist."
         case .evictsLocally: "Each replica chooses its own victims when it applies an eviction."
         case .evictsChangedKeys: "A victim is evicted although it was written after it was chosen."
@@ -172,6 +178,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         if [.evictsLocally, .evictsChangedKeys, .evictsByAmounts, .outrunsEviction, .evictsUnwatched].contains(self) {
             return .evicting
         }
+        if [.namesUnsyncedPacks, .countsWithoutPacks, .freesPacksEarly].contains(self) { return .files }
         if self == .followsOneClock { return .locks }
         if self == .confirmsByApplied { return .writes }
         if [.keepsConnections, .answersBeforePredecessors, .sealsHalves, .takesSilenceForNo, .namesUnsyncedPages]

@@ -31,6 +31,7 @@ final class FilesLoad {
     var owed: [Int: [Chunk]] = [:]
     /// Each has its index as its key, and is put once.
     var objects: [Object] = []
+    let small = SmallObjects()
     var mounts: [SimulatedMount] = []
     /// Nodes that have taken a PUT since the healing.
     var served: Set<Int> = []
@@ -72,6 +73,7 @@ extension World {
             }
         }
         try self.checkChunks()
+        try self.checkPacks()
     }
 
     /// Whether the reply was for the files service of the node.
@@ -84,7 +86,7 @@ extension World {
 
     func noteOwedChunks(of node: SimulatedNode) {
         guard let load = self.files else { return }
-        load.owed[node.index] = load.objects.filter { $0.state == .acknowledged }.flatMap(\.chunks)
+        load.owed[node.index] = load.objects.filter { $0.state == .acknowledged }.flatMap(\.chunks) + load.small.named
     }
 
     func endFiles(at node: SimulatedNode) { self.files?.processes.removeValue(forKey: node.index)?.end() }
@@ -111,6 +113,7 @@ extension World {
         self.files!.group = group
         self.files!.mounts = (0..<2).map { SimulatedMount(self, name: $0) }
         self.objectClientActs()
+        self.smallObjectClientActs()
     }
 
     private func objectClientActs() {

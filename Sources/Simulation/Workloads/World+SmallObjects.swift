@@ -1,0 +1,94 @@
+import Files
+import NodeCore
+import Replication
+
+/// Objects whose contents come by the log, and the packs that nodes move them to.
+final class SmallObjects {
+    /// Room for about five objects.
+    static let packBytes = 500
+
+    /// Each has its index as its key, and is put once.
+    var states: [FilesLoad.Object.State] = []
+    /// The bytes of every pack that was ever written.
+    var packs: [Chunk: [UInt8]] = [:]
+    /// By the number of contents: the packs that they were written to.
+    var written: [UInt64: [Chunk]] = [:]
+    /// Packs whose entries were acknowledged.
+    var named: [Chunk] = []
+
+    static func key(_ object: Int) -> [UInt8] { Array("small/\(object)".utf8) }
+    static func query(_ object: Int) -> FilesQuery { .object(key: Self.key(object), .all, limit: .max) }
+    static func contents(_ object: Int) -> [UInt8] {
+        (0..<80 + object % 40).map { UInt8(truncatingIfNeeded: object &* 31 &+ $0) }
+    }
+
+    var acknowledged: [Int] { self.states.indices.filter { self.states[$0] == .acknowledged } }
+
+    /// Nil for a chunk that is no pack.
+    func bytes(of piece: ContentPiece) -> [UInt8]? {
+        if case .packed(let piece) = piece { return self.packs[piece.chunk].map { Array($0[piece.range]) } }
+        if case .bytes(let bytes) = piece { return bytes }
+        return nil
+    }
+
+    func check(_ reply: FilesReply?, of object: Int) throws {
+        guard case .object(_, _, _, let pieces)? = reply, pieces.map(self.bytes) == [Self.contents(object)] else {
+            throw Violation(.objectsReadable, "small object \(object) is missing, or has other contents")
+        }
+    }
+}
+
+extension World {
+    func smallObjectClientActs() {
+        guard self.phase == .faults, let load = self.files else { return }
+        self.after(self.random.below(.milliseconds(40))) { $0.smallObjectClientActs() }
+        guard let process = load.processes[self.anyNode(&self.random).index] else { return }
+        let (small, choice) = (load.small, self.random.below(6))
+        guard choice >= 3, small.acknowledged.count > 8,
+            let object = small.acknowledged.randomElement(using: &self.random)
+        else {
+            let object = small.states.count
+            small.states.append(.sent)
+            let put = FilesCommand.write(
+                .bytes(SmallObjects.contents(object)), to: .object(key: SmallObjects.key(object), .none), .none,
+                metadata: [])
+            return process.after(100_000) {
+                process.submit(.write, put.encoded) { if case .written? = $0 { small.states[object] = .acknowledged } }
+            }
+        }
+        guard choice == 3 else {
+            small.states[object] = .deleted
+            let removal = FilesCommand.remove([SmallObjects.key(object)], .none)
+            return process.after(100_000) { process.submit(.write, removal.encoded) { _ in } }
+        }
+        process.after(100_000) {
+            process.submit(.read, SmallObjects.query(object).encoded) { reply in
+                if reply != nil, small.states[object] == .acknowledged { try small.check(reply, of: object) }
+            }
+        }
+    }
+
+    /// At all times: what has left a node's memory is in a pack on some disk. That may be a later pack than the node knows of.
+    func checkPacks() throws {
+        guard let small = self.files?.small, let node = self.present.first(where: { $0.core?.isReady == true }) else {
+            return
+        }
+        let disks = self.present.map(self.chunks)
+        for object in small.acknowledged {
+            guard case .object(_, _, _, let pieces)? = self.ask(SmallObjects.query(object), at: node),
+                case .packed(let piece)? = pieces.first
+            else { continue }
+            guard
+                small.written[piece.number, default: []].contains(where: { pack in disks.contains { $0.holds(pack) } })
+            else {
+                throw Violation(.objectsReadable, "no node has a pack with small object \(object)")
+            }
+        }
+    }
+
+    /// At the end.
+    func checkSmallObjects(at node: SimulatedNode) throws {
+        guard let small = self.files?.small else { return }
+        for object in small.acknowledged { try small.check(self.ask(SmallObjects.query(object), at: node), of: object) }
+    }
+}
