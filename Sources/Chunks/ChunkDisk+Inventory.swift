@@ -6,6 +6,8 @@ package import Replication
 import Synchronization
 
 extension ChunkDisk: ChunkInventory {
+    package var megabytes: UInt32 { UInt32(clamping: (Files.space(around: self.directory)?.total ?? 0) >> 20) }
+
     package func stored(in group: GroupID) -> [ChunkName]? {
         self.state.withLock { $0.isScanned ? Array(($0.index[group] ?? [:]).keys) : nil }?.sorted()
     }

@@ -26,8 +26,9 @@ extension ChunkStore {
         // A new space has no placement before the first claim.
         try? await self.claim(group)
         try await self.checkFiles()
-        let members = try await self.lookForHolders(of: group).placement.wanted
-        var audit = ChunkAudit(wantedCopies: members.count, withCopies: Array(repeating: 0, count: members.count + 1))
+        let placement = try await self.lookForHolders(of: group).placement
+        let (members, wanted) = (placement.isSpread ? placement.members : placement.wanted, placement.wantedCopies)
+        var audit = ChunkAudit(wantedCopies: wanted, withCopies: Array(repeating: 0, count: wanted + 1))
         var after: UInt64 = 0
         var away = Set(members.map(\.node)).subtracting([self.options.member.node])
         let peers = self.peers(of: group).filter { members.contains($0.holder.member) }
@@ -52,7 +53,7 @@ extension ChunkStore {
                 }
                 for at in has.indices where has[at] { copies[at] += 1 }
             }
-            for count in copies { audit.withCopies[min(count, members.count)] += 1 }
+            for count in copies { audit.withCopies[min(count, wanted)] += 1 }
             audit.lost += zip(names, copies).filter { $0.1 == 0 }.prefix(Self.maxLost - audit.lost.count).map(\.0)
             audit.chunks += names.count
             audit.bytes += page.named.reduce(0) { $0 + Int($1.length) }

@@ -35,7 +35,10 @@ extension ChunkStore {
             let hasChanged = self.alarm.take()
             let spaces = (try? await self.client().spaces()) ?? []
             if shared.isEmpty, !spaces.isEmpty {
-                shared = [Task { await self.watchPorts() }, Task { await self.keepPacking() }]
+                shared = [
+                    Task { await self.watchPorts() }, Task { await self.keepPacking() },
+                    Task { await self.watchPlacements() },
+                ]
             }
             for space in spaces {
                 if hasChanged { self.upkeep(of: space.group).alarm.ring() }
@@ -60,6 +63,19 @@ extension ChunkStore {
                     probes.addTask { try? await self.client().probedChunkPort(of: node, isOpen: peer.probe()) }
                 }
             }
+        }
+    }
+
+    /// Wakes the reconcilers of spaces in which another node has begun a move.
+    private func watchPlacements() async {
+        var seen: [GroupID: UInt64] = [:]
+        while (try? await Task.sleep(for: .milliseconds(500))) != nil {
+            let groups = self.withState { Array($0.spaces.keys) }
+            let versions = (try? await self.client().inspect(groups) { $0.placementVersion }) ?? [:]
+            for (group, version) in versions where seen[group] != version {
+                self.withState { $0.spaces[group]?.upkeep }?.alarm.ring()
+            }
+            seen = versions
         }
     }
 

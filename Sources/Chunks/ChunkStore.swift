@@ -241,7 +241,11 @@ package final class ChunkStore: SpaceServer, Sendable {
     func write(_ bytes: [UInt8], in group: GroupID) async throws -> (chunk: Chunk, placement: UInt64) {
         try await self.claim(group)
         let sums = bytes.withUnsafeBytes { ChunkFormat.sums(of: $0) }
-        guard let name = self.withState({ $0.spaces[group]?.writer.nextName() }) else {
+        let name = self.withState { state in
+            let (placement, reachable) = (state.spaces[group]?.placement ?? Placement(), state.reachable)
+            return state.spaces[group]?.writer.nextName(in: placement, reachable: reachable)
+        }
+        guard let name else {
             throw ChunkFailure(description: "The node is starting or stopping.")
         }
         let chunk = Chunk(
@@ -276,15 +280,19 @@ package final class ChunkStore: SpaceServer, Sendable {
             }
             let placement = self.withState { $0.spaces[group]?.placement ?? Placement() }
             // The copies of others, such as of a disk that is not among the cluster's yet, count for nothing.
-            let peers = self.peers(of: group).filter { placement.members.contains($0.holder.member) }
+            let members = placement.members(for: chunk.name)
+            let peers = self.peers(of: group).filter { members.contains($0.holder.member) }
             let (me, ready) = (self.options.member, peers.filter { !$0.isBehind })
-            let asked = placement.isEnough(Set(ready.map(\.holder.member) + [me])) ? ready : peers
-            let copies = CopyCount(placement, asked: asked.map(\.holder.member) + [me])
-            self.disk.write(chunk, bytes, sums: sums, in: group) { outcome in
-                switch outcome {
-                case .durable: copies.made(me)
-                case .full(let reason): copies.failed(me, CopyFailure("this node: \(reason)", code: .diskFull))
-                case .failed(let reason): copies.failed(me, CopyFailure("this node: \(reason)"))
+            let asked = placement.isEnough(Set(ready.map(\.holder.member) + [me]), for: chunk.name) ? ready : peers
+            let own = placement.keeps(chunk.name, at: me.node) ? [me] : []
+            let copies = CopyCount(CopyTally(of: chunk.name, placement, asked: asked.map(\.holder.member) + own))
+            if !own.isEmpty {
+                self.disk.write(chunk, bytes, sums: sums, in: group) { outcome in
+                    switch outcome {
+                    case .durable: copies.made(me)
+                    case .full(let reason): copies.failed(me, CopyFailure("this node: \(reason)", code: .diskFull))
+                    case .failed(let reason): copies.failed(me, CopyFailure("this node: \(reason)"))
+                    }
                 }
             }
             for peer in asked {
@@ -303,7 +311,7 @@ package final class ChunkStore: SpaceServer, Sendable {
             if reasons.isEmpty { return placement.version }
             // Another attempt finds them as full, and whoever writes is to know at once.
             // But a member that was not asked, as it is busy or has yet to claim a new space, may complete the majority.
-            let isFinal = asked.count + 1 >= placement.members.count || reasons.count * 2 >= placement.members.count
+            let isFinal = asked.count + own.count >= members.count || reasons.count * 2 >= members.count
             if isFinal, reasons.allSatisfy({ $0.code == .diskFull }) { throw FilesFailure.declined(.disksFull) }
         }
         throw ChunkFailure(
@@ -319,6 +327,7 @@ package final class ChunkStore: SpaceServer, Sendable {
         let disk = self.disk
         let found = try await self.readers.runIfActive { disk.read(chunk, range, in: group) }
         switch found {
+        case .blocks(_, let blocks) where blocks.count == range.count: return blocks
         case .blocks(_, let blocks): return blocks.withUnsafeBytes { ChunkFormat.cut(range, from: $0) }
         case .damaged(let place): self.foundDamage(to: chunk.name, in: group, at: place)
         case .absent: break
@@ -329,8 +338,14 @@ package final class ChunkStore: SpaceServer, Sendable {
             if attempt > 0 { try await self.lookForHolders(of: group) }
             reasons = []
             let (peers, reachable) = (self.peers(of: group), self.withState { $0.reachable })
-            let isReachable = { (peer: ChunkPeer) in reachable.contains(peer.holder.member) }
-            for peer in peers.filter(isReachable) + peers.filter({ !isReachable($0) }) {
+            let holders = self.withState { $0.spaces[group]?.placement.members(for: chunk.name) ?? [] }
+            // The holders share the reads.
+            let first = holders.isEmpty ? nil : holders[Int(chunk.name.number) % holders.count]
+            func rank(_ peer: ChunkPeer) -> Int {
+                let member = peer.holder.member
+                return !reachable.contains(member) ? 3 : member == first ? 0 : holders.contains(member) ? 1 : 2
+            }
+            for peer in peers.sorted(by: { rank($0) < rank($1) }) {
                 do {
                     return try await self.fetch(chunk, range, in: group, from: peer, timeout: Self.fetchPatience).bytes
                 } catch { reasons.append("\(error)") }
@@ -384,9 +399,7 @@ private final class CopyCount: Sendable {
 
     private let state: Mutex<State>
 
-    init(_ placement: Placement, asked: [MemberID]) {
-        self.state = Mutex(State(tally: CopyTally(placement, asked: asked)))
-    }
+    init(_ tally: CopyTally) { self.state = Mutex(State(tally: tally)) }
 
     func made(_ member: MemberID) { self.answered(by: member, failure: nil) }
     func failed(_ member: MemberID, _ reason: CopyFailure) { self.answered(by: member, failure: reason) }

@@ -19,7 +19,11 @@ extension ChunkReconciler {
         {
             steps.append(.claim)
         }
-        if self.recovery == nil, self.recovered.placement == placement.version, placement.next.contains(self.me),
+        let site = placement.spread.map { _ in ChunkSite(zone: view.zone, megabytes: disk.megabytes) }
+        if let site, placement.spread?.sites[self.me.node]?.isClose(to: site) != true {
+            // Before `whole`, so that no move is done that was planned without this node's zone.
+            steps.append(.send(.locate(self.me.node, site)))
+        } else if self.recovery == nil, self.recovered.placement == placement.version, placement.next.contains(self.me),
             !placement.whole.contains(self.me)
         {
             steps.append(.send(.whole(self.me, version: placement.version)))

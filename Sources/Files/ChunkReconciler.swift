@@ -4,13 +4,15 @@ package import Replication
 package protocol ChunkInventory {
     /// Grows whenever a chunk is added, removed or found damaged.
     var changes: UInt64 { get }
+    /// The size of the disk; 0 if it is unknown.
+    var megabytes: UInt32 { get }
     /// All chunks, including damaged ones, in order. Nil while the disk is being scanned.
     func stored(in group: GroupID) -> [ChunkName]?
     /// Those of the chunks that have no good copy here.
     func lacking(_ chunks: [Chunk], in group: GroupID) -> [Chunk]
 }
 
-/// Decides what a node does so that its disk holds exactly the chunks that one space names. The caller asks for the `next` step,
+/// Decides what a node does so that its disk holds exactly its share of the chunks that one space names. The caller asks for the `next` step,
 /// carries it out, and reports the outcome before it asks again.
 ///
 /// A cycle reads the placement, sends the commands that are due, compares the disk with the state, and fetches what is missing. A
@@ -71,6 +73,7 @@ package struct ChunkReconciler: Sendable {
         var changes: (state: UInt64, disk: UInt64)
         var after: UInt64 = 0
         var missing: [Chunk] = []
+        var surplus: [ChunkName] = []
     }
 
     private static let pageChunks: UInt32 = 2000
@@ -104,6 +107,10 @@ package struct ChunkReconciler: Sendable {
     private var missed: Set<ChunkName> = []
     private var unsurveyed: ArraySlice<Chunk> = []
     private var transfers: [Transfer] = []
+    /// Named and here, but in other nodes' slots by the placement of `plannedFor`.
+    private var surplus: ArraySlice<ChunkName> = []
+    private var hadSurplus = false
+    private var plannedFor: UInt64 = 0
     /// No node had them. They are lost if a later comparison finds them still named; otherwise they were deleted meanwhile.
     private var unfound: Set<ChunkName> = []
     private var lost: Set<ChunkName> = []
@@ -187,9 +194,10 @@ package struct ChunkReconciler: Sendable {
             self.transfers.removeFirst(batch.count)
             return .fetch(Array(batch))
         }
-        if !self.unsurveyed.isEmpty {
+        if !self.unsurveyed.isEmpty || !self.surplus.isEmpty {
             let others = header.holders.map(\.member).filter { $0.node != self.me.node && view.reachable.contains($0) }
-            return .survey(self.unsurveyed.prefix(Self.surveyedAtOnce).map(\.name), at: others)
+            let missing = self.unsurveyed.prefix(Self.surveyedAtOnce).map(\.name)
+            return .survey(missing.isEmpty ? Array(self.surplus.prefix(Self.surveyedAtOnce)) : missing, at: others)
         }
         if self.comparison == nil, self.mayCompare { self.considerComparison(header, view, disk) }
         return self.comparison.map { .ask(.chunks(after: $0.after, limit: Self.pageChunks)) }
@@ -206,7 +214,9 @@ package struct ChunkReconciler: Sendable {
         self.isRecoveryDue = false
         let changes = (state: header.changes, disk: disk.changes)
         let isUnchanged = self.compared.map { $0 == changes } ?? false
-        guard !isUnchanged || self.recovery != nil || self.missed.count > self.lost.count else { return }
+        guard !isUnchanged || self.recovery != nil || self.missed.count > self.lost.count || self.hadSurplus else {
+            return
+        }
         self.isBusy = true
         self.comparison = disk.stored(in: self.group).map { Comparison(stored: $0[...], changes: changes) }
     }
@@ -231,6 +241,13 @@ package struct ChunkReconciler: Sendable {
     // MARK: Outcomes
 
     package mutating func received(_ page: ChunkPage, disk: some ChunkInventory) {
+        let placement = page.placement
+        if placement.isSpread, placement.version != self.plannedFor {
+            // Other slots are this node's now.
+            (self.plannedFor, self.comparison, self.surplus) = (placement.version, nil, [])
+            self.recovery?.owed = nil
+            if self.header != nil { self.wake() }
+        }
         guard self.header != nil else {
             (self.header, self.chores, self.mayCompare) = (page, nil, true)
             return
@@ -239,7 +256,13 @@ package struct ChunkReconciler: Sendable {
         let stored = comparison.stored.prefix { $0.rawValue <= page.through }
         comparison.stored.removeFirst(stored.count)
         self.garbage = page.compare(with: Array(stored)).garbage
-        comparison.missing += disk.lacking(page.named, in: self.group)
+        comparison.missing += disk.lacking(page.named, in: self.group).filter {
+            placement.keeps($0.name, at: self.me.node)
+        }
+        if placement.isSpread, placement.next.isEmpty {
+            let named = Set(page.named.map(\.name))
+            comparison.surplus += stored.filter { named.contains($0) && !placement.keeps($0, at: self.me.node) }
+        }
         comparison.after = page.through
         if page.isLast { self.finish(comparison) } else { self.comparison = comparison }
     }
@@ -256,6 +279,7 @@ package struct ChunkReconciler: Sendable {
         let (owed, missedBefore) = (self.recovery?.owed ?? [], self.missed)
         self.unsurveyed = comparison.missing.filter { owed.contains($0.name) || missedBefore.contains($0.name) }[...]
         self.missed = missing
+        (self.surplus, self.hadSurplus) = (comparison.surplus[...], !comparison.surplus.isEmpty)
         self.compared = comparison.changes
         self.considerRecovered()
     }
@@ -283,6 +307,7 @@ package struct ChunkReconciler: Sendable {
     /// - Parameter answers: of each node that answered, whether it has each of the chunks.
     package mutating func surveyed(_ answers: [(member: MemberID, has: [Bool])], _ view: ContentsView) {
         guard let placement = self.header?.placement else { return }
+        guard !self.unsurveyed.isEmpty else { return self.dropSurplus(confirmedBy: answers, placement) }
         let chunks = self.unsurveyed.prefix(Self.surveyedAtOnce)
         self.unsurveyed.removeFirst(chunks.count)
         let answers = answers.filter { $0.has.count == chunks.count }
@@ -302,10 +327,26 @@ package struct ChunkReconciler: Sendable {
         }
     }
 
+    /// A copy goes only when every holder of its slot says that it has one now. That the move is done is not enough:
+    ///
+    /// 1. The new holder fetches the slot, and says so.
+    /// 2. Its disk is wiped, and the move ends.
+    /// 3. The old holder deletes the copy that a repair needs.
+    private mutating func dropSurplus(confirmedBy answers: [(member: MemberID, has: [Bool])], _ placement: Placement) {
+        let names = self.surplus.prefix(Self.surveyedAtOnce)
+        self.surplus.removeFirst(names.count)
+        let answers = answers.filter { $0.has.count == names.count }
+        for (at, name) in names.enumerated() {
+            let holders = placement.members(for: name)
+            let confirmed = holders.count { holder in answers.contains { $0.member == holder && $0.has[at] } }
+            if confirmed > 0, confirmed == holders.count { self.garbage.append(name) }
+        }
+    }
+
     /// Whether a disk will never answer again. One that is merely away may have the only copy of a chunk.
     private static func isGone(_ member: MemberID, _ placement: Placement, _ view: ContentsView) -> Bool {
         view.reachable.contains { $0.node == member.node && $0 != member }
-            || view.votersVersion >= placement.version && !view.expected.contains(member.node)
+            || view.votersVersion >= placement.votersVersion && !view.expected.contains(member.node)
     }
 
     package mutating func fetched(_ outcomes: [(name: ChunkName, outcome: TransferOutcome)]) {

@@ -17,17 +17,30 @@ package struct ChunkWriter: Sendable {
         return ChunkName(writer: writer, number: number)
     }
 
+    /// Skips slots whose holders are away, so that writes go on as long as any slot has a majority.
+    package mutating func nextName(in placement: Placement, reachable: [MemberID]) -> ChunkName? {
+        let reachable = Set(reachable)
+        for _ in 0..<(placement.isSpread ? SlotTable.count : 0) {
+            guard let name = self.nextName() else { return nil }
+            if placement.isEnough(reachable, for: name) { return name }
+            self.settle(name)
+        }
+        return self.nextName()
+    }
+
     /// The entry that names the chunk has been answered, or none will be sent.
     package mutating func settle(_ name: ChunkName) { self.numbers.settle(name.number) }
 }
 
 /// Counts the copies of a new chunk until an entry may name it, or too many have failed.
 package struct CopyTally: Sendable {
+    private let name: ChunkName
     private let placement: Placement
     private var unanswered: Set<MemberID>
     private var copies: Set<MemberID> = []
 
-    package init(_ placement: Placement, asked: [MemberID]) {
+    package init(of name: ChunkName, _ placement: Placement, asked: [MemberID]) {
+        self.name = name
         self.placement = placement
         self.unanswered = Set(asked)
     }
@@ -38,7 +51,7 @@ package struct CopyTally: Sendable {
 
     /// Nil while it depends on answers that are still to come.
     package var isEnough: Bool? {
-        if self.placement.isEnough(self.copies) { return true }
-        return self.placement.isEnough(self.copies.union(self.unanswered)) ? nil : false
+        if self.placement.isEnough(self.copies, for: self.name) { return true }
+        return self.placement.isEnough(self.copies.union(self.unanswered), for: self.name) ? nil : false
     }
 }

@@ -85,6 +85,7 @@ extension FilesReply {
             out.append(littleEndian: page.lastWriter)
             out.append(littleEndian: page.changes)
             out.append(page.isReleasing ? 1 : 0)
+            out.append(spread: page.placement.spread)
         case .owners(let parts, let next):
             out.append(15)
             out.append(all: parts) {
@@ -249,12 +250,14 @@ extension FilesReply {
             let through = try reader.read(UInt64.self)
             let named = try reader.all { reader throws(MalformedBytes) in try reader.chunk() }
             let holders = try reader.all { reader throws(MalformedBytes) in try Self.holder(&reader) }
-            let placement = try reader.placement()
+            var placement = try reader.placement()
             let lastWriter = try reader.read(UInt32.self)
+            let (changes, isReleasing) = (try reader.read(UInt64.self), try reader.flag())
+            placement.spread = try reader.spread()
             self = .chunks(
                 ChunkPage(
                     after: after, through: through, named: named, holders: holders, placement: placement,
-                    lastWriter: lastWriter, changes: try reader.read(UInt64.self), isReleasing: try reader.flag()))
+                    lastWriter: lastWriter, changes: changes, isReleasing: isReleasing))
         case 15:
             let parts = try reader.all { reader throws(MalformedBytes) in
                 let key = try reader.string()

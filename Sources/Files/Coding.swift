@@ -202,7 +202,7 @@ extension FilesCommand {
     /// settings, which are bounded: a full bucket can be made private, or given lifecycle rules.
     static func onlyFrees(_ command: UnsafeRawBufferPointer) -> Bool {
         switch Self.kind(of: command) {
-        case 1, 2, 3, 6, 9, 11, 12, 14, 15, 16, 18, 19, 20, 23, 24, 25, 100: true
+        case 1, 2, 3, 6, 9, 11, 12, 14, 15, 16, 18, 19, 20, 23, 24, 25, 100, 101, 102: true
         default: false
         }
     }
@@ -238,6 +238,10 @@ extension FilesCommand {
             out.append(100)
             out.append(all: packs) { $0.append(pack: $1) }
             out.append(littleEndian: placement)
+        case .spread(let copies): out = [101, copies]
+        case .locate(let node, let site):
+            out.append(102)
+            out.append(site: site, of: node)
         case .discard(let handle):
             out.append(3)
             out.append(handle)
@@ -474,6 +478,10 @@ extension FilesCommand {
         case 100:
             let packs = try reader.all { reader throws(MalformedBytes) in try reader.pack() }
             self = .pack(packs, placement: try reader.read(UInt64.self))
+        case 101: self = .spread(copies: try reader.read(UInt8.self))
+        case 102:
+            let (node, site) = try reader.site()
+            self = .locate(node, site)
         default: throw MalformedBytes("an unknown command")
         }
         try reader.end()

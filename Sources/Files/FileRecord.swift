@@ -261,9 +261,11 @@ extension ChunkHolder {
 
 extension Placement {
     init(_ bytes: [UInt8]) {
-        let placement = bytes.withUnsafeBytes { bytes in
+        let placement = try? bytes.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
-            return try? reader.placement()
+            var placement = try reader.placement()
+            placement.spread = try reader.spread()
+            return placement
         }
         guard let placement else { fatalError("invariant broken: the placement does not read") }
         self = placement
@@ -272,6 +274,7 @@ extension Placement {
     var encoded: [UInt8] {
         var out: [UInt8] = []
         out.append(self)
+        out.append(spread: self.spread)
         return out
     }
 }

@@ -121,6 +121,9 @@ package enum FilesCommand: Hashable, Sendable {
     case settle(node: UInt32, writer: UInt32, below: UInt32)
     /// Moves small contents into chunks that were written for this placement.
     case pack([Pack], placement: UInt64)
+    /// Each chunk is to be on so many nodes.
+    case spread(copies: UInt8)
+    case locate(NodeID, ChunkSite)
     /// Where chunks are to be from now on: the cluster's voters, as the entry of its log with this number has them.
     case place([MemberID], version: UInt64)
     /// A member has all that was named when this version came.
@@ -176,6 +179,7 @@ package enum FilesCommand: Hashable, Sendable {
     var version: UInt16 {
         switch self {
         case .pack: Pack.version
+        case .spread, .locate: Placement.spreadVersion
         case .unlink, .rename, .write(.parts, _, _, _), .write(.several, _, _, _): 3
         case .dismiss, .openSession, .closeSession, .numbered, .restore: Self.sessionVersion
         case .amend, .configure, .removeVersions, .close: Self.webVersion

@@ -40,7 +40,7 @@ extension FilesMachine {
         guard let holder = self.holders.first(where: { $0.writer == writer }),
             chunks.allSatisfy({ $0.name.number >= holder.settled && self.map[Key.chunk($0.name.rawValue)] == nil })
         else { throw .notHeld }
-        guard placement == self.placement.version else { throw .moved }
+        guard placement == self.placementVersion else { throw .moved }
         self.chunkChanges += UInt64(chunks.count)
         return chunks.map { chunk in
             self.map[Key.chunk(chunk.name.rawValue)] = ChunkRecord(chunk).encoded

@@ -134,6 +134,13 @@ package final class FilesMachine: StateMachine {
             guard (1...Placement.maxMembers).contains(members.count) else { throw .malformed }
             self.placement.begin(members, version: version)
             return self.placementChanged(mayAllWrite: mayAllWrite)
+        case .spread(let copies):
+            guard copies > 0 else { throw .malformed }
+            self.placement.setCopies(copies)
+            return self.placementChanged(mayAllWrite: mayAllWrite)
+        case .locate(let node, let site):
+            self.placement.locate(node, at: site)
+            return self.placementChanged(mayAllWrite: mayAllWrite)
         case .whole(let member, let version):
             self.placement.isWhole(member, version: version)
             return self.placementChanged(mayAllWrite: mayAllWrite)

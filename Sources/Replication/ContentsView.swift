@@ -10,6 +10,8 @@ package struct ContentsView: Sendable {
     /// The nodes that answer or are expected back.
     package var expected: [NodeID]
     package var agreedVersion: UInt16
+    /// Of this node.
+    package var zone = Zone.unnamed
 
     package init(
         round: UInt64, voters: [MemberID], votersVersion: UInt64, reachable: [MemberID], expected: [NodeID],

@@ -13,6 +13,8 @@ final class FilesProcess {
     private var writer = ChunkWriter()
     private var header: ChunkPage?
     var packingTurn = PackingTurn()
+    /// The version of the first placement that this process read.
+    private(set) var firstPlacement: UInt64?
     private var reconciler: ChunkReconciler
     /// The number of the reconciler's current rest; nil while it works.
     private var rest: Int? = 0
@@ -84,6 +86,7 @@ final class FilesProcess {
             if case .full = self.node.disk.condition { return done(.diskFull) }
             guard self.node.disk.condition == .well else { return done(.failed) }
             self.disk.write(chunk)
+            self.world.files!.stored[chunk, default: []].insert(self.node.member)
             done(.durable)
         }
     }
@@ -135,9 +138,10 @@ final class FilesProcess {
         done: @escaping (FilesReply?) throws -> Void
     ) throws {
         let chunks = lengths.compactMap { length in
-            self.writer.nextName().map {
-                Chunk(name: $0, length: UInt32(length), check: Hash128(low: self.world.random.next(), high: 0))
-            }
+            self.writer.nextName(in: self.header?.placement ?? Placement(), reachable: self.core.contentsView.reachable)
+                .map {
+                    Chunk(name: $0, length: UInt32(length), check: Hash128(low: self.world.random.next(), high: 0))
+                }
         }
         let finish = { (reply: FilesReply?) in
             for chunk in chunks { self.writer.settle(chunk.name) }
@@ -166,8 +170,9 @@ final class FilesProcess {
 
     private func bring(_ chunk: Chunk, _ placement: Placement, _ done: @escaping (Bool) -> Void) {
         let me = self.node.member
-        let others = placement.members.filter { $0.node != me.node }
-        var tally = CopyTally(placement, asked: others + [me])
+        let own = placement.keeps(chunk.name, at: me.node) ? [me] : []
+        let others = placement.members(for: chunk.name).filter { $0.node != me.node }
+        var tally = CopyTally(of: chunk.name, placement, asked: others + own)
         func answered(_ member: MemberID, _ outcome: ChunkReconciler.TransferOutcome?) {
             guard tally.isEnough == nil else { return }
             tally.answered(by: member, isDurable: outcome == .durable)
@@ -177,7 +182,7 @@ final class FilesProcess {
             if let isEnough = tally.isEnough { done(isEnough) }
         }
         if let isEnough = tally.isEnough { return done(isEnough) }
-        self.store(chunk) { answered(me, $0) }
+        if !own.isEmpty { self.store(chunk) { answered(me, $0) } }
         for member in others {
             self.call(member, { peer, answer in peer.store(chunk, answer) }, done: { answered(member, $0) })
         }
@@ -214,7 +219,11 @@ final class FilesProcess {
                 if self.bug == .countsWithoutPacks, self.reconciler.progress.round < view.round {
                     page.named.removeAll { self.world.files!.small.packs[$0] != nil && !self.disk.has($0.name) }
                 }
+                if self.bug == .dropsUnconfirmedCopies, !page.placement.next.isEmpty {
+                    page.named.removeAll { !self.disk.has($0.name) }
+                }
                 self.header = page
+                self.firstPlacement = self.firstPlacement ?? page.placement.version
                 self.reconciler.received(page, disk: self.disk)
             }
         case .send(let command):
@@ -235,6 +244,9 @@ final class FilesProcess {
                 self.reconciler.sent()
             }
         case .remove(let names):
+            do { try self.world.checkRemoval(of: names, by: self.header?.placement ?? Placement()) } catch {
+                self.world.after(0) { _ in throw error }
+            }
             self.disk.remove(names)
             self.reconcile()
         case .survey(let names, let members): self.survey(names, at: members[...], [], view)
@@ -266,7 +278,7 @@ final class FilesProcess {
         }
         self.call(member) { (peer, answer: @escaping ([Bool]) -> Void) in
             peer.checkFiles()
-            answer(names.map(peer.disk.has))
+            answer(names.map { peer.disk.has($0) || self.bug == .dropsUnconfirmedCopies && self.disk.has($0) })
         } done: { has in
             self.survey(names, at: members.dropFirst(), answers + (has.map { [(member: member, has: $0)] } ?? []), view)
         }

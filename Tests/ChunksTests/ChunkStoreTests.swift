@@ -16,12 +16,13 @@ private final class AgreedSpace: SpaceGateway, SpaceDirectory {
     private let machine = FilesMachine(hashKey: HashKey(cluster))
     var members = (members: Stores.members([1, 2, 3]), version: UInt64(1))
     var names = ["photos"]
+    var version = Call().version
 
     var contentsView: ContentsView {
         let (members, version) = self.members
         return ContentsView(
             round: 0, voters: members, votersVersion: version, reachable: members.filter { self.isUp($0.node) },
-            expected: members.map(\.node), agreedVersion: Call().version)
+            expected: members.map(\.node), agreedVersion: self.version)
     }
 
     func needs(_ node: UInt32) -> Bool { self.machine.needs(Stores.members([node])[0]) }
@@ -36,6 +37,7 @@ private final class AgreedSpace: SpaceGateway, SpaceDirectory {
 
     func write(_ command: [UInt8], to group: GroupID, _ answer: @escaping (SpaceAnswer) -> Void) {
         var call = self.call()
+        call.version = self.version
         _ = command.withUnsafeBytes { self.machine.apply($0, &call) }
         answer(.reply(call.reply))
     }
@@ -166,6 +168,7 @@ private final class Stores: Sendable {
 
     @Test func aReaderFollowsContentsToAnotherPack() async throws {
         try await withStores { stores in
+            try await stores.loop.submit { stores.space.value.version = Pack.version }.get()
             let keys = (0..<40).map { Array("\($0)".utf8) }
             for (at, key) in keys.enumerated() {
                 let source = ContentSource.bytes(Array(contents[at..<at + 60_000]))

@@ -18,6 +18,7 @@ private final class Rig: ChunkInventory {
     /// The numbers of the chunks that each node has.
     var disks: [UInt32: Set<UInt32>] = [1: [0, 1, 2, 3], 2: [0, 1, 2, 3], 3: []]
     var room = Int.max
+    let megabytes: UInt32 = 1
     private(set) var transfers = 0
     private(set) var changes: UInt64 = 0
 
@@ -150,5 +151,27 @@ struct ChunkReconcilerTests {
         #expect(self.rig.holders == [1, 2, 3, 4])
         self.rig.run(seconds: 30)
         #expect(self.rig.holders == [1, 2, 3])
+    }
+}
+
+@Suite struct SurplusCopyTests {
+    /// Node 3's disk is too small for any slot. Node 2 says that it is whole, and then loses a chunk.
+    @Test func aCopyStaysUntilAllHoldersOfItsSlotHaveTheirs() {
+        let rig = Rig()
+        rig.run(seconds: 5)
+        rig.machine.send(.spread(copies: 2), version: 7)
+        for node in UInt32(1)...2 {
+            rig.machine.send(.locate(NodeID(node), ChunkSite(zone: .unnamed, megabytes: 1000)), version: 7)
+        }
+        rig.run(seconds: 20)
+        rig.machine.send(.whole(member(1), version: rig.machine.placementVersion))
+        rig.run(seconds: 20)
+        #expect(rig.disks[3] == [0, 1, 2, 3] && rig.machine.spread?.awaited == [NodeID(2)])
+        rig.machine.send(.whole(member(2), version: rig.machine.placementVersion))
+        rig.disks[2]!.remove(1)
+        rig.run(seconds: 20)
+        #expect(rig.disks[3] == [1])
+        rig.disks[2]!.insert(1)
+        #expect(rig.run(seconds: 20).missing == 0 && rig.disks[3] == [])
     }
 }

@@ -139,7 +139,9 @@ private struct ChunkWorld {
             }
         case 6, 7:
             let ready = self.uploads.indices.filter {
-                self.plant == .namesFirst || self.uploads[$0].placement.isEnough(self.uploads[$0].copies)
+                self.plant == .namesFirst
+                    || self.uploads[$0].placement.isEnough(
+                        self.uploads[$0].copies, for: ChunkName(writer: 1, number: 0))
             }
             guard !ready.isEmpty else { return }
             let upload = self.uploads.remove(at: ready[self.pick(ready.count)])

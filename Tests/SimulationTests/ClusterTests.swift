@@ -190,7 +190,8 @@ import Testing
         case .keepsConnections, .answersBeforePredecessors:
             [.linearizability, .noAcknowledgedWriteLost, .transactionsAreWhole]
         case .countsWithoutChunks, .countsWithoutPacks: [.upWithChunks]
-        case .trustsDeletedChunks, .namesOneCopy, .namesUnsyncedPacks, .freesPacksEarly: [.objectsReadable]
+        case .trustsDeletedChunks, .namesOneCopy, .namesUnsyncedPacks, .freesPacksEarly, .dropsUnconfirmedCopies:
+            [.objectsReadable]
         case .retriesWithoutSession: [.exactlyOnce, .sessionOrder]
         case .sealsHalves: [.transactionsAreWhole]
         case .namesUnsyncedPages: [.snapshotReadable]

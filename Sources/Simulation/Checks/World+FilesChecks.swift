@@ -21,6 +21,12 @@ extension World {
         return named
     }
 
+    /// The chunks that a node has to keep.
+    private func share(of node: SimulatedNode) -> [Chunk] {
+        let placement = self.chunkPlacement(at: node)
+        return self.namedChunks(at: node).filter { placement.keeps($0.name, at: node.member.node) }
+    }
+
     private func isUp(_ node: SimulatedNode) -> Bool {
         node.core.map { $0.isReady && !$0.groupStatus.contains(where: \.isRecovering) } ?? false
     }
@@ -31,7 +37,11 @@ extension World {
         for node in self.present {
             guard let owed = load.owed[node.index], self.isUp(node) else { continue }
             let (named, disk) = (Set(self.namedChunks(at: node)), self.chunks(of: node))
-            if let chunk = owed.first(where: { named.contains($0) && !disk.holds($0) }) {
+            // Slots that came to the node after its start are a move, and no part of its recovery.
+            let placement = self.chunkPlacement(at: node)
+            let isSame = !placement.isSpread || load.processes[node.index]?.firstPlacement == placement.version
+            let own = owed.filter { isSame && placement.keeps($0.name, at: node.member.node) }
+            if let chunk = own.first(where: { named.contains($0) && !disk.holds($0) }) {
                 throw Violation(.upWithChunks, "node \(node.number) is up without chunk \(chunk.name)")
             }
             load.owed[node.index] = nil
@@ -52,7 +62,8 @@ extension World {
             !self.hasMountSessions || load.mounts.allSatisfy(\.unserved.isEmpty)
         else { return false }
         return self.present.allSatisfy { node in
-            let (named, disk) = (self.namedChunks(at: node), self.chunks(of: node))
+            let (named, disk) = (self.share(of: node), self.chunks(of: node))
+            guard !self.spreadsChunks || self.chunkPlacement(at: node).next.isEmpty else { return false }
             return self.isUp(node) && disk.lacking(named, in: group).count == node.core!.contentsProgress.lost
                 && Set(named.map(\.name)).isSuperset(of: disk.stored(in: group) ?? [])
                 && (!disk.isDamaged || self.options.bug == .trustsDeletedChunks)
@@ -69,7 +80,7 @@ extension World {
             guard self.namedChunks(at: node) == named else {
                 throw Violation(.equalStates, "node \(node.number) names other chunks than node \(first.number)")
             }
-            if let chunk = named.first(where: { !self.chunks(of: node).holds($0) }) {
+            if let chunk = self.share(of: node).first(where: { !self.chunks(of: node).holds($0) }) {
                 throw Violation(.objectsReadable, "node \(node.number) does not have chunk \(chunk.name) in the end")
             }
         }

@@ -23,6 +23,9 @@ final class SimulatedChunks: ChunkInventory {
 
     // MARK: What the node believes
 
+    /// Disks differ.
+    var megabytes: UInt32 { 1000 * (1 + self.owner.node.rawValue % 3) }
+
     func stored(in group: GroupID) -> [ChunkName]? { self.copies.keys.sorted() }
 
     func lacking(_ chunks: [Chunk], in group: GroupID) -> [Chunk] {

@@ -44,6 +44,7 @@ extension World {
     func isMinorityDamaged(with node: SimulatedNode) -> Bool {
         let voting = self.voting
         let damaged = voting.count { $0 === node || !self.damage(of: $0).isEmpty }
+        guard damaged <= 1 || !self.spreadsChunks else { return false }
         return damaged * 2 < voting.count && damaged <= self.maxDamagedOfPlaced && !self.isChangingNodes
     }
 

@@ -59,6 +59,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case namesUnsyncedPacks = "names-unsynced-packs"
     case countsWithoutPacks = "counts-without-packs"
     case freesPacksEarly = "frees-packs-early"
+    case dropsUnconfirmedCopies = "drops-unconfirmed-copies"
     case evictsLocally = "evicts-locally"
     case evictsChangedKeys = "evicts-changed-keys"
     case evictsByAmounts = "evicts-by-amounts"
@@ -138,6 +139,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .namesUnsyncedPacks: "Small contents leave the state before their pack is durable."
         case .countsWithoutPacks: "A node counts when it has the names of small objects, without their packs."
         case .freesPacksEarly: "A sparse pack is deleted before its contents are durable in another."
+        case .dropsUnconfirmedCopies: "Old holders of a slot delete their chunks before the new ones have them."
         case .trustsDeletedChunks: "A node does not check that its files of chunks still exist."
         case .evictsLocally: "Each replica chooses its own victims when it applies an eviction."
         case .evictsChangedKeys: "A victim is evicted although it was written after it was chosen."
@@ -178,7 +180,9 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         if [.evictsLocally, .evictsChangedKeys, .evictsByAmounts, .outrunsEviction, .evictsUnwatched].contains(self) {
             return .evicting
         }
-        if [.namesUnsyncedPacks, .countsWithoutPacks, .freesPacksEarly].contains(self) { return .files }
+        if [.namesUnsyncedPacks, .countsWithoutPacks, .freesPacksEarly, .dropsUnconfirmedCopies].contains(self) {
+            return .files
+        }
         if self == .followsOneClock { return .locks }
         if self == .confirmsByApplied { return .writes }
         if [.keepsConnections, .answersBeforePredecessors, .sealsHalves, .takesSilenceForNo, .namesUnsyncedPages]
@@ -217,6 +221,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .losesHardState: .elections
         case .emptyDiskVotes: .wipes
         case .namesOneCopy: .disks
+        case .dropsUnconfirmedCopies: .nodes
         case .forgetsAdmissions: .frequent
         case .takesTheLeadersWord: .states
         case .cutsAtBadChecksum, .needsBothCopies, .blindScrubber: .rot

@@ -32,6 +32,8 @@ final class FilesLoad {
     /// Each has its index as its key, and is put once.
     var objects: [Object] = []
     let small = SmallObjects()
+    /// The disks that have ever had each chunk.
+    var stored: [Chunk: Set<MemberID>] = [:]
     var mounts: [SimulatedMount] = []
     /// Nodes that have taken a PUT since the healing.
     var served: Set<Int> = []
@@ -114,6 +116,7 @@ extension World {
         self.files!.mounts = (0..<2).map { SimulatedMount(self, name: $0) }
         self.objectClientActs()
         self.smallObjectClientActs()
+        self.spreadingOperatorActs()
     }
 
     private func objectClientActs() {

@@ -1,0 +1,132 @@
+#!/usr/bin/env python3
+"""Compares S3 and mounts with SeaweedFS, in alternating turns. Needs boto3, wrk, git and FUSE.
+
+Both keep three copies on loopback. SeaweedFS acknowledges from the page cache.
+"""
+
+import argparse
+import contextlib
+import json
+import os
+import re
+import statistics
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import objects
+from harness.nodes import HOST, NODES, Cluster, eventually
+
+LARGE_BYTES = 64 << 20
+SMALL_KEYS = [f"small/{number}" for number in range(2000)]
+TREE_FILES = 500
+
+
+@contextlib.contextmanager
+def running(*words: object) -> Iterator[None]:
+    with subprocess.Popen(list(map(str, words)), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
+        try:
+            yield
+        finally:
+            process.kill()
+
+
+def start_seaweed(stack: contextlib.ExitStack, weed: Path, folder: Path, port: int) -> objects.Server:
+    def start(role: str, offset: int, *flags: str) -> None:
+        stack.enter_context(running(weed, f"-logdir={folder}", role, f"-ip={HOST}", f"-port={port + offset}", *flags))
+
+    master = f"-master={HOST}:{port}"
+    start("master", 0, f"-mdir={folder}", "-defaultReplication=002", "-peers=none", "-telemetry=false")
+    for node in NODES:
+        (folder / str(node)).mkdir()
+        start("volume", node, master, f"-dir={folder / str(node)}", "-max=100")
+    identity = {"name": "bench", "credentials": [{"accessKey": "key", "secretKey": "secret"}], "actions": ["Admin"]}
+    (folder / "s3.json").write_text(json.dumps({"identities": [identity]}))
+    s3 = ["-s3", f"-s3.port={port + 5}", f"-s3.config={folder}/s3.json"]
+    start("filer", 4, master, f"-defaultStoreDir={folder}", *s3)
+    eventually("SeaweedFS", lambda: objects.listens(port + 5))
+    stack.enter_context(running(weed, "mount", f"-filer={HOST}:{port + 4}", f"-dir={folder}/mount"))
+    return objects.Server(f"{HOST}:{port + 5}", "key", "secret")
+
+
+def start_kintsugi(stack: contextlib.ExitStack, binary: Path, folder: Path, port: int) -> objects.Server:
+    cluster = stack.enter_context(Cluster(binary, folder, port))
+    cluster.start(*NODES)
+    cluster.ask("space", "create", "tree", "--kind", "files")
+    subprocess.run([binary, "mount", "tree", folder / "mount", "--connect", cluster.address(1, "redis")], check=True)
+    key = cluster.ask("files", "env")
+    return objects.Server(cluster.address(1, "s3"), key["access_key"], key["secret_key"])
+
+
+def git(tree: Path, *words: str) -> None:
+    subprocess.run(["git", "-C", tree, *words], check=True, stdout=subprocess.DEVNULL)
+
+
+def prepare(server: objects.Server, tree: Path) -> None:
+    server.s3.create_bucket(Bucket=objects.BUCKET)
+    server.s3.put_object(Bucket=objects.BUCKET, Key="large", Body=os.urandom(LARGE_BYTES))
+    for key in SMALL_KEYS:
+        server.s3.put_object(Bucket=objects.BUCKET, Key=key, Body=b"x" * 4096)
+    for number in range(TREE_FILES):
+        (tree / str(number % 25)).mkdir(parents=True, exist_ok=True)
+        (tree / str(number % 25) / str(number)).write_text("text")
+    git(tree, "init", "--quiet")
+    git(tree, "add", ".")
+
+
+def request_rate(server: objects.Server, method: str, paths: list[str], connections: int) -> float:
+    report = objects.requests(server, method, paths, connections)
+    rate = re.search(r"Requests/sec:\s+(\S+)", report)
+    if rate is None or "Non-2xx" in report:
+        raise SystemExit(report)
+    return float(rate.group(1))
+
+
+def call_rate(call: Callable[[], None]) -> float:
+    began, count = time.monotonic(), 0
+    while time.monotonic() < began + objects.SECONDS:
+        call()
+        count += 1
+    return count / (time.monotonic() - began)
+
+
+def measure(server: objects.Server, tree: Path) -> dict[str, float]:
+    listing = server.s3.generate_presigned_url("list_objects_v2", Params={"Bucket": objects.BUCKET, "Prefix": "small/"})
+    return {
+        "PUT of 4 KiB": request_rate(server, "PUT", objects.paths(server, "PUT", SMALL_KEYS), 32),
+        "GET of 4 KiB": request_rate(server, "GET", objects.paths(server, "GET", SMALL_KEYS), 32),
+        "listing of 1,000": request_rate(server, "GET", [listing.split(server.address, 1)[1]], 1),
+        "GET of 64 MiB": request_rate(server, "GET", objects.paths(server, "GET", ["large"]), 1),
+        "git status": call_rate(lambda: git(tree, "status", "--short")),
+    }
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--kintsugi", required=True, type=Path, nargs="+", help="one binary, or several to compare")
+    parser.add_argument("--weed", required=True, type=Path)
+    parser.add_argument("--base-port", type=int, default=15000)
+    parser.add_argument("--turns", type=int, default=3)
+    options = parser.parse_args()
+    os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
+    with contextlib.ExitStack() as stack:
+        systems = []
+        for at, binary in enumerate([options.weed, *options.kintsugi]):
+            folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+            mount = folder / "mount"
+            mount.mkdir()
+            server = (start_kintsugi if at else start_seaweed)(stack, binary, folder, options.base_port + 10 * at)
+            eventually("the mount", mount.is_mount)
+            stack.callback(subprocess.run, ["fusermount3", "-uz", mount], check=False)
+            prepare(server, mount / "tree")
+            systems.append((server, mount / "tree"))
+        turns = [[measure(*system) for system in systems] for _ in range(options.turns)]
+    for name in turns[0][0]:
+        theirs, *ours = (statistics.median(turn[at][name] for turn in turns) for at in range(len(systems)))
+        print(f"{name}: SeaweedFS {theirs:.1f}/s", *(f"{rate:.1f}/s ({rate / theirs:.2f})" for rate in ours), sep="; ")
+
+
+if __name__ == "__main__":
+    main()

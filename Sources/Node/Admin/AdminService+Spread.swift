@@ -1,0 +1,46 @@
+import AdminAPI
+import Catalog
+import NodeCore
+import Replication
+
+/// `--copies` of a bucket counts the copies of its contents, and is kept in its own log. Its names are on every node.
+extension AdminService {
+    func spread(of space: Space) -> ContentsSpread? {
+        space.kind == .files ? (self.core.inspectMachine(space.group.id) as? any SpreadContents)?.spread : nil
+    }
+
+    /// Whether the settings ask for copies of contents. The catalog does not hear of those.
+    func spreads(_ settings: SpaceSettings, _ kind: SpaceKind) -> Bool {
+        kind == .files && settings.copies != nil && self.core.supports(version: 7)
+    }
+
+    func refusal(ofSpread settings: SpaceSettings, for kind: SpaceKind) -> String? {
+        guard self.spreads(settings, kind), let copies = settings.copies else { return nil }
+        if settings.minCopies ?? 0 > copies { return "min-copies is not more than copies" }
+        return self.core.refusal(ofCopies: copies, under: .consensus)
+    }
+
+    func setSpread(
+        _ settings: SpaceSettings, of space: Space, _ completion: @escaping (Result<Space, SpaceRefusal>) -> Void
+    ) {
+        guard self.spreads(settings, space.kind), let copies = settings.copies else {
+            return completion(.success(space))
+        }
+        let unconfirmed = SpaceRefusal(
+            .notInTime, "'\(space.name)' may not have \(copies) copies: ask again with `kintsugi space alter`")
+        guard let files = self.core.machine(of: space.group.id) as? any SpreadContents else {
+            return completion(.failure(unconfirmed))
+        }
+        self.node.write(files.command(settingCopies: UInt8(clamping: copies)), to: space.group.id) { _ in
+            completion(self.spread(of: space)?.copies == copies ? .success(space) : .failure(unconfirmed))
+        }
+    }
+
+    func amend(_ info: inout SpaceInfo, by spread: ContentsSpread) {
+        info.copies = min(info.copies, spread.copies)
+        info.min_copies = info.copies / 2 + 1
+        info.asked?.copies = spread.copies
+        info.settled = spread.awaited.isEmpty
+        info.awaits = spread.awaited.contains(where: self.core.isUp) ? [] : spread.awaited.map(\.number)
+    }
+}

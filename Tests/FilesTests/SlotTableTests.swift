@@ -1,0 +1,63 @@
+import Files
+import Replication
+import Testing
+
+@Suite struct SlotTableTests {
+    let slots = 0..<SlotTable.count
+
+    /// A node for each letter of `zones`.
+    func table(_ zones: String, sizes: [UInt32]? = nil, copies: Int = 3, from old: SlotTable? = nil) -> SlotTable {
+        let sites = zones.enumerated().map {
+            (NodeID(UInt32($0 + 1)), ChunkSite(zone: Zone("\($1)")!, megabytes: sizes?[$0] ?? 100))
+        }
+        return SlotTable(copies: copies, on: sites.map(\.0), sites: Dictionary(uniqueKeysWithValues: sites), from: old)
+    }
+
+    func loads(_ table: SlotTable) -> [Int] {
+        Dictionary(grouping: slots.flatMap { table[$0] }) { $0 }.sorted { $0.key < $1.key }.map(\.value.count)
+    }
+
+    @Test func disksFillInProportionToTheirSizes() {
+        #expect(loads(table("aaaaaa", sizes: [100, 100, 100, 100, 200, 200])) == [96, 96, 96, 96, 192, 192])
+    }
+
+    @Test func zonesComeBeforeSizes() {
+        #expect(loads(table("aabbc", from: table("aaaaa"))) == [128, 128, 128, 128, 256])
+    }
+
+    @Test(arguments: ["abcabcabc", "aaaaaaaaa"]) func aNewNodeTakesItsShareWithFewMoves(zones: String) {
+        var old = table(String(zones.prefix(3)))
+        for count in 4...9 {
+            let new = table(String(zones.prefix(count)), from: old)
+            let moves = slots.reduce(0) { $0 + Set(new[$1]).subtracting(old[$1]).count }
+            #expect(moves * 2 <= loads(new).last! * 3, "\(count) nodes")
+            #expect(table(String(zones.prefix(count)), from: new) == new)
+            old = new
+        }
+        #expect(loads(old).max()! <= 87)
+    }
+
+    @Test(arguments: [1, 2, 4, 7]) func everySlotHasItsCopies(copies: Int) {
+        let new = table("aabbc", copies: copies, from: table("aabbcc"))
+        #expect(slots.allSatisfy { new[$0].count == min(copies, 5) })
+    }
+
+    @Test func aWriterSkipsSlotsWithoutAMajority() throws {
+        let members = (1...5).map { MemberID(node: NodeID($0), incarnation: Incarnation(high: 0, low: 7)) }
+        let machine = FilesMachine.fresh()
+        machine.send(.spread(copies: 3), version: 7)
+        machine.send(.place(members, version: 1))
+        for member in members { machine.send(.whole(member, version: machine.placementVersion)) }
+        let restored = try FilesMachine.restored(machine.wholeCheckpoint())
+        guard case .chunks(let page) = restored.ask(.chunks(after: .max, limit: 0)) else {
+            throw FilesReply.Refusal.malformed
+        }
+        var writer = ChunkWriter()
+        writer.number = 1
+        for _ in slots {
+            let holders = page.placement.members(
+                for: writer.nextName(in: page.placement, reachable: Array(members[2...]))!)
+            #expect(holders.count == 3 && holders.count(where: members[2...].contains) >= 2)
+        }
+    }
+}
