@@ -14,6 +14,7 @@ extension AdminRequest {
             .files(.usage):
             .anyUser
         case .backup: .administrator
+        case .balance(let mode): mode == nil ? .anyUser : .administrator
         // A user gets the key of the password that it logged in with.
         case .files(.environment): .anyUser
         case .space(.copy(let space)), .files(.listSnapshots(let space)): .reader(space: space)
@@ -40,6 +41,7 @@ extension AdminRequest {
         case .node(.change(_, _, let isDryRun)), .quarantine(.replay(_, let isDryRun)): !isDryRun
         case .backup(.spaces), .backup(.status), .backup(.report): false
         case .backup(.schedule): true
+        case .balance(let mode): mode != nil
         case .scrub(now: true), .resume, .transfer, .rotateKey, .space(.create), .space(.alter), .space(.drop),
             .space(.recover), .node(.add), .quarantine(.show), .quarantine(.drop), .files(.environment),
             .files(.createKey), .files(.dropKey), .files(.takeSnapshot), .files(.dropSnapshot), .user:

@@ -11,6 +11,8 @@ package enum AdminRequest: Codable, Equatable, Sendable {
     case resume
     /// `to` is nil if the leader is to choose.
     case transfer(group: String, to: Int?)
+    /// `mode` is on, leaders or off; nil only asks.
+    case balance(mode: String?)
     case space(SpaceRequest)
     case node(NodeRequest)
     case quarantine(QuarantineRequest)

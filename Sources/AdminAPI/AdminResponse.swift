@@ -5,6 +5,7 @@ package enum AdminResponse: Equatable, Sendable {
     case scrub(ScrubStatus)
     case resumed(ResumeOutcome)
     case transfer(TransferOutcome)
+    case balance(BalanceStatus)
     case spaces(SpaceList)
     case spaceCopy(SpaceCopy)
     case spaceRecovered(SpaceRecovery)
@@ -42,6 +43,7 @@ package enum AdminResponse: Equatable, Sendable {
         case .scrub(let value): AdminJSON.encode(value)
         case .resumed(let value): AdminJSON.encode(value)
         case .transfer(let value): AdminJSON.encode(value)
+        case .balance(let value): AdminJSON.encode(value)
         case .spaces(let value): AdminJSON.encode(value)
         case .spaceCopy(let value): AdminJSON.encode(value)
         case .spaceRecovered(let value): AdminJSON.encode(value)
@@ -76,7 +78,7 @@ package enum AdminResponse: Equatable, Sendable {
         case .spaces(let list): list.spaces.count > Self.maxQuickRows
         case .nodes(let list): list.nodes.count > Self.maxQuickRows
         case .users(let list): list.users.count > Self.maxQuickRows
-        case .userExport, .audit, .definitions: true
+        case .userExport, .audit, .definitions, .balance: true
         case .userSecrets, .keyRotation, .backupStatus: false
         case .report, .quarantineContents, .filesUsage, .fileCopies, .accessKeys, .snapshots: true
         case .scrub, .resumed, .transfer, .spaceCopy, .spaceRecovered, .nodePlan, .joinFile, .incidents, .quarantine,

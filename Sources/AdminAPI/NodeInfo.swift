@@ -19,8 +19,12 @@ package struct NodeInfo: Codable, Equatable, Sendable {
     package var leads: Int
     /// The highest that its binary knows; 0 if it has not connected yet. Missing from earlier releases.
     package var version: Int?
+    package var zone: String?
 
-    package init(id: Int, state: String, peer: String, redis: String, spaces: Int, leads: Int, version: Int? = nil) {
+    package init(
+        id: Int, state: String, peer: String, redis: String, spaces: Int, leads: Int, version: Int? = nil,
+        zone: String? = nil
+    ) {
         self.id = id
         self.state = state
         self.peer = peer
@@ -28,6 +32,7 @@ package struct NodeInfo: Codable, Equatable, Sendable {
         self.spaces = spaces
         self.leads = leads
         self.version = version
+        self.zone = zone
     }
 }
 

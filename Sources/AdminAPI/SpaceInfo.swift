@@ -33,6 +33,8 @@ package struct SpaceInfo: Codable, Equatable, Sendable {
     package var bytes: Int
     /// How many more nodes it can lose and still take writes.
     package var survives: Int
+    /// The zones whose loss would stop its writes now. Missing if no node has a zone.
+    package var critical_zones: [String]?
     /// All wanted copies are complete, and no other node has one to delete.
     package var settled: Bool?
     /// Nodes that are away, if nothing else keeps it from being settled.
@@ -80,6 +82,19 @@ extension SpaceInfo {
             used >= limit - limit / 20
         else { return nil }
         return (used, limit)
+    }
+}
+
+extension [SpaceInfo] {
+    /// Sentences on what the loss of a zone would do. Nil if no node has a zone.
+    package var zoneTolerance: String? {
+        guard self.contains(where: { $0.critical_zones != nil }) else { return nil }
+        let sentences = Set(self.flatMap { $0.critical_zones ?? [] }).sorted().map { zone in
+            let names = self.filter { $0.critical_zones?.contains(zone) == true }.map(\.name)
+            let more = names.count > 5 ? " and \(names.count - 5) more" : ""
+            return "The loss of zone \(zone) would stop \(names.prefix(5).joined(separator: ", "))\(more)."
+        }
+        return sentences.isEmpty ? "Every space survives the loss of any one zone." : sentences.joined(separator: " ")
     }
 }
 

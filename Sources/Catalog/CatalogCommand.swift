@@ -29,6 +29,8 @@ package enum CatalogCommand: Sendable {
     case accounts(AccountRecords.Command)
     /// From version 7 on. Answered with u8 1, or u8 0 and why not.
     case backups(BackupRecord)
+    /// From version 7 on.
+    case layout(Layout.Change)
 
     /// Told by the first byte.
     static func drops(_ command: UnsafeRawBufferPointer) -> Bool { command.first == 3 }
@@ -100,6 +102,11 @@ package enum CatalogCommand: Sendable {
             var out = FieldWriter()
             out.put(UInt8(14))
             record.encode(into: &out)
+            return out.bytes
+        case .layout(let change):
+            var out = FieldWriter()
+            out.put(UInt8(15))
+            change.encode(into: &out)
             return out.bytes
         case .raise(let version):
             var out = FieldWriter()

@@ -5,6 +5,7 @@ extension CatalogMachine {
     private enum Section: UInt8, CaseIterable {
         case accounts = 13
         case backups = 14
+        case layout = 15
     }
 
     var encodedSections: [UInt8] {
@@ -14,6 +15,7 @@ extension CatalogMachine {
             switch section {
             case .accounts: if self.accounts != AccountRecords() { self.accounts.encode(into: &body) }
             case .backups: if self.backups != BackupRecord() { self.backups.encode(into: &body) }
+            case .layout: if self.layout != Layout() { self.layout.encode(into: &body) }
             }
             if !body.bytes.isEmpty { out.put(section: section.rawValue, body.bytes) }
         }
@@ -32,6 +34,9 @@ extension CatalogMachine {
             case .backups:
                 guard let backups = BackupRecord(&body) else { throw Malformed() }
                 self.backups = backups
+            case .layout:
+                guard let layout = Layout(&body) else { throw Malformed() }
+                self.layout = layout
             }
             guard body.isAtEnd else { throw Malformed() }
         }

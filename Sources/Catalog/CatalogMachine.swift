@@ -25,6 +25,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
     package private(set) var tails = TailLedger()
     package internal(set) var accounts = AccountRecords()
     package internal(set) var backups = BackupRecord()
+    package internal(set) var layout = Layout()
     /// The checkpoint under way, and how much of it has been handed on.
     private var checkpoint: (bytes: [UInt8], offset: Int) = ([], 0)
     /// What came of a checkpoint that is read back.
@@ -60,13 +61,12 @@ package final class CatalogMachine: StateMachine, DigestedState {
         case 6: call.reply.append(contentsOf: self.changeNodes(command))
         case 7: call.reply.append(contentsOf: self.changeTails(command))
         case 9: call.reply.append(contentsOf: self.recover(command))
-        case 10:
-            var reader = FieldReader(UnsafeRawBufferPointer(rebasing: command[1...]))
-            self.version = max(self.version, reader.take(UInt16.self) ?? 0)
+        case 10: self.raise(command)
         case 11: self.place(command)
         case 12 where self.version >= 7: call.reply.append(contentsOf: self.changeSpaces(command))
         case 13 where self.version >= 7: call.reply.append(contentsOf: self.changeAccounts(command))
         case 14 where self.version >= 7: call.reply.append(contentsOf: self.backups.apply(command))
+        case 15 where self.version >= 7: self.changeLayout(command)
         default: break
         }
         return .done
@@ -75,6 +75,21 @@ package final class CatalogMachine: StateMachine, DigestedState {
     /// Also past the limit of memory: a space that is dropped gives some back.
     package func growth(by command: UnsafeRawBufferPointer) -> Int { 0 }
     package func freesDisk(_ command: UnsafeRawBufferPointer) -> Bool { CatalogCommand.drops(command) }
+
+    private func raise(_ command: UnsafeRawBufferPointer) {
+        var reader = FieldReader(UnsafeRawBufferPointer(rebasing: command[1...]))
+        guard let version = reader.take(UInt16.self), version > self.version else { return }
+        // An upgraded cluster moves data only when asked. One that comes from the first version has no placed space yet.
+        if self.version > Self.firstVersion, self.version < 7, version >= 7 { self.layout.apply(.setMode(.leaders)) }
+        self.version = version
+    }
+
+    private func changeLayout(_ command: UnsafeRawBufferPointer) {
+        var reader = FieldReader(UnsafeRawBufferPointer(rebasing: command[1...]))
+        guard let change = Layout.Change.read(&reader), reader.isAtEnd else { return }
+        self.layout.apply(change)
+        self.layout.follow(self.register, self.spaces)
+    }
 
     private func retire(_ command: UnsafeRawBufferPointer) {
         var reader = FieldReader(UnsafeRawBufferPointer(rebasing: command[1...]))
@@ -107,6 +122,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
             try register.apply(change, madeOf: version)
             self.register = register
             self.accounts.follow(register.nodes.map(\.member.node))
+            self.layout.follow(register, self.spaces)
             if case .forget(let member) = change, !self.retired.contains(member) { self.retired.append(member) }
             reply.put(UInt8(1))
         } catch {
@@ -198,7 +214,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
             let space: Space
             if command[0] == 2, var wish = reader.wish() {
                 if wish.isPlaced { wish.members.removeAll { self.register.isLeaving($0.node) } }
-                space = try spaces.create(wish, version: self.version)
+                space = try spaces.create(wish, version: self.version, layout: self.layout)
                 if space.strategy.isAppointed {
                     self.records[space.group.id] = GroupRecord(
                         strategy: space.strategy, era: 1, copies: space.group.members,

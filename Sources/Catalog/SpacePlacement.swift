@@ -107,12 +107,14 @@ extension SpacePlacement {
         package var load: Int
         /// Beside those it has the memory for this one.
         package var hasRoom: Bool
+        package var zone: Zone
 
-        package init(_ node: NodeID, isUp: Bool, load: Int, hasRoom: Bool) {
+        package init(_ node: NodeID, isUp: Bool, load: Int, hasRoom: Bool, zone: Zone = .unnamed) {
             self.node = node
             self.isUp = isUp
             self.load = load
             self.hasRoom = hasRoom
+            self.zone = zone
         }
     }
 
@@ -120,18 +122,22 @@ extension SpacePlacement {
     /// node is to go, or when there are to be more or fewer.
     package func wish(copies: Int, among candidates: [Candidate], by register: NodeRegister) -> Change? {
         let successors = self.holders.compactMap(register.successor)
-        func rank(_ candidate: Candidate) -> (Int, Int, Int, Int, NodeID) {
+        var (chosen, rest) = ([Candidate](), candidates)
+        func rank(_ candidate: Candidate) -> (Int, Int, Int, Int, Int, NodeID) {
             let isWanted = self.wants(candidate.node)
             let hasCopy = self.holders.contains(candidate.node)
             let claim =
                 isWanted ? 0 : hasCopy ? 1 : !candidate.hasRoom ? 4 : successors.contains(candidate.node) ? 2 : 3
             let counts = isWanted && self.members.voters.contains { $0.node == candidate.node }
             return (
-                counts ? 0 : 1, candidate.isUp || isWanted && hasCopy && !counts ? 0 : 1, claim, candidate.load,
-                candidate.node
+                counts ? 0 : 1, candidate.isUp || isWanted && hasCopy && !counts ? 0 : 1, claim,
+                candidate.zone.crowding(beside: chosen.map(\.zone)), candidate.load, candidate.node
             )
         }
-        let wanted = candidates.sorted { rank($0) < rank($1) }.prefix(copies).map(\.node).sorted()
+        while chosen.count < copies, let best = rest.indices.min(by: { rank(rest[$0]) < rank(rest[$1]) }) {
+            chosen.append(rest.remove(at: best))
+        }
+        let wanted = chosen.map(\.node).sorted()
         let resting = Array(self.holders.filter(register.isAside).prefix(copies - wanted.count))
         guard !wanted.isEmpty, wanted != self.wanted || resting != self.resting else { return nil }
         return .want(wanted, resting: resting)

@@ -43,7 +43,7 @@ package struct SpaceTable: Equatable, Sendable {
         package var copies: UInt8
         package var minCopies: UInt8 = 0
         package var maxLag = MaxLag()
-        /// Who holds a copy from the beginning; where it is placed, those of them that have the fewest.
+        /// Who holds a copy from the beginning; where it is placed, those in different zones that have the fewest.
         package var members: [MemberID]
         /// On `copies` of the nodes, not on all.
         package var isPlaced = false
@@ -58,7 +58,9 @@ package struct SpaceTable: Equatable, Sendable {
         }
     }
 
-    mutating func create(_ wish: Wish, version: UInt16 = .max) throws(CatalogRefusal) -> Space {
+    mutating func create(_ wish: Wish, version: UInt16 = .max, layout: Layout = Layout()) throws(CatalogRefusal)
+        -> Space
+    {
         guard self[wish.name] == nil else { throw CatalogRefusal("there is a space '\(wish.name)' already") }
         guard wish.kind != .postgres || version >= 7 else { throw CatalogRefusal("the command does not read") }
         guard Self.isName(wish.name, of: wish.kind) else {
@@ -89,15 +91,26 @@ package struct SpaceTable: Equatable, Sendable {
             strategy: wish.strategy, copies: wish.copies, minCopies: wish.minCopies, maxLag: wish.maxLag,
             group: GroupConfiguration(id: GroupID(space: self.nextGroup, shard: 0), members: wish.members))
         if wish.isPlaced {
-            let load = self.load
-            let members = wish.members.sorted { (load[$0.node] ?? 0, $0) < (load[$1.node] ?? 0, $1) }
-            space.group.members = members.prefix(Int(wish.copies)).sorted()
+            space.group.members = self.founders(for: wish, in: layout)
             space.placement = SpacePlacement(founders: space.group.members)
         }
         self.nextGroup += 1
         if let number = space.number { self.nextNumber = max(self.nextNumber, number + 1) }
         self.spaces.append(space)
         return space
+    }
+
+    private func founders(for wish: Wish, in layout: Layout) -> [MemberID] {
+        let load = self.load
+        var (chosen, rest) = ([MemberID](), wish.members)
+        func rank(_ member: MemberID) -> (Int, Int, MemberID) {
+            let crowding = layout.zone(of: member.node).crowding(beside: chosen.map { layout.zone(of: $0.node) })
+            return (crowding, load[member.node] ?? 0, member)
+        }
+        while chosen.count < wish.copies, let best = rest.indices.min(by: { rank(rest[$0]) < rank(rest[$1]) }) {
+            chosen.append(rest.remove(at: best))
+        }
+        return chosen.sorted()
     }
 
     /// Copies of placed spaces that each node is to have.

@@ -14,6 +14,7 @@ package struct Overview: Encodable, Sendable {
         var resources: NodeReport.Resources?
         var progress: NodeReport.Progress?
         var certificate_expires: String?
+        var zone: String?
     }
 
     struct Space: Encodable, Equatable, Sendable {
@@ -25,6 +26,7 @@ package struct Overview: Encodable, Sendable {
         var keys: Int?
         var bytes: Int
         var failures_tolerated: Int
+        var critical_zones: [String]?
     }
 
     var cluster: String
@@ -81,7 +83,8 @@ package struct Overview: Encodable, Sendable {
             Space(
                 name: space.name, kind: space.kind, strategy: space.strategy, nodes: space.nodes, leader: space.leader,
                 keys: space.keys, bytes: space.bytes,
-                failures_tolerated: unserved.contains(space.name) ? -1 : space.survives)
+                failures_tolerated: unserved.contains(space.name) ? -1 : space.survives,
+                critical_zones: space.critical_zones)
         }
     }
 
@@ -108,6 +111,7 @@ extension Overview.Node {
         let leads = own.spaces.filter { $0.leader == info.id }.map(\.name)
         self.init(
             id: info.id, state: isUp || info.state == "joining" ? info.state : "down", address: info.peer, leads: leads)
+        self.zone = info.zone
         if !isUp { self.silence_ms = own.silence_ms[info.id] }
         guard let report else { return }
         if report.status.state != "up" { self.state = report.status.state }

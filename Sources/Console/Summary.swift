@@ -55,7 +55,8 @@ struct Situation {
         let (level, headline) = self.headline(needsAction: !steps.isEmpty)
         return Summary(
             level: level, headline: headline, clients: self.clients, lost: self.lost, repair: self.repair,
-            action: steps.first ?? Answer(title: "Nothing to do", detail: self.tolerance + self.blindSpots),
+            action: steps.first
+                ?? Answer(title: "Nothing to do", detail: self.tolerance + self.zoneTolerance + self.blindSpots),
             steps: steps)
     }
 
@@ -94,6 +95,8 @@ struct Situation {
         guard least == 0 else { return "Every space survives the failure of \(counted(least, "more node"))." }
         return "One more failure would stop \(listed(self.spaces.filter { $0.failures_tolerated == 0 }.map(\.name)))."
     }
+
+    private var zoneTolerance: String { self.own.spaces.zoneTolerance.map { " " + $0 } ?? "" }
 
     private var clients: Answer {
         if self.own.not_ready != nil {

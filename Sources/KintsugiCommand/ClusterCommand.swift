@@ -13,14 +13,14 @@ import Terminal
 struct ClusterCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",
-        abstract: "Run a cluster of real processes on this machine.",
+        abstract: "Run a cluster of real processes on this machine, or balance any cluster.",
         discussion: """
             kintsugi cluster start --nodes 3 --dir /tmp/k
               kintsugi cluster kill --node 2 --dir /tmp/k
               kintsugi cluster restart --node 2 --dir /tmp/k
               kintsugi cluster stop --dir /tmp/k
             """,
-        subcommands: [Start.self, Stop.self, Kill.self, Restart.self])
+        subcommands: [Start.self, Stop.self, Kill.self, Restart.self, Balance.self])
 
     struct Directory: ParsableArguments {
         @Option(help: "The cluster's directory.") var dir: String

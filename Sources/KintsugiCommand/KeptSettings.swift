@@ -10,7 +10,7 @@ enum KeptSettings {
     private static let always: [Setting] =
         [
             .node, .redisListen, .redisAdvertise, .peerListen, .postgresListen, .s3Listen, .consoleListen,
-            .sentinelListen, .clusterListen, .passwordFile,
+            .sentinelListen, .clusterListen, .passwordFile, .zone,
         ] + Self.ofTLS
     private static let never: [Setting] = [.dir, .seed, .config]
     private static let ofTLS: [Setting] = [.tls, .tlsCertificate, .tlsKey, .tlsClientAuthority]

@@ -74,12 +74,14 @@ struct NodeCommand: ParsableCommand {
         func run() throws {
             let text = try self.target.ask(.node(.list)).text
             if self.target.json { return print(text) }
-            print("node  state       peer                   redis                  spaces  leads")
             let list = try decoded(NodeList.self, text)
+            let zone = list.nodes.contains { $0.zone != nil } ? "  zone" : ""
+            print("node  state       peer                   redis                  spaces  leads" + zone)
             for node in list.nodes {
+                let end = node.zone.map { "\(node.leads)".padded(to: 7) + $0 } ?? "\(node.leads)"
                 print(
                     "\(node.id)".padded(to: 6) + node.state.padded(to: 12) + node.peer.padded(to: 23)
-                        + node.redis.padded(to: 23) + "\(node.spaces)".padded(to: 8) + "\(node.leads)")
+                        + node.redis.padded(to: 23) + "\(node.spaces)".padded(to: 8) + end)
             }
             let newest = list.nodes.compactMap(\.version).max() ?? 0
             let older = list.nodes.filter { $0.version ?? newest < newest }.map { "\($0.id)" }

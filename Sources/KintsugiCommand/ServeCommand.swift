@@ -1,6 +1,7 @@
 import ArgumentParser
 import ByteText
 import CKintsugi
+import Catalog
 import Client
 import Console
 import Dispatch
@@ -168,6 +169,8 @@ struct ServeCommand: AsyncParsableCommand {
         configuration.tls = try Self.tls(settings)
         configuration.peerEncryption = PeerEncryption(rawValue: settings.text(.peerEncryption)!)!
         configuration.peerAdvertised = moved
+        configuration.zone = settings.text(.zone).flatMap { Zone($0) } ?? .unnamed
+        configuration.balanceAfterMilliseconds = settings.milliseconds(.balanceAfter)
         try configuration.addConsole(
             at: listener(.consoleListen, ConsoleOptions.portOffset), isRequired: settings.text(.consoleListen) != nil)
         configuration.addBackupScheduler()

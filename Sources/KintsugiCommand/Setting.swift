@@ -1,4 +1,5 @@
 import ByteText
+import Catalog
 import Client
 import Listening
 import RedisServer
@@ -42,6 +43,8 @@ enum Setting: String, CaseIterable, Sendable {
     case heartbeat
     case sickAfter = "sick-after"
     case replaceAfter = "replace-after"
+    case zone
+    case balanceAfter = "balance-after"
     case scrubInterval = "scrub.interval"
     case logLevel = "log.level"
     case logFormat = "log.format"
@@ -64,6 +67,8 @@ enum Setting: String, CaseIterable, Sendable {
         case nodes
         /// A host's name.
         case domain
+        /// See `Zone`.
+        case zone
         case choice([String])
     }
 
@@ -75,6 +80,8 @@ enum Setting: String, CaseIterable, Sendable {
         case .sentinelName: .name
         case .sentinelMaster: .choice(SentinelMaster.allCases.map(\.rawValue))
         case .s3Domain: .domain
+        case .zone: .zone
+        case .balanceAfter: .duration(1000...3_600_000)
         case .dir, .seed, .config, .passwordFile, .tlsCertificate, .tlsKey, .tlsClientAuthority, .postgresBin: .text
         case .peerEncryption: .choice(PeerEncryption.allCases.map(\.rawValue))
         case .tls: .choice(["required", "optional", "off"])
@@ -103,7 +110,7 @@ enum Setting: String, CaseIterable, Sendable {
         case .node, .dir, .seed, .config, .passwordFile, .tls, .tlsCertificate, .tlsKey, .tlsClientAuthority,
             .redisListen, .redisAdvertise, .peerListen, .peerAdvertise, .sentinelListen, .clusterListen,
             .peerFind, .maxMemory, .filesMemory, .postgresListen, .s3Listen, .s3Domain, .filesListen, .consoleListen,
-            .postgresBin, .postgresPeerListen:
+            .postgresBin, .postgresPeerListen, .zone:
             nil
         case .sentinelName: "mymaster"
         case .sentinelMaster: "sticky"
@@ -116,6 +123,7 @@ enum Setting: String, CaseIterable, Sendable {
         case .heartbeat: "25ms"
         case .sickAfter: "4s"
         case .replaceAfter: "0"
+        case .balanceAfter: "30s"
         case .scrubInterval: "7d"
         case .logLevel: "info"
         case .logFormat: "text"
@@ -178,6 +186,10 @@ enum Setting: String, CaseIterable, Sendable {
         case .checkpointSeconds:
             "Take a checkpoint after this many seconds with writes. A state above 128 MiB waits until the writes reach 3% of its size."
         case .heartbeat: "Time between heartbeats."
+        case .zone:
+            "Where this node stands, largest unit first (eu-b/rack2). Replicas are spread over zones. Kept for later starts; `none` clears it."
+        case .balanceAfter:
+            "Time that nodes must be healthy before leaders or replicas move to them. Use the same value on all nodes."
         case .replaceAfter:
             "Time until a spare replaces a lost node (such as 10m; at least 2s); 0: never. Use the same value on all nodes."
         case .scrubInterval:
@@ -200,7 +212,7 @@ enum Setting: String, CaseIterable, Sendable {
         switch self.form {
         // A file of environment variables may have Windows line ends.
         case .text: return value.removing(suffix: "\r") ?? value
-        case .number, .bytes, .duration, .address, .announcedAddress, .name, .nodes: return value.trimmed
+        case .number, .bytes, .duration, .address, .announcedAddress, .name, .nodes, .zone: return value.trimmed
         case .domain: return value.trimmed.lowercased().fields(".").joined(separator: ".")
         case .choice(let choices):
             let word = value.trimmed.lowercased()
@@ -231,6 +243,7 @@ enum Setting: String, CaseIterable, Sendable {
             value == "none" || HostPort(value)?.port ?? 0 > 0 ? nil : "is not HOST:PORT with a port above 0, or none"
         case .name:
             (1...128).contains(value.utf8.count) && Self.isWord(value) ? nil : "is not 1 to 128 letters, digits and .-_"
+        case .zone: Zone(value) == nil ? "is not \(Zone.form)" : nil
         case .nodes: Self.nodes(value) == nil ? "is not N=HOST:PORT,…" : nil
         case .domain: Self.isDomain(value) ? nil : "is not a host's name such as s3.example.com"
         case .choice(let choices): choices.contains(value) ? nil : "is none of \(choices.joined(separator: ", "))"

@@ -27,6 +27,7 @@ extension Setting {
         case .domain, .name: "name"
         case .nodes: "n=host:port,…"
         case .choice: "word"
+        case .zone: "zone"
         }
     }
 }
@@ -71,6 +72,8 @@ struct SettingFlags: ParsableArguments {
     @Option(name: Setting.peerFind.flag, help: Setting.peerFind.help) var peerFind: String?
     @Option(name: Setting.peerEncryption.flag, help: Setting.peerEncryption.help) var peerEncryption: String?
     @Option(name: Setting.replaceAfter.flag, help: Setting.replaceAfter.help) var replaceAfter: String?
+    @Option(name: Setting.zone.flag, help: Setting.zone.help) var zone: String?
+    @Option(name: Setting.balanceAfter.flag, help: Setting.balanceAfter.help) var balanceAfter: String?
     @Option(name: Setting.scrubInterval.flag, help: Setting.scrubInterval.help) var scrubInterval: String?
     @Option(name: Setting.logLevel.flag, help: Setting.logLevel.help) var logLevel: String?
     @Option(name: Setting.logFormat.flag, help: Setting.logFormat.help) var logFormat: String?
@@ -92,7 +95,7 @@ struct SettingFlags: ParsableArguments {
             .segmentBytes: self.segmentBytes, .checkpointBytes: self.checkpointBytes,
             .checkpointSeconds: self.checkpointSeconds, .heartbeat: self.heartbeat, .sickAfter: self.sickAfter,
             .peerFind: self.peerFind, .peerEncryption: self.peerEncryption, .replaceAfter: self.replaceAfter,
-            .scrubInterval: self.scrubInterval,
+            .scrubInterval: self.scrubInterval, .zone: self.zone, .balanceAfter: self.balanceAfter,
             .logLevel: self.logLevel, .logFormat: self.logFormat,
         ]
         return all.compactMapValues { $0 }

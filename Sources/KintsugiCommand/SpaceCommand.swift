@@ -22,7 +22,7 @@ struct SpaceCommand: ParsableCommand {
               kintsugi space drop sessions --dir /tmp/k
             """,
         subcommands: [
-            Create.self, Alter.self, List.self, Export.self, Import.self, Recover.self, Drop.self,
+            Create.self, Alter.self, List.self, Show.self, Export.self, Import.self, Recover.self, Drop.self,
         ])
 
     struct Create: ParsableCommand {
@@ -86,6 +86,7 @@ struct SpaceCommand: ParsableCommand {
             for space in try decoded(SpaceList.self, json).spaces {
                 print("created \(space.name)")
                 if let strategy = Strategy(name: space.strategy) { print("\(strategy.name): \(strategy.promise)") }
+                if space.critical_zones != nil { print(space.survival) }
                 if let command = self.client(of: space, at: node, view.access) { print("connect: \(command)") }
             }
         }
@@ -188,6 +189,7 @@ struct SpaceCommand: ParsableCommand {
             }
             guard !self.target.json else { return print(encoded(SpaceList(spaces: [space]))) }
             print("\(self.name) is changed")
+            if space.critical_zones != nil { print(space.survival) }
             if let warning = self.limits.warning(about: space) { note(warning) }
             if space.awaits?.isEmpty == false {
                 note("It is on \(space.place). The change completes when the absent nodes return or are removed.")
@@ -262,7 +264,7 @@ struct SpaceCommand: ParsableCommand {
                 + (space.keys.map { "\($0)" } ?? "-").leftPadded(to: 12) + "\(space.bytes)".leftPadded(to: 14)
                 + "\(space.survives)".leftPadded(to: 10) + "  \(space.place)\(space.limits)\(space.postgresProblems)"
         }
-        return ([heading] + rows).joined(separator: "\n")
+        return ([heading] + rows + [spaces.zoneTolerance].compactMap { $0 }).joined(separator: "\n")
     }
 }
 

@@ -108,6 +108,7 @@ struct StatusCommand: ParsableCommand {
                         + "\(group.applied)".leftPadded(to: 14))
             }
         }
+        if let tolerance = spaces.zoneTolerance { lines.append(tolerance) }
         return (lines + Self.warnings(statuses, spaces)).joined(separator: "\n")
     }
 
@@ -200,7 +201,10 @@ struct TransferCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "transfer",
         abstract: "Transfer a space's leadership to another node.",
-        discussion: "  kintsugi transfer --group default --to 2 --dir /tmp/k")
+        discussion: """
+            Balancing leaves it there until that node loses it, or `kintsugi cluster balance` sets a mode.
+              kintsugi transfer --group default --to 2 --dir /tmp/k
+            """)
 
     @Option(help: "A space's name, or system.") var group = "default"
     @Option(help: "The new leader. Default: the most up-to-date node.") var to: Int?

@@ -104,6 +104,11 @@ extension Runtime {
             self.logger.notice(
                 "promoting a new node that has caught up",
                 metadata: self.about(group, ["peer": "\(member.node)"]))
+        case .movingCopy(let group, let from, let to):
+            self.logger.notice(
+                "balancing: moving a replica", metadata: self.about(group, ["from": "\(from)", "to": "\(to)"]))
+        case .movingLeader(let group, let node):
+            self.logger.info("balancing: transferring leadership", metadata: self.about(group, ["to": "\(node)"]))
         case .replaced(let node, let spare):
             self.logger.notice(
                 "replacing a lost node with a spare", metadata: ["peer": "\(node)", "spare": "\(spare)"])

@@ -87,8 +87,8 @@ extension Runtime: SpaceDirectory {
         guard self.serves(wish.kind) else {
             return answer(.failure(SpaceRefusal(.refused, "this version has no spaces of kind \(wish.kind) yet")))
         }
-        // In a cluster's first moments. Made now, the space would be on every node for good.
-        if self.core.isVersionAboutToRise, .now() - since < .seconds(2) {
+        // In a cluster's first moments. Made now, the space would be on every node for good, or ignore the zones.
+        if self.core.isVersionAboutToRise || self.core.awaitsZones, .now() - since < .seconds(2) {
             self.loop.assumeIsolated().scheduleTask(in: .milliseconds(10)) { self.create(wish, since: since, answer) }
             return
         }

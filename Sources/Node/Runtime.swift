@@ -131,6 +131,8 @@ final class Runtime {
         core.checkpointInterval = .seconds(UInt64(parts.configuration.checkpointSeconds))
         core.maxMemory = parts.configuration.maxMemory
         core.memoryCeiling = parts.configuration.memoryCeiling
+        core.zone = parts.configuration.zone
+        core.balance = BalanceRules(patience: .milliseconds(UInt64(parts.configuration.balanceAfterMilliseconds)))
         if parts.configuration.replaceAfterMilliseconds > 0 {
             core.replaceAfter = .milliseconds(UInt64(parts.configuration.replaceAfterMilliseconds))
         }

@@ -1,4 +1,5 @@
 package import Authentication
+package import Catalog
 package import Formats
 package import Listening
 package import Logging
@@ -45,6 +46,9 @@ package struct ServerConfiguration: Sendable {
     package var peersElsewhere: [UInt32: String] = [:]
     /// After which a spare takes a lost node's place; 0: never.
     package var replaceAfterMilliseconds: Int
+    package var zone = Zone.unnamed
+    /// For how long nodes must be well before leaders or copies move to them.
+    package var balanceAfterMilliseconds = 30_000
     /// Within which everything at rest is read once; 0: only on demand.
     package var scrubIntervalMilliseconds: Int
     /// trace, debug, info, notice, warning, error, critical.

@@ -90,6 +90,10 @@ package struct NodeConfiguration: Sendable {
     /// After so long a spare takes a lost node's place; nil: nobody does.
     package var replaceAfter: Nanoseconds?
 
+    package var zone = Zone.unnamed
+    /// Nil: this node neither reports its site nor balances.
+    package var balance: BalanceRules?
+
     /// Of the space `default`, since the cluster's birth: the same on all nodes.
     package var strategy = Strategy.consensus
     /// The same; for strategies that have one.

@@ -24,6 +24,7 @@ package final class NodeCore {
     var presence: Presence
     var controller = ClusterController()
     var departures = Departures()
+    var balancer: Balancer
 
     /// Sorted by id.
     var groups: [Group] = [] {
@@ -114,6 +115,7 @@ package final class NodeCore {
         self.detector = detector
         self.answersJudgedAt = now
         self.presence = Presence(now: now)
+        self.balancer = Balancer(now: now)
         self.diskAccount = OwnFaultAccount(me: configuration.me.node, run: configuration.run, first: 1 << 19)
         self.clockAccount = OwnFaultAccount(me: configuration.me.node, run: configuration.run, first: 3 << 18)
         self.runMemory = RunMemory(configuration.peerRuns)
@@ -199,6 +201,7 @@ package final class NodeCore {
         self.superviseRollback()
         self.superviseRestoration()
         self.considerPlacements()
+        self.superviseBalance()
         self.superviseClock()
         self.superviseEligibility()
         self.superviseRot()

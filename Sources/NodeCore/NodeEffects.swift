@@ -133,6 +133,9 @@ package enum NodeEvent: Sendable {
     case promoted(GroupID, MemberID, old: MemberID?)
     /// It was lost for long, and a spare takes its place.
     case replaced(NodeID, by: NodeID)
+    /// Balancing has begun this.
+    case movingCopy(GroupID, from: NodeID, to: NodeID)
+    case movingLeader(GroupID, to: NodeID)
     /// A member is to vote from now on, or to follow without a vote.
     case votingChanged(GroupID, MemberID, votes: Bool)
     /// A node that was removed has stopped, and follows the group no more.

@@ -43,6 +43,11 @@ extension Replica {
         if readiness != .ready, self.transfer?.to == self.peers[at].member { self.transfer = nil }
     }
 
+    /// At the leader: whether the member is connected, and has not said that it is unready.
+    package func isReadyToLead(_ member: MemberID) -> Bool {
+        self.peers.contains { $0.member == member && $0.isConnected && $0.readiness == .ready }
+    }
+
     /// The voter to hand over to: the one that is named, or, of those within reach that would do better, the one with the
     /// most of the log; where this leader goes in any case, of those that can lead at all. Nil: it goes on leading.
     func successor(_ node: NodeID?, leavesAnyway: Bool) -> MemberID? {

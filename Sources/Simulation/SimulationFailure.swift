@@ -87,6 +87,8 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case faultsRecorded
     /// Messages between nodes survive their own encoding.
     case wireRoundTrip
+    /// After the healing, balancing comes to rest with the copies spread over zones and nodes.
+    case balanced
     /// The run comes to an end.
     case terminates
 }
@@ -188,6 +190,9 @@ package struct SimulationReport: Sendable {
     package var disksRestored = 0
     /// Of spaces on some of the nodes.
     package var copiesDeleted = 0
+    /// Moves that balancing began while faults happened.
+    package var copiesBalanced = 0
+    package var leadersBalanced = 0
     /// Of a database, that wrote and were seen.
     package var transactions = 0
     /// Objects of files that were acknowledged.

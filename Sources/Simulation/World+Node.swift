@@ -111,6 +111,7 @@ extension World {
         if self.checkpointBytes % 2 == 0 { configuration.maxUnwrittenBytes = self.checkpointBytes / 8 }
         configuration.maxLastBytes = SimulatedJournal.segmentBytes / 16
         self.limitMemory(&configuration, of: node)
+        self.configureBalance(&configuration)
         if self.applications != nil { configuration.maxKeptReplyBytes = 400 }
         if self.options.bug != .keepsAllOfTheLog { configuration.maxLogBytes = self.maxLogBytes }
         // In part of the runs so little work in a turn that entries are applied in parts.
@@ -503,6 +504,8 @@ extension World {
         case .contentsDue: self.files?.processes[node.index]?.wake()
         case .groupOpened(let group): try self.checkOpened(group, node)
         case .groupClosed: break
+        case .movingCopy: if self.phase == .faults { self.counts.copiesBalanced += 1 }
+        case .movingLeader: if self.phase == .faults { self.counts.leadersBalanced += 1 }
         case .copyDeleted: self.counts.copiesDeleted += 1
         }
     }

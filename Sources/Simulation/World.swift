@@ -123,6 +123,8 @@ package final class World {
         var writesLost = 0
         var entriesLost = 0
         var copiesDeleted = 0
+        var copiesBalanced = 0
+        var leadersBalanced = 0
         var answeredWithoutCopy = 0
     }
 
@@ -257,6 +259,8 @@ package final class World {
         report.evictedKeys = self.evicting?.evictedKeys ?? 0
         report.disksRestored = self.counts.disksRestored
         report.copiesDeleted = self.counts.copiesDeleted
+        report.copiesBalanced = self.counts.copiesBalanced
+        report.leadersBalanced = self.counts.leadersBalanced
         report.answeredWithoutCopy = self.counts.answeredWithoutCopy
         for operation in self.clients.operations {
             report.operations += 1

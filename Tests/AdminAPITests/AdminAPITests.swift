@@ -5,7 +5,8 @@ import Testing
 @Suite struct AdminAPITests {
     /// Nodes of earlier releases understand exactly these words.
     @Test(arguments: [
-        "STATUS", "INCIDENTS", "SCRUB", "SCRUB NOW", "RESUME", "TRANSFER default", "TRANSFER default 2", "SPACE LIST",
+        "STATUS", "INCIDENTS", "SCRUB", "SCRUB NOW", "RESUME", "TRANSFER default", "TRANSFER default 2", "BALANCE",
+        "BALANCE on", "SPACE LIST",
         "SPACE CREATE a", "SPACE CREATE a KIND files STRATEGY in-sync COPIES 3 MIN-COPIES 2 MAX-LAG 1,2,3",
         "SPACE ALTER a COPIES 5", "SPACE DROP a", "SPACE COPY a", "SPACE RECOVER a 1,3", "NODE LIST",
         "NODE ADD 4=h:1", "NODE ADD 4=h:1 SPARE", "NODE REMOVE 2 FORCE DRY-RUN", "NODE REPLACE 2 WITH 4 FORCE",

@@ -62,6 +62,13 @@ func failover(writesLost: String) -> [LedgerEntry] {
         #expect(summary.lost.title == "Unknown" && summary.repair.title == "Not automatic")
     }
 
+    @Test func aZoneThatASpaceDependsOnIsNamed() {
+        var own = report()
+        #expect(!self.summary(own).action.detail.contains("zone"))
+        own.spaces[0].critical_zones = ["a"]
+        #expect(self.summary(own).action.detail.contains("The loss of zone a would stop default."))
+    }
+
     @Test func aPeerWithoutAReportIsNamed() {
         #expect(self.summary(report(), peers: [report(of: 2)]).action.detail.contains("of node 3 are unknown"))
     }

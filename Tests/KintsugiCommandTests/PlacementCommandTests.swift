@@ -32,6 +32,8 @@ struct PlacementCommandTests {
         """
 
     private func run(_ script: String, strategy: String = "consensus", settings: [String: String] = [:]) throws {
+        // Most scripts expect copies to stay where they were put.
+        let settings = settings.merging(["KINTSUGI_BALANCE_AFTER": "1h"]) { given, _ in given }
         let cluster = try TestCluster(nodes: 5, environment: settings)
         let ports = (1...5).map { "\(cluster.port($0))" }
         let outcome = try Program.run(
@@ -207,6 +209,29 @@ struct PlacementCommandTests {
             assert "node 4 would hold" in kintsugi("node remove 2 --force")
             until(lambda: "Node 4 has reached max-memory" in subprocess.getoutput(f"{program} status --dir {directory}"))
             """, settings: ["KINTSUGI_MAX_MEMORY": "22mb"])
+    }
+
+    @Test("copies follow the zones that nodes are given, and commands say what is survived")
+    func zones() throws {
+        try self.run(
+            """
+            import os
+            kintsugi("cluster balance leaders")
+            assert client(1).set("kept", 1) and "critical_zones" not in space()
+            for node, zone in enumerate("aabbc", 1):
+                os.environ["KINTSUGI_ZONE"] = zone
+                kintsugi(f"cluster restart --node {node}")
+            def said(words): return subprocess.getoutput(f"{program} {words} --dir {directory}")
+            until(lambda: "The loss of zone a would stop jobs." in said("status"))
+            until(lambda: "survives: any one node, but not the loss of zone a" in said("space show jobs"))
+            kintsugi("cluster balance on")
+            until(lambda: "Every space survives the loss of any one zone." in said("space list"))
+            until(lambda: json.loads(kintsugi("cluster balance"))["settled"])
+            assert "no longer survive the loss of zone a" in kintsugi("node remove 5", code=1)
+            assert "no space" in kintsugi("space show none", code=1)
+            for node in 1, 2: kintsugi(f"cluster kill --node {node}")
+            assert client(4).incr("kept") == 2
+            """, settings: ["KINTSUGI_BALANCE_AFTER": "1s"])
     }
 
     @Test("a large value that filled the memory is deleted: writes go on")

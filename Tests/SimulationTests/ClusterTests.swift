@@ -163,6 +163,7 @@ import Testing
     /// What may show it.
     private static func invariants(of bug: PlantedBug) -> [SimulationInvariant] {
         switch bug {
+        case .balancesForEver: [.balanced]
         case .evictsLocally: [.equalStates]
         case .evictsChangedKeys: [.evictionsFollowPolicy]
         case .evictsByAmounts, .outrunsEviction: [.cachesStayNearLimit]

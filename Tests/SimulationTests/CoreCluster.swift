@@ -58,6 +58,7 @@ final class CoreCluster {
     var maxMemory: [UInt32: Int] = [:]
     /// After so long a spare takes a lost node's place.
     var replaceAfter: Nanoseconds?
+    var balance: BalanceRules?
     /// Of the space `default`.
     var strategy = Strategy.consensus
     /// Nodes whose disks take no snapshots.
@@ -110,6 +111,7 @@ final class CoreCluster {
         configuration.checkpointInterval = self.checkpointInterval
         configuration.maxLogBytes = self.maxLogBytes
         configuration.replaceAfter = self.replaceAfter
+        configuration.balance = self.balance
         configuration.strategy = self.strategy
         configuration.maxTurnWork = self.maxTurnWork
         configuration.maxMemory = self.maxMemory[node] ?? .max

@@ -185,6 +185,7 @@ components:
         resources: {$ref: "#/components/schemas/Resources"}
         progress: {$ref: "#/components/schemas/Progress"}
         certificate_expires: {type: string}
+        zone: {type: string}
     Resources:
       type: object
       required: [memory_bytes, memory_limit_bytes]
@@ -207,6 +208,7 @@ components:
         keys: {type: integer}
         bytes: {type: integer}
         failures_tolerated: {type: integer, description: Negative if this node cannot serve it}
+        critical_zones: {type: array, items: {type: string}, description: The zones whose loss would stop it}
     Scrub:
       type: object
       required: [id, state]

@@ -174,6 +174,7 @@ function nodeCard(node) {
   const tone = isBroken ? "broken" : ["recovering", "starting", "joining"].includes(node.state) ? "mending" : "";
   return html`<li class="card"><h2>Node ${node.id} <span class="state ${tone}">${node.state}</span></h2>${facts([
     ["Address", node.address],
+    ...(node.zone ? [["Zone", node.zone]] : []),
     ["Leads", listed(node.leads) || "nothing"],
     ["Last heard", node.silence_ms == null ? null : `${duration(node.silence_ms)} ago`],
     ["Entries to apply", node.behind_entries],
@@ -226,6 +227,8 @@ function spacesPage({ spaces, node }) {
       ["Keys", "r wide", (s) => number(s.keys)],
       ["Size", "r wide", (s) => size(s.bytes)],
       ["Failures tolerated", "r", (s) => s.failures_tolerated < 0 ? state("unavailable", true) : s.failures_tolerated],
+      ...(spaces.some((s) => s.critical_zones) ? [["Survives a zone", "r wide", (s) =>
+        s.critical_zones?.length ? state(`not ${s.critical_zones.join(", ")}`, true) : "any one"]] : []),
     ])}`;
 }
 

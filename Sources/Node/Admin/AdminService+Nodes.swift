@@ -38,9 +38,10 @@ extension AdminService {
             let version =
                 node.node == self.node.identity.node
                 ? WireCodec.highestVersion : peers.first { $0.node == node.node }?.version ?? 0
+            let zone = self.core.layout.zone(of: node.node)
             return NodeInfo(
                 id: node.node.number, state: state, peer: peer, redis: self.redisAddress(of: node.node), spaces: votes,
-                leads: leads, version: Int(version))
+                leads: leads, version: Int(version), zone: zone == .unnamed ? nil : zone.description)
         }
         return NodeList(nodes: rows, version: Int(self.core.agreedVersion))
     }

@@ -57,26 +57,37 @@ extension AdminService {
         if self.core.reachesMajority { self.node.catchUp(answer) } else { answer(isCurrent: false) }
     }
 
-    func list(_ spaces: [Space]) -> AdminResponse { .spaces(SpaceList(spaces: spaces.map(self.info))) }
+    func list(_ spaces: [Space]) -> AdminResponse { .spaces(SpaceList(spaces: self.infos(spaces))) }
 
     /// By this node's copy of the catalog, which may be behind.
-    package var knownSpaces: [SpaceInfo] { self.core.spaces.map(self.info) }
+    package var knownSpaces: [SpaceInfo] { self.infos(self.core.spaces) }
 
-    private func info(_ space: Space) -> SpaceInfo {
+    private func infos(_ spaces: [Space]) -> [SpaceInfo] {
+        let zones = self.core.zones
+        return spaces.map { self.info($0, zones: zones) }
+    }
+
+    private func info(_ space: Space, zones: [(name: String, nodes: [NodeID])]) -> SpaceInfo {
         let status = self.core.status(of: space)
         let nodes = space.placement?.wanted ?? self.core.nodes.map(\.node)
         let record = self.core.copies(of: space.group.id)
         let copies = space.placement?.wanted.count ?? record?.wanted ?? nodes.count
         let needed = record?.needed ?? space.needed(of: copies)
         func isPresent(_ node: NodeID) -> Bool { self.core.isUp(node) && !self.core.isRefilling(node) }
-        // A copy that is still being made does not count.
-        let missing = nodes.count { node in
-            !isPresent(node) || self.core.isRefilling(node, among: status.members)
-                || space.placement?.members.voters.contains { $0.node == node && !self.core.isAway($0) } == false
+        // A copy that is still being made does not count. The one that it replaces does, until then.
+        let voters = space.placement?.members.voters
+        let counting = (voters?.count == nodes.count ? voters!.map(\.node) : nodes).filter { node in
+            isPresent(node) && !self.core.isRefilling(node, among: status.members)
+                && voters?.contains { $0.node == node && !self.core.isAway($0) } != false
         }
-        // A primary is confirmed by a majority of the cluster.
-        let ofCluster = self.core.nodes.count { isPresent($0.node) } - self.core.nodes.count / 2 - 1
-        let survives = min(copies - needed - missing, status.strategy.isAppointed ? ofCluster : .max)
+        /// How many more nodes it can lose after these; negative if it stops.
+        func margin(without lost: [NodeID]) -> Int {
+            let missing = nodes.count - counting.count { !lost.contains($0) }
+            // A primary is confirmed by a majority of the cluster.
+            let present = self.core.nodes.count { isPresent($0.node) && !lost.contains($0.node) }
+            let ofCluster = present - self.core.nodes.count / 2 - 1
+            return min(copies - needed - missing, status.strategy.isAppointed ? ofCluster : .max)
+        }
         let unsettled = space.placement?.unsettled ?? []
         let awaited = unsettled.contains(where: self.core.isUp) ? [] : unsettled
         let holders = space.placement?.holders ?? nodes
@@ -87,12 +98,17 @@ extension AdminService {
             strategy: status.strategy.name, copies: copies, min_copies: needed, nodes: holders.map(\.number),
             wanted: nodes.map(\.number), leader: status.leader?.number,
             keys: space.kind == .cache ? status.size?.keys : nil, bytes: status.size?.bytes ?? 0,
-            survives: max(0, survives), settled: space.placement?.isSettled ?? true, awaits: awaited.map(\.number),
+            survives: max(0, margin(without: [])), settled: space.placement?.isSettled ?? true,
+            awaits: awaited.map(\.number),
             asked: asked)
         let cache = space.kind == .cache ? self.core.memoryUse(of: space.group.id) : nil
         (info.maxmemory, info.maxmemory_policy) = (cache?.quota ?? space.quota, cache?.policy.rawValue)
         if info.maxmemory != nil { info.maxmemory_used = self.core.quotaUsed(by: space.group.id) }
         if space.kind == .postgres { self.node.supervisor?.amend(&info, of: space.group.id) }
+        let critical = zones.filter { zone in
+            margin(without: zone.nodes) < 0 || info.lacksServers(without: zone.nodes.map(\.number))
+        }
+        if !zones.isEmpty { info.critical_zones = critical.map(\.name) }
         return info
     }
 
@@ -123,6 +139,15 @@ extension AdminService {
             let (aside, deleted) = recovery.keepsDisks ? ([], away) : (away, [])
             completion(.success(.spaceRecovered(SpaceRecovery(aside: aside, deleted: deleted))))
         }
+    }
+}
+
+extension SpaceInfo {
+    /// Stock PostgreSQL runs on fewer nodes than the group that supervises it.
+    fileprivate func lacksServers(without lost: [Int]) -> Bool {
+        guard let postgres else { return false }
+        let serving = postgres.copies.count { ["primary", "standby"].contains($0.state) && !lost.contains($0.node) }
+        return serving < self.min_copies
     }
 }
 

@@ -35,6 +35,7 @@ package struct AdminService {
         case .files(let request): self.handle(request, as: caller, audit, completion)
         case .user(let request): self.handle(request, audit, completion)
         case .rotateKey: self.rotateKey(audit, completion)
+        case .balance(let mode): self.balance(mode, completion)
         case .audit: self.listAudit(completion)
         case .backup(let request): self.handle(request, completion)
         }
@@ -66,7 +67,10 @@ package struct AdminService {
                 return .failure(.refused("node \(number) keeps no copy of '\(name)'"))
             }
         }
-        guard let leader = self.core.transfer(group, to: number.map { NodeID(requested: $0) }) else {
+        let successor = number.map { NodeID(requested: $0) }
+        // The transfer does not wait for this, because a space can have a majority while the cluster has none.
+        if let hold = self.core.hold(group, at: successor) { self.node.write(hold.encoded(), to: .system) { _ in } }
+        guard let leader = self.core.transfer(group, to: successor) else {
             return .failure(AdminError(.noQuorum, "the group '\(name)' has no known leader"))
         }
         return .success(.transfer(TransferOutcome(group: name, from: leader.number, to: number)))

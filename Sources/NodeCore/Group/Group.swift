@@ -89,6 +89,7 @@ final class Group: Entrance {
     /// When the state was last as a majority has it: the beginning of the last checkpoint that was confirmed.
     var confirmedAt = Instant(nanoseconds: 0)
     var backoff = TransferBackoff()
+    var probation = Probation()
     var outgoing: [OutgoingSnapshot] = []
     /// Entries that the leader lacks, on their way to a file.
     var tail: TailKeeping?

@@ -25,10 +25,19 @@ extension NodeCore {
             system.hasState, system.appliedIndex == system.replica.commitIndex,
             self.register.version == self.catalog.register.version,
             !self.register.nodes.contains(where: self.isHandingOver), !self.controller.hasUndecided(system),
-            let spare = self.register.nodes.first(where: { $0.part == .spare && self.isUp($0.node) })
+            let spare = self.spare(for: node)
         else { return }
         self.decide(.changeNodes(.replace(node, by: spare.node), madeOf: self.register.version), in: system)
         self.effects.events.append(.replaced(node, by: spare.node))
+    }
+
+    /// The one that shares the least with the zones of the other voters.
+    private func spare(for lost: NodeID) -> NodeRegister.Node? {
+        let layout = self.layout
+        let others = self.nodes.filter { $0.node != lost }.map { layout.zone(of: $0.node) }
+        return self.register.nodes.filter { $0.part == .spare && self.isUp($0.node) }.min {
+            layout.zone(of: $0.node).crowding(beside: others) < layout.zone(of: $1.node).crowding(beside: others)
+        }
     }
 
     /// Not one that is dead, and stays in the register only as the last copies of some space are with it: that may last for ever.

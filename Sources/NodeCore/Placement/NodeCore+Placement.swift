@@ -179,13 +179,18 @@ extension NodeCore {
         var up: [NodeID]
     }
 
+    /// This node leads the system group, and its catalog has the results of all earlier decisions.
+    var mayDecidePlacements: Bool {
+        let system = self.system
+        return system.isLeader && system.replica.hasCommittedInTerm && self.isCatalogCurrent
+            && system.appliedIndex == system.replica.commitIndex && !self.controller.hasUndecided(system)
+            && self.register.version == self.catalog.register.version
+    }
+
     /// Wants copies elsewhere where nodes come or go, or a space is to have more or fewer. O(nodes) where nothing has changed.
     func considerPlacements() {
         let system = self.wake(.system)!
-        guard self.hasPlacedSpaces, system.isLeader, system.replica.hasCommittedInTerm, self.isCatalogCurrent,
-            system.appliedIndex == system.replica.commitIndex, !self.controller.hasUndecided(system),
-            self.register.version == self.catalog.register.version
-        else { return }
+        guard self.hasPlacedSpaces, self.mayDecidePlacements else { return }
         let nodes = self.candidates(in: self.register)
         let seen = PlacementsSeen(catalog: self.followed, nodes: nodes, up: nodes.filter(self.isUp))
         guard seen != self.placementsSeen else { return }
@@ -207,10 +212,10 @@ extension NodeCore {
         package var overfilled: (node: NodeID, bytes: Int)?
     }
 
-    /// Also of spaces and nodes as a command would have them. Others are taken to have this node's `max-memory`.
-    /// O(spaces x nodes).
+    /// Also of spaces and nodes as a command would have them. A node that has not reported its `max-memory` is taken to have
+    /// this one's. O(spaces x nodes).
     package func moves(of spaces: [Space], by register: NodeRegister) -> Moves {
-        let nodes = self.candidates(in: register)
+        let (nodes, layout) = (self.candidates(in: register), self.layout)
         let sizes = spaces.map { self.status(of: $0).size?.bytes ?? 0 }
         var loads: [NodeID: (copies: Int, bytes: Int)] = [:]
         func add(_ copies: Int, of bytes: Int, to nodes: [NodeID]) {
@@ -229,7 +234,8 @@ extension NodeCore {
             let candidates = nodes.map {
                 SpacePlacement.Candidate(
                     $0, isUp: self.isUp($0), load: loads[$0]?.copies ?? 0,
-                    hasRoom: total(at: $0) < self.configuration.maxMemory)
+                    hasRoom: total(at: $0) < layout.sites[$0]?.maxMemory ?? self.configuration.maxMemory,
+                    zone: layout.zone(of: $0))
             }
             let change =
                 self.isHeir(of: space)

@@ -85,7 +85,17 @@ extension NodeCore {
         if (try? next.apply(change, madeOf: next.version)) != nil {
             plan.warning = self.overfilling(by: self.moves(of: self.spaces, by: next))
         }
+        if plan.warning == nil, successor != node, self.criticalZone(among: voters) == nil,
+            let zone = self.criticalZone(among: rest)
+        {
+            plan.warning = "the cluster would no longer survive the loss of zone \(zone)"
+        }
         return plan
+    }
+
+    /// A zone without which these voters have no majority.
+    private func criticalZone(among voters: [NodeID]) -> String? {
+        Zone.domains(of: voters, by: self.layout.zone).first { 2 * $0.nodes.count >= voters.count }?.name
     }
 
     private func overfilling(by moves: Moves) -> String? {
@@ -120,7 +130,10 @@ extension NodeCore {
 
     private func refusal(ofCopies copies: Int, under strategy: Strategy) -> String? {
         let nodes = self.nodes.count
-        if copies > nodes { return "\(copies) copies need as many nodes, and there are \(nodes): add one first" }
+        if copies > nodes {
+            return
+                "\(copies) copies need as many nodes, and there are \(nodes): add one first, or ask for \(nodes), which would survive the loss of \((nodes - 1) / 2)"
+        }
         guard strategy.isAppointed, copies < 2 else { return nil }
         return
             "\(strategy.name) keeps each write on two nodes or more, and \(nodes == 1 ? "there is one" : "one copy is asked for")"

@@ -49,9 +49,10 @@ extension World {
     }
 
     func injectPowerCut(_ draw: inout Random) {
-        let node = self.anyNode(&draw)
-        self.losePower(node, &draw)
-        self.restart(node, &draw)
+        for node in self.sharingPower(with: self.anyNode(&draw)) {
+            self.losePower(node, &draw)
+            self.restart(node, &draw)
+        }
     }
 
     func injectTotalPowerCut(_ draw: inout Random) {

@@ -37,6 +37,7 @@ extension World {
             break
         }
         guard self.now - self.healedAt < self.options.recoveryBound else {
+            if self.phase == .settling, !self.isBalanceAtRest { throw Violation(.balanced, self.stateOfAffairs) }
             if self.phase == .settling, self.isSettled, !self.isClean {
                 throw Violation(.nothingRotten, self.stateOfAffairs)
             }
@@ -75,7 +76,7 @@ extension World {
         let demands: [(String, Bool)] = [
             ("equal logs", self.isSettled), ("all votes", self.hasAllVoters),
             ("no node on its way", !self.isChangingNodes),
-            ("copies where they belong", self.arePlacementsSettled),
+            ("copies where they belong", self.arePlacementsSettled), ("a balance at rest", self.isBalanceAtRest),
             ("a database that serves", self.isDatabaseServed),
             ("files that serve, with all chunks", self.areFilesSettled),
             ("a complete ledger", self.isLedgerComplete),
@@ -101,6 +102,7 @@ extension World {
             }
             text += "; incidents followed \(core.followedIncidents), lacking \(self.lackingIncidents(of: node))"
             text += "; tails untold \(core.untoldTails)"
+            if self.isZoned { text += "; \(core.pendingBalance)" }
             if !node.wrongStates.isEmpty { text += "; wrong \(node.wrongStates.keys.map { "\($0)" }.sorted())" }
             if !node.wrongFiles.isEmpty { text += "; wrong on disk \(node.wrongFiles.keys.map { "\($0)" }.sorted())" }
             text += "; incarnation \(node.member.incarnation), open lost disks \(core.lostDisksOpen)"

@@ -70,6 +70,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case missesNoSegment = "misses-no-segment"
     case restoresAnyLog = "restores-any-log"
     case fixesTimeouts = "fixes-timeouts"
+    case balancesForEver = "balances-for-ever"
 
     var concernsSpaces: Bool { self == .forgetsDrops || self == .retiresByInference }
 
@@ -147,6 +148,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .missesNoSegment: "A journal without its newest file is taken for a whole, shorter one."
         case .restoresAnyLog: "After a majority's disks went back, they vote by their own, older logs."
         case .fixesTimeouts: "Timeouts do not follow the round trips."
+        case .balancesForEver: "A copy moves to a node that has only one fewer."
         case .sealsHalves: "An entry is made in the middle of a transaction."
         case .takesSilenceForNo: "A commit whose answer is lost counts as one that never was."
         case .breaksInvariant: "After a restart an invariant of the code itself breaks: the process dies of it."
@@ -172,6 +174,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         if [.evictsLocally, .evictsChangedKeys, .evictsByAmounts, .outrunsEviction, .evictsUnwatched].contains(self) {
             return .evicting
         }
+        if self == .balancesForEver { return .zoned }
         if self == .followsOneClock { return .locks }
         if self == .confirmsByApplied { return .writes }
         if [.keepsConnections, .answersBeforePredecessors, .sealsHalves, .takesSilenceForNo, .namesUnsyncedPages]

@@ -2,7 +2,7 @@ import Replication
 
 /// What clients ask, and how often.
 package enum Workload: String, Sendable, CaseIterable {
-    case mixed, reads, writes, hot, pipelined, quiet, locks, applications, placed, database, files, evicting
+    case mixed, reads, writes, hot, pipelined, quiet, locks, applications, placed, database, files, evicting, zoned
 
     package var explanation: String {
         switch self {
@@ -14,6 +14,7 @@ package enum Workload: String, Sendable, CaseIterable {
         case .locks: "one key that is set now and then, with an expiry of up to two seconds, and read all the while"
         case .applications: "beside `mixed`: jobs and workers that wait, messages, scripts, values of many elements"
         case .placed: "beside `quiet`: spaces on some of the nodes, used through all, whose copies come and go"
+        case .zoned: "like `placed`, on nodes in zones that fail together, while leaders and copies are balanced"
         case .database: "beside `quiet`: transactions of SQL at every node, on threads whose order is drawn"
         case .files: "beside `quiet`: objects of chunks at every node, and mounts that retry at other nodes"
         case .evicting: "beside `quiet`: a cache that is always full, under changing policies and quotas"
@@ -21,12 +22,14 @@ package enum Workload: String, Sendable, CaseIterable {
         }
     }
 
+    var placesSpaces: Bool { self == .placed || self == .zoned }
+
     /// Writes among a hundred requests.
     var writes: UInt64 {
         switch self {
         case .reads: 10
         case .writes: 90
-        case .mixed, .hot, .pipelined, .quiet, .locks, .applications, .placed, .database, .files, .evicting: 60
+        case .mixed, .hot, .pipelined, .quiet, .locks, .applications, .placed, .zoned, .database, .files, .evicting: 60
         }
     }
 
@@ -35,7 +38,7 @@ package enum Workload: String, Sendable, CaseIterable {
         switch self {
         case .hot: 2...3
         case .locks: 5...5
-        case .mixed, .reads, .writes, .pipelined, .quiet, .applications, .placed, .database, .files, .evicting:
+        case .mixed, .reads, .writes, .pipelined, .quiet, .applications, .placed, .zoned, .database, .files, .evicting:
             0...Clients.keys.count - 1
         }
     }
@@ -50,7 +53,8 @@ package enum Workload: String, Sendable, CaseIterable {
     /// what they ask together stays the same.
     func meanPause(nodes: Int) -> Nanoseconds {
         let pause: Nanoseconds =
-            [.quiet, .placed, .database, .files, .evicting].contains(self) ? .milliseconds(600) : .milliseconds(60)
+            [.quiet, .placed, .zoned, .database, .files, .evicting].contains(self)
+            ? .milliseconds(600) : .milliseconds(60)
         return nodes > 3 ? pause * 2 : pause
     }
 }

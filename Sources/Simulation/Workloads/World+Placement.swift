@@ -59,7 +59,7 @@ extension World {
     var maxDamagedOfPlaced: Int { self.placed == nil ? .max : Int(self.options.seed % 2) }
 
     func beginPlacement() {
-        guard self.options.workload == .placed else { return }
+        guard self.options.workload.placesSpaces else { return }
         self.placed = PlacedLoad(random: Random(seed: self.options.seed ^ 0x706c_6163_6564))
         self.after(.milliseconds(200)) { $0.placedAct() }
     }
@@ -79,7 +79,10 @@ extension World {
             if !connection.isServedSinceHealing, connection.owed.isEmpty { self.ask(.append, of: group, at: node) }
             return
         }
-        if space == nil || draw.chance(1, in: 25) { return self.wishCopies(of: space, core, &draw) }
+        // Balancing needs spaces that stay as they are for a while.
+        if space == nil || draw.chance(1, in: self.isZoned ? 250 : 25) {
+            return self.wishCopies(of: space, core, &draw)
+        }
         for _ in 0...draw.below(4) where connection.owed.count < 8 {
             self.ask([.append, .append, .length, .publish][Int(draw.below(4))], of: group, at: node)
         }
@@ -98,6 +101,8 @@ extension World {
             (wish.isPlaced, wish.copies, wish.strategy, wish.maxLag) = (
                 true, copies, self.options.strategy, Self.maxLag
             )
+            // As if the other nodes had joined later.
+            if self.isZoned { wish.members = Array(wish.members.prefix(Int(copies))) }
             command = .create(wish)
         }
         // The catalog says what became of it.
@@ -214,6 +219,7 @@ extension World {
     }
 
     func checkPlacedSpaces() throws {
+        try self.checkSpread()
         for group in PlacedLoad.groups {
             let cores = self.present.compactMap(\.core).filter { $0.inspect(group) != nil }
             guard let space = self.placed?.spaces[group], let core = cores.first else { continue }

@@ -37,7 +37,7 @@ struct SpaceLoad {
 
 extension World {
     func beginSpaces() {
-        guard self.options.workload != .placed, self.database == nil, self.files == nil, self.evicting == nil else {
+        guard !self.options.workload.placesSpaces, self.database == nil, self.files == nil, self.evicting == nil else {
             return
         }
         guard self.options.seed % 3 == 0 || self.options.bug?.concernsSpaces == true else { return }

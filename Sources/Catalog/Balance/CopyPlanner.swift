@@ -1,0 +1,83 @@
+package import Replication
+
+/// Chooses the next copy to move. A move lowers its group's crowding in zones, or keeps that and lowers the sum of the squares of
+/// the nodes' numbers of copies. Neither can fall for ever, so balancing ends.
+package struct CopyPlanner: Sendable {
+    package struct Node: Sendable {
+        package var id: NodeID
+        package var zone: Zone
+        /// Bytes that it may still be given; nil if it takes no copy.
+        package var room: Int?
+
+        package init(_ id: NodeID, zone: Zone, room: Int?) {
+            self.id = id
+            self.zone = zone
+            self.room = room
+        }
+    }
+
+    package struct Group: Sendable {
+        package var id: GroupID
+        package var wanted: [NodeID]
+        package var bytes: Int
+        package var leader: NodeID?
+        /// An operator chose its leader, whose copy therefore moves only to a better zone.
+        package var isHeld = false
+        /// The nodes that are gaining or losing a copy of it.
+        package var moving: [NodeID] = []
+
+        package init(_ id: GroupID, wanted: [NodeID], bytes: Int, leader: NodeID?) {
+            self.id = id
+            self.wanted = wanted
+            self.bytes = bytes
+            self.leader = leader
+        }
+    }
+
+    package struct Move: Equatable, Sendable {
+        package var group: GroupID
+        package var from: NodeID
+        package var to: NodeID
+    }
+
+    /// Those that are present.
+    package var nodes: [Node]
+    package var groups: [Group]
+
+    package init(nodes: [Node], groups: [Group]) {
+        self.nodes = nodes
+        self.groups = groups
+    }
+
+    /// Nil if no move helps, or the best has to wait: a node takes part in one at a time, and a lesser move in the meantime might
+    /// have to be undone. O(groups x nodes).
+    ///
+    /// - Parameter leastGap: how many more copies the giver must have than the taker.
+    package func nextMove(leastGap: Int = 2) -> Move? {
+        var load: [NodeID: Int] = [:]
+        for group in self.groups { for node in group.wanted { load[node, default: 0] += 1 } }
+        let present = Set(self.nodes.map(\.id))
+        let movable = self.groups.filter { $0.leader != nil && present.isSuperset(of: $0.wanted) }
+        let busy = Set(movable.flatMap(\.moving))
+        var best: (move: Move?, rank: (Int, Int, Int, Int, Int))?
+        for group in movable {
+            let takers = self.nodes.filter { !group.wanted.contains($0.id) && $0.room ?? -1 >= group.bytes }
+            guard !takers.isEmpty else { continue }
+            let givers = self.nodes.filter { group.wanted.contains($0.id) }
+            for giver in givers {
+                let others = givers.filter { $0.id != giver.id }.map(\.zone)
+                let (crowding, leads) = (giver.zone.crowding(beside: others), giver.id == group.leader)
+                for taker in takers {
+                    let relief = crowding - taker.zone.crowding(beside: others)
+                    let gap = load[giver.id, default: 0] - load[taker.id, default: 0]
+                    guard relief > 0 || relief == 0 && gap >= leastGap && !(leads && group.isHeld) else { continue }
+                    let isFree = group.moving.isEmpty && !busy.contains(giver.id) && !busy.contains(taker.id)
+                    let rank = (relief, gap, isFree ? 1 : 0, leads ? 0 : 1, -group.bytes)
+                    if let best, best.rank >= rank { continue }
+                    best = (isFree ? Move(group: group.id, from: giver.id, to: taker.id) : nil, rank)
+                }
+            }
+        }
+        return best?.move
+    }
+}

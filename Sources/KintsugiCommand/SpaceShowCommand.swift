@@ -1,0 +1,47 @@
+import AdminAPI
+import ArgumentParser
+import Terminal
+
+extension SpaceCommand {
+    struct Show: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Show a space's replicas, their zones, and the failures that it survives.",
+            discussion: "  kintsugi space show sessions --dir /tmp/k")
+
+        @Argument(help: "The space's name.") var name: String
+        @OptionGroup var target: Target
+
+        private struct Output: Encodable {
+            var space: SpaceInfo
+            var nodes: [NodeInfo]
+        }
+
+        func run() throws {
+            guard let space = try SpaceCommand.space(named: self.name, self.target) else {
+                throw CommandFailure(code: 1, message: "There is no space '\(self.name)': see `kintsugi space list`.")
+            }
+            let nodes = try decoded(NodeList.self, self.target.ask(.node(.list)).text).nodes
+                .filter { space.nodes.contains($0.id) }
+            guard !self.target.json else { return print(encoded(Output(space: space, nodes: nodes))) }
+            let keys = space.keys.map { "\($0) keys, " } ?? ""
+            print("\(space.name): \(space.kind), \(space.strategy), \(keys)\(size(space.bytes))")
+            print("node  state       role      zone")
+            for node in nodes {
+                let isLeaving = space.wanted?.contains(node.id) == false
+                let role = node.id == space.leader ? "leader" : isLeaving ? "leaving" : "replica"
+                print("\(node.id)".padded(to: 6) + node.state.padded(to: 12) + role.padded(to: 10) + (node.zone ?? "-"))
+            }
+            print(space.survival)
+        }
+    }
+}
+
+extension SpaceInfo {
+    var survival: String {
+        guard self.survives > 0 else { return "survives: no failure of its nodes" }
+        let nodes = "survives: any \(self.survives == 1 ? "one node" : "\(self.survives) nodes")"
+        guard let zones = self.critical_zones else { return nodes }
+        return nodes
+            + (zones.isEmpty ? ", any one zone" : ", but not the loss of zone \(zones.joined(separator: " or "))")
+    }
+}

@@ -1,0 +1,18 @@
+package import Replication
+
+/// The pace of balancing.
+package struct BalanceRules: Sendable {
+    /// For how long the same nodes must be up before copies move, and a preferred leader be ready before it takes over.
+    package var patience: Nanoseconds
+    /// See `CopyPlanner.nextMove`. Only a planted bug changes it.
+    package var leastGap = 2
+
+    package init(patience: Nanoseconds) { self.patience = patience }
+
+    /// Between two looks at the nodes and the preferred leaders.
+    var lookInterval: Nanoseconds { min(max(self.patience / 30, .milliseconds(100)), .seconds(1)) }
+    /// Between two plans, while no copy moves.
+    var planInterval: Nanoseconds { self.patience / 6 }
+    /// Over which round trips are measured.
+    var window: Nanoseconds { self.patience / 3 }
+}

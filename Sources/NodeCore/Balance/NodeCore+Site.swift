@@ -1,0 +1,62 @@
+package import Catalog
+package import Replication
+
+/// The shortest round trip to each peer within a window: load lengthens some samples, and distance all of them.
+struct Survey {
+    let began: Instant
+    private var shortest: [NodeID: Nanoseconds] = [:]
+
+    init(now: Instant) { self.began = now }
+
+    mutating func add(_ roundTrip: Nanoseconds, to node: NodeID) {
+        if roundTrip > 0 { self.shortest[node] = min(roundTrip, self.shortest[node] ?? .max) }
+    }
+
+    /// In milliseconds. A small change keeps the reported value, so that jitter causes neither entries nor transfers.
+    func distance(to node: NodeID, reported: UInt16?) -> UInt16? {
+        guard let measured = self.shortest[node].map({ UInt16(clamping: $0 / 1_000_000) }) else { return reported }
+        guard let reported else { return measured }
+        return abs(Int(measured) - Int(reported)) > 2 + Int(reported) / 3 ? measured : reported
+    }
+}
+
+/// Each node keeps its own `Layout.Site` in the catalog up to date.
+extension NodeCore {
+    package var layout: Layout { self.catalog.layout }
+
+    /// Whether all nodes know zones and balancing.
+    package var mayBalance: Bool { self.agreedVersion >= 7 }
+
+    /// This node has a zone, and some node that is up has not reported yet.
+    package var awaitsZones: Bool {
+        self.configuration.zone != .unnamed && self.mayBalance
+            && self.nodes.contains { self.isUp($0.node) && self.layout.sites[$0.node] == nil }
+    }
+
+    /// The voters by zone. Empty if none has a zone.
+    package var zones: [(name: String, nodes: [NodeID])] {
+        Zone.domains(of: self.nodes.map(\.node), by: self.layout.zone)
+    }
+
+    /// A new zone is reported at once, and all else at the end of a window.
+    func considerSite(by rules: BalanceRules) {
+        let me = self.configuration.me.node
+        let reported = self.layout.sites[me]
+        let isWindowOver = self.now - self.balancer.survey.began >= rules.window
+        guard isWindowOver || self.layout.zone(of: me) != self.configuration.zone, self.system.origin.isEmpty,
+            self.system.servedBy != nil, self.catalog.register[me] != nil
+        else { return }
+        var site = Layout.Site(zone: self.configuration.zone, maxMemory: self.memoryLimit)
+        site.isImpeded = !self.disk.isWell || self.lacksFreeSpace || self.clockAhead != nil
+        for node in self.peerNodes {
+            site.distances[node] = self.balancer.survey.distance(to: node, reported: reported?.distances[node])
+        }
+        self.balancer.survey = Survey(now: self.now)
+        guard site != reported else { return }
+        let system = self.wake(.system)!
+        CatalogCommand.layout(.report(me, site)).encoded().withUnsafeBytes {
+            system.origin.append($0, for: 0, now: self.now)
+        }
+        self.effects.wantsTurn = true
+    }
+}

@@ -1,0 +1,97 @@
+import Catalog
+import Replication
+import Simulation
+import Testing
+
+@testable import NodeCore
+
+@Suite struct BalanceTests {
+    private let cluster = CoreCluster(3)
+
+    /// With `default` and five placed caches.
+    private func start() throws {
+        self.cluster.balance = BalanceRules(patience: .seconds(1))
+        self.cluster.start(1, 2, 3)
+        try #require(self.cluster.run(.seconds(5)) { self.cluster.isReady(1, 2, 3) && self.core.mayBalance })
+        for number in 1...5 {
+            var wish = SpaceTable.Wish(name: "s\(number)", kind: .cache, members: self.cluster.founders)
+            wish.isPlaced = true
+            self.submit(.create(wish))
+        }
+        self.cluster.run(.seconds(3))
+    }
+
+    private var core: NodeCore { self.cluster.cores[1]! }
+    private var leads: [Int] { self.core.roles.map(\.leads) }
+
+    private func submit(_ command: CatalogCommand) { self.cluster.submit(.write, 1, command.encoded(), 1, to: .system) }
+
+    private func restartSecond() {
+        self.cluster.stop(2)
+        self.cluster.run(.seconds(1))
+        self.cluster.start(2)
+    }
+
+    @Test func leadershipReturnsAfterARestartAndThenRests() throws {
+        try self.start()
+        #expect(self.leads == [2, 2, 2])
+        self.restartSecond()
+        self.cluster.run(.seconds(1))
+        #expect(self.leads[1] == 0)
+        self.cluster.run(.seconds(3))
+        #expect(self.leads == [2, 2, 2])
+        let ends = self.core.groupStatus.map(\.last)
+        self.cluster.run(.seconds(10))
+        #expect(self.core.groupStatus.map(\.last) == ends)
+    }
+
+    @Test func anOperatorsTransferHoldsWhileThatNodeLeads() throws {
+        try self.start()
+        for space in self.core.spaces {
+            self.submit(try #require(self.core.hold(space.group.id, at: NodeID(2))))
+            _ = self.core.transfer(space.group.id, to: NodeID(2))
+        }
+        self.cluster.run(.seconds(5))
+        #expect(self.leads == [0, 6, 0])
+        self.restartSecond()
+        #expect(self.cluster.run(.seconds(10)) { self.leads == [2, 2, 2] })
+    }
+
+    @Test func aNodeWithAWrongClockIsGivenNothing() throws {
+        self.cluster.clockOffset[2] = 60_000_000_000
+        try self.start()
+        self.cluster.run(.seconds(8))
+        #expect(self.leads == [3, 0, 3] && self.core.pendingBalance.isSettled)
+    }
+
+    @Test func copiesMoveToANewNodeOnlyInTheModeOn() throws {
+        try self.start()
+        self.submit(.layout(.setMode(.leaders)))
+        self.cluster.reach = [[1, 2, 3, 4]]
+        self.cluster.join(4, by: 1)
+        self.cluster.run(.seconds(4))
+        #expect(self.core.roles.map(\.votes) == [6, 6, 6, 1])
+        self.submit(.layout(.setMode(.on)))
+        self.cluster.run(.seconds(4))
+        #expect(self.core.roles.map(\.votes) == [5, 5, 5, 4])
+    }
+
+    @Test func theWaitDoublesWithEachRelapse() {
+        var probation = Probation()
+        let seconds = (UInt64(0)..<220).filter {
+            probation.passes(NodeID(2), now: Instant(nanoseconds: .seconds($0)), patience: .seconds(30))
+        }
+        #expect(seconds == [30, 91, 212])
+    }
+
+    @Test(arguments: Strategy.allCases, ["default", "nodes"])
+    func balancingEndsWhateverInterruptsIt(strategy: Strategy, faults: String) throws {
+        var moves = 0
+        for seed in 1...6 {
+            let token = "\(seed)+nodes=5+workload=zoned+strategy=\(strategy.name)+faults=\(faults)"
+            let report = try World.run(SimulationOptions(token: token))
+            moves += report.copiesBalanced + report.leadersBalanced
+        }
+        #expect(moves > 0, "balancing goes on among the faults")
+    }
+}
