@@ -1,8 +1,8 @@
 import ByteText
-import Catalog
 import Client
 import Listening
 import RedisServer
+import Replication
 
 /// Every setting of `kintsugi serve`. This table drives the flags, the names in the environment, the keys of the
 /// configuration file and the help.

@@ -1,8 +1,8 @@
 package import Authentication
-package import Catalog
 package import Formats
 package import Listening
 package import Logging
+package import Replication
 package import TLS
 package import Telemetry
 

@@ -24,7 +24,8 @@ package struct Zone: Equatable, Sendable, CustomStringConvertible {
 
     package var description: String { self.levels.isEmpty ? "none" : self.levels.joined(separator: "/") }
 
-    /// The cost of a copy here beside copies in these zones. Sharing a level outweighs all sharing below it.
+    /// The cost of a copy here beside copies in these zones. Sharing a level outweighs all sharing below it. Buckets apply
+    /// entries by it, so a change takes a new entry version.
     package func crowding(beside others: some Sequence<Zone>) -> Int {
         var cost = 0
         for other in others {

@@ -50,7 +50,7 @@ extension AdminService {
         }
         var settings = SpaceSettings(strategy: space.strategy.name, maxMemory: space.quota)
         settings.number = space.number.map { Int($0) }
-        if space.placement != nil { settings.copies = Int(space.copies) }
+        settings.copies = space.placement == nil ? self.spread(of: space)?.copies : Int(space.copies)
         if space.minCopies > 0 { settings.minCopies = Int(space.minCopies) }
         if space.strategy == .primaryBackup {
             let lag = space.maxLag

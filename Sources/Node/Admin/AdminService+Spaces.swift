@@ -10,7 +10,9 @@ extension AdminService {
         }
         func setLimits(_ settings: SpaceSettings, after outcome: Result<Space, SpaceRefusal>) {
             guard case .success(let space) = outcome else { return reply(outcome) }
-            self.setLimits(settings, of: space, reply)
+            self.setSpread(settings, of: space) { outcome in
+                if case .success = outcome { self.setLimits(settings, of: space, reply) } else { reply(outcome) }
+            }
         }
         if self.handleSupervised(request, completion) { return }
         switch request {
@@ -20,11 +22,14 @@ extension AdminService {
         case .recover(let name, let compared):
             self.recover(name, compared: compared.compactMap { UInt32(exactly: $0).map { NodeID($0) } }, completion)
         case .alter(let name, let settings):
-            guard let change = SpaceTable.Change(name, settings) else {
+            guard var change = SpaceTable.Change(name, settings) else {
                 return completion(.failure(SpaceRequest.usage))
             }
             let kind = self.core.spaces.first { $0.name == name }?.kind ?? .cache
-            if let refusal = self.core.refusal(of: change) ?? self.refusal(ofLimits: settings, for: kind) {
+            if self.spreads(settings, kind) { change.copies = nil }
+            if let refusal = self.core.refusal(of: change) ?? self.refusal(ofLimits: settings, for: kind)
+                ?? self.refusal(ofSpread: settings, for: kind)
+            {
                 return completion(.failure(.refused(refusal)))
             }
             self.node.change(.alter(change)) { setLimits(settings, after: $0) }
@@ -32,17 +37,22 @@ extension AdminService {
             guard let chosen = SpaceTable.Change(name, settings),
                 let kind = SpaceKind.allCases.first(where: { "\($0)" == kind ?? "cache" })
             else { return completion(.failure(SpaceRequest.usage)) }
-            if let refusal = self.refusal(ofLimits: settings, for: kind) {
+            if let refusal = self.refusal(ofLimits: settings, for: kind) ?? self.refusal(ofSpread: settings, for: kind)
+            {
                 return completion(.failure(.refused(refusal)))
             }
             var wish = self.node.wish(name, kind)
             wish.strategy = chosen.strategy ?? wish.strategy
-            wish.copies = chosen.copies ?? wish.copies
+            if !self.spreads(settings, kind) { wish.copies = chosen.copies ?? wish.copies }
             wish.minCopies = chosen.minCopies ?? wish.minCopies
             wish.maxLag = chosen.maxLag ?? wish.maxLag
             wish.number = settings.number.map { UInt32(clamping: $0) }
             func create() { self.node.create(wish) { setLimits(settings, after: $0) } }
-            if wish.number == nil { create() } else { self.withAgreedAccounts(completion) { _ in create() } }
+            if wish.number == nil, !self.spreads(settings, kind) {
+                create()
+            } else {
+                self.withAgreedAccounts(completion) { _ in create() }
+            }
         }
     }
 
@@ -80,13 +90,15 @@ extension AdminService {
             isPresent(node) && !self.core.isRefilling(node, among: status.members)
                 && voters?.contains { $0.node == node && !self.core.isAway($0) } != false
         }
+        let spread = self.spread(of: space)
         /// How many more nodes it can lose after these; negative if it stops.
         func margin(without lost: [NodeID]) -> Int {
             let missing = nodes.count - counting.count { !lost.contains($0) }
             // A primary is confirmed by a majority of the cluster.
             let present = self.core.nodes.count { isPresent($0.node) && !lost.contains($0.node) }
             let ofCluster = present - self.core.nodes.count / 2 - 1
-            return min(copies - needed - missing, status.strategy.isAppointed ? ofCluster : .max)
+            let ofChunks = spread?.margin { isPresent($0) && !lost.contains($0) } ?? .max
+            return min(copies - needed - missing, ofChunks, status.strategy.isAppointed ? ofCluster : .max)
         }
         let unsettled = space.placement?.unsettled ?? []
         let awaited = unsettled.contains(where: self.core.isUp) ? [] : unsettled
@@ -105,6 +117,7 @@ extension AdminService {
         (info.maxmemory, info.maxmemory_policy) = (cache?.quota ?? space.quota, cache?.policy.rawValue)
         if info.maxmemory != nil { info.maxmemory_used = self.core.quotaUsed(by: space.group.id) }
         if space.kind == .postgres { self.node.supervisor?.amend(&info, of: space.group.id) }
+        if let spread { self.amend(&info, by: spread) }
         let critical = zones.filter { zone in
             margin(without: zone.nodes) < 0 || info.lacksServers(without: zone.nodes.map(\.number))
         }

@@ -118,9 +118,9 @@ extension NodeCore {
         guard wish.isPlaced || wish.copies == nodes else {
             throw SpaceRefusal(
                 .refused,
-                wish.kind == .cache
+                wish.kind == .cache || wish.kind == .files
                     ? "until all nodes have been there with this program a space is on every node: see `kintsugi node list`"
-                    : "databases and files are on every node so far: copies can only be \(nodes)")
+                    : "databases are on every node so far: copies can only be \(nodes)")
         }
         guard wish.isPlaced else { return }
         // Those that are away only where there are no others.
@@ -128,7 +128,7 @@ extension NodeCore {
         wish.members = up + wish.members.filter { !up.contains($0) }.prefix(max(0, Int(wish.copies) - up.count))
     }
 
-    private func refusal(ofCopies copies: Int, under strategy: Strategy) -> String? {
+    package func refusal(ofCopies copies: Int, under strategy: Strategy) -> String? {
         let nodes = self.nodes.count
         if copies > nodes {
             return

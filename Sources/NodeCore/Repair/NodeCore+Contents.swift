@@ -64,10 +64,12 @@ extension NodeCore {
             self.isUp(peer.member.node) || !self.register.isLeaving(peer.member.node)
                 || self.now - max(peer.lastGood, self.presence.awakeSince) < Self.leaverTimeout
         }
-        return ContentsView(
+        var view = ContentsView(
             round: self.contents.round, voters: voters, votersVersion: version,
             reachable: [self.configuration.me] + self.peers.map(\.member).filter { self.isUp($0.node) },
             expected: [self.configuration.me.node] + expected.map(\.member.node), agreedVersion: self.agreedVersion)
+        view.zone = self.configuration.zone
+        return view
     }
 
     /// Unlike `machine(of:)`, it does not wake the group. Nil if the state is in doubt.
