@@ -378,7 +378,7 @@ package final class ChunkDisk: Sendable {
     }
 
     /// Bytes that chunks may still take; nil if the file system does not say.
-    private var room: Int? {
+    var room: Int? {
         Files.space(around: self.directory).map { $0.free - min(self.spared, $0.total / 8) }
     }
 

@@ -74,6 +74,10 @@ extension FilesQuery {
             out.append(listing: listing)
             out.append(optional: version?.number)
         case .withAccess(let query): out = [18] + query.encoded
+        case .inode(let query, let snapshot):
+            out.append(19)
+            query.encode(into: &out)
+            out.append(littleEndian: snapshot)
         case .locate(let inode, let start):
             out.append(15)
             out.append(littleEndian: inode)
@@ -146,6 +150,7 @@ extension FilesQuery {
             self = .version(key: key, version, try reader.range(), limit: try reader.read(UInt32.self))
         case 17: self = .versions(try reader.listing(), after: try reader.optionalVersion())
         case 18: self = .withAccess(try FilesQuery(try reader.message(inside: 18)))
+        case 19: self = .inode(try InodeQuery(&reader), snapshot: try reader.read(UInt64.self))
         default: throw MalformedBytes("an unknown query")
         }
         try reader.end()

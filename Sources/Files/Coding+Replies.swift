@@ -115,6 +115,9 @@ extension FilesReply {
             out.append(session)
         case .noSession: out.append(21)
         case .outdated: out.append(22)
+        case .inode(let reply):
+            out.append(27)
+            reply.encode(into: &out)
         case .deleted(let outcomes):
             out.append(23)
             out.append(all: outcomes) { $0.append(outcome: $1) }
@@ -283,6 +286,7 @@ extension FilesReply {
         case 26:
             let (policy, acl) = (try reader.string(), try reader.string())
             self = .withAccess(policy: policy, acl: acl, try FilesReply(try reader.message(inside: 26)))
+        case 27: self = .inode(try InodeReply(&reader))
         default: throw MalformedBytes("an unknown reply")
         }
         try reader.end()

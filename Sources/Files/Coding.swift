@@ -52,10 +52,11 @@ extension [UInt8] {
 
     mutating func append(_ file: FileDescription) {
         self.append(littleEndian: file.number)
-        self.append(littleEndian: file.size)
+        self.append(littleEndian: file.status == nil ? file.size : file.size | InodeStatus.mark)
         self.append(littleEndian: file.modified.nanoseconds)
         self.append(file.tag)
         self.append(string: file.metadata)
+        if let status = file.status { self += status.encoded }
     }
 
     mutating func append(_ snapshot: SnapshotDescription) {
@@ -139,7 +140,10 @@ extension ByteReader {
         let size = try self.read(UInt64.self)
         let modified = WallTime(nanoseconds: try self.read(UInt64.self))
         let tag = try self.tag()
-        return FileDescription(number: number, size: size, modified: modified, tag: tag, metadata: try self.string())
+        var file = FileDescription(
+            number: number, size: size & ~InodeStatus.mark, modified: modified, tag: tag, metadata: try self.string())
+        if size & InodeStatus.mark != 0 { file.status = try self.inodeStatus() }
+        return file
     }
 
     mutating func snapshot() throws(MalformedBytes) -> SnapshotDescription {
@@ -203,14 +207,14 @@ extension FilesCommand {
     static func onlyFrees(_ command: UnsafeRawBufferPointer) -> Bool {
         switch Self.kind(of: command) {
         case 1, 2, 3, 6, 9, 11, 12, 14, 15, 16, 18, 19, 20, 23, 24, 25: true
-        default: false
+        case let kind: kind.flatMap(InodeCommand.Kind.init(rawValue:))?.isTakenWhenFull ?? false
         }
     }
 
     /// Objects, parts of an upload, or what a snapshot keeps.
     static func removes(_ command: UnsafeRawBufferPointer) -> Bool {
         switch Self.kind(of: command) {
-        case 6, 9, 14, 15, 16, 19, 20, 23, 24, 25: true
+        case 6, 9, 14, 15, 16, 19, 20, 23, 24, 25, InodeCommand.Kind.unlink.rawValue: true
         default: false
         }
     }
@@ -218,7 +222,7 @@ extension FilesCommand {
     /// Whether it deletes by key alone. With versioning, that adds a delete marker.
     static func deletesKeys(_ command: UnsafeRawBufferPointer) -> Bool {
         switch Self.kind(of: command) {
-        case 6, 16: true
+        case 6, 16, InodeCommand.Kind.unlink.rawValue: true
         default: false
         }
     }
@@ -322,6 +326,7 @@ extension FilesCommand {
             out.append(all: names) { $0.append(name: $1) }
             out.append(condition)
         case .close: out.append(25)
+        case .leased(let lease, let command): command.encode(lease: lease, into: &out)
         case .amend(let key, let number, let old, let new):
             out.append(Self.amendKind)
             out.append(string: key)
@@ -357,6 +362,11 @@ extension FilesCommand {
             out.append(littleEndian: parts.lowerBound)
             out.append(littleEndian: parts.upperBound)
             for word in [offset, length] { out.append(littleEndian: word) }
+        case .zeros(let length): out += [7] + [UInt8](words: length)
+        case .inode(let address, let offset, let length):
+            out.append(8)
+            out.append(address: address)
+            out += [UInt8](words: offset, length)
         case .several(let sources):
             out.append(6)
             out.append(all: sources) { Self.encode($1, into: &$0) }
@@ -463,11 +473,16 @@ extension FilesCommand {
         case Self.numberedKind:
             let ticket = try reader.mountTicket()
             let inner = try reader.take(reader.remaining)
-            guard let kind = inner.first, kind < 18 || kind == Self.restoreKind || kind == Self.configureKind else {
+            guard let kind = inner.first,
+                kind < 18 || kind == Self.restoreKind || kind == Self.configureKind
+                    || InodeCommand.Kind(rawValue: kind) != nil
+            else {
                 throw MalformedBytes("a command that takes no number")
             }
             self = .numbered(ticket, try FilesCommand(inner))
-        default: throw MalformedBytes("an unknown command")
+        case let other:
+            guard let kind = InodeCommand.Kind(rawValue: other) else { throw MalformedBytes("an unknown command") }
+            self = .leased(try reader.read(UInt64.self), try InodeCommand(kind, &reader))
         }
         try reader.end()
     }
@@ -501,6 +516,9 @@ extension FilesCommand {
         case 6 where !isInside:
             return .several(
                 try reader.all { reader throws(MalformedBytes) in try Self.source(&reader, isInside: true) })
+        case 7: return .zeros(try reader.read(UInt64.self))
+        case 8:
+            return try .inode(reader.inodeAddress(), offset: reader.read(UInt64.self), length: reader.read(UInt64.self))
         default: throw MalformedBytes("an unknown source")
         }
     }

@@ -24,6 +24,14 @@ internal import Replication
 //     k snapshot(8) file(8)        key of a file that lost its name when this was the newest snapshot, which names it
 //     q snapshot(8)                one that was dropped: files noted for the first or later ones, below the third, that are younger
 //                                  than the second are still to go
+//     d ~directory(8)              DirectoryStatus
+//     N inode(8) file(8)           place (directory, name) of a link of a tracked inode
+//     P directory(8)               place of a directory that has had such a link below it
+//     S lease(8)                   end of the current period, periods left, number of holds
+//     E time(8) lease(8)           the same leases by the end of their period
+//     H lease(8) inode(8)          serial of a hold
+//     O inode(8) lease(8)          the same holds by inode
+//     L inode(8)                   LockTable
 
 enum Key {
     /// Of all entries of directories: they have a map of their own.
@@ -58,6 +66,21 @@ enum Key {
     static func nullRank(_ key: [UInt8]) -> [UInt8] { [0x78] + key }
     static let sweep: [UInt8] = [0x74]
     static let closed: [UInt8] = [0x7a]
+
+    static func directoryStatus(_ directory: UInt64) -> [UInt8] { Self.entries(~directory) }
+    static func links(of inode: UInt64) -> [UInt8] { [0x4e] + bigEndian(inode) }
+    static func link(_ inode: UInt64, _ file: UInt64) -> [UInt8] { Self.links(of: inode) + bigEndian(file) }
+    static func parent(_ directory: UInt64) -> [UInt8] { [0x50] + bigEndian(directory) }
+    static func lease(_ lease: UInt64) -> [UInt8] { [0x53] + bigEndian(lease) }
+    static let periods: [UInt8] = [0x45]
+    static func period(ending time: UInt64, _ lease: UInt64) -> [UInt8] {
+        Self.periods + bigEndian(time) + bigEndian(lease)
+    }
+    static func holds(of lease: UInt64) -> [UInt8] { [0x48] + bigEndian(lease) }
+    static func hold(_ lease: UInt64, _ inode: UInt64) -> [UInt8] { Self.holds(of: lease) + bigEndian(inode) }
+    static func openers(of inode: UInt64) -> [UInt8] { [0x4f] + bigEndian(inode) }
+    static func opener(_ inode: UInt64, _ lease: UInt64) -> [UInt8] { Self.openers(of: inode) + bigEndian(lease) }
+    static func locks(_ inode: UInt64) -> [UInt8] { [0x4c] + bigEndian(inode) }
 
     /// Uploads of one key stand together, keys in order: a zero in the key becomes 00 FF, and 00 00 ends it.
     static func upload(_ key: [UInt8], _ upload: UInt64) -> [UInt8] { Self.uploads(key) + [0, 0] + bigEndian(upload) }
@@ -131,7 +154,7 @@ struct DirectoryEntry {
 
 /// A piece of a file: of a chunk, or of contents that came by the log.
 struct Extent {
-    /// `ChunkName`, or a number of `Contents`.
+    /// `ChunkName`, a number of `Contents`, or `hole`.
     var chunk: UInt64
     var start: UInt32
     var length: UInt32
@@ -152,6 +175,47 @@ struct Extent {
     var encoded: [UInt8] { [UInt8](words: self.chunk, UInt64(self.start) | UInt64(self.length) << 32) }
 }
 
+extension Extent {
+    /// In the place of a chunk: zeros that are stored nowhere.
+    static let hole: UInt64 = 0
+    static let maxHoleBytes: UInt64 = 1 << 31
+
+    static func holes(_ length: UInt64) -> [Extent] {
+        stride(from: 0, to: length, by: Int(Self.maxHoleBytes)).map {
+            Extent(chunk: Self.hole, start: 0, length: UInt32(min(Self.maxHoleBytes, length - $0)))
+        }
+    }
+
+    var holeBytes: UInt64 { self.chunk == Self.hole ? UInt64(self.length) : 0 }
+}
+
+/// The part of a record that only mounts need. It takes no room while it has its defaults.
+struct InodeRecord: Equatable {
+    /// Nil: the file's own number.
+    var number: UInt64?
+    /// The number that the extents are filed under. Nil: the file's own.
+    var extentsOwner: UInt64?
+    /// Nil: when the file was written.
+    var changed: UInt64?
+    var links: UInt64 = 1
+    var holeBytes: UInt64 = 0
+
+    static let byteCount = 40
+
+    var encoded: [UInt8] {
+        [UInt8](words: self.number ?? 0, self.extentsOwner ?? 0, self.changed ?? 0, self.links, self.holeBytes)
+    }
+}
+
+extension InodeRecord {
+    init(_ bytes: [UInt8], at offset: Int) {
+        func optional(_ at: Int) -> UInt64? { bytes.word(at: offset + at) == 0 ? nil : bytes.word(at: offset + at) }
+        self.init(
+            number: optional(0), extentsOwner: optional(8), changed: optional(16), links: bytes.word(at: offset + 24),
+            holeBytes: bytes.word(at: offset + 32))
+    }
+}
+
 struct FileRecord {
     var size: UInt64 = 0
     var modified = WallTime(nanoseconds: 0)
@@ -165,12 +229,14 @@ struct FileRecord {
     var isDeleteMarker = false
     /// A mount wrote it into a bucket with versioning, and may still have the file open.
     var isDraft = false
+    var inode = InodeRecord()
 
-    /// They share a word with the tag's parts. None is set unless the bucket has versioning.
+    /// They share a word with the tag's parts. None is set before version 7.
     private enum Flag {
         static let hasVersion: UInt64 = 1 << 32
         static let deleteMarker: UInt64 = 1 << 33
         static let draft: UInt64 = 1 << 34
+        static let hasInode: UInt64 = 1 << 35
     }
 
     init() {}
@@ -187,7 +253,12 @@ struct FileRecord {
         let flags = bytes.word(at: 32)
         (self.isDeleteMarker, self.isDraft) = (flags & Flag.deleteMarker != 0, flags & Flag.draft != 0)
         if flags & Flag.hasVersion != 0 { self.version = VersionID(number: bytes.word(at: 64)) }
-        self.metadata = Array(bytes[(self.version == .null ? 64 : 72)...])
+        var offset = self.version == .null ? 64 : 72
+        if flags & Flag.hasInode != 0 {
+            self.inode = InodeRecord(bytes, at: offset)
+            offset += InodeRecord.byteCount
+        }
+        self.metadata = Array(bytes[offset...])
     }
 
     /// Whether both are commits of one opening of a file. Only the last stays as a version, or a database would leave millions.
@@ -199,11 +270,13 @@ struct FileRecord {
         var flags = self.version == .null ? 0 : Flag.hasVersion
         if self.isDeleteMarker { flags |= Flag.deleteMarker }
         if self.isDraft { flags |= Flag.draft }
+        if self.inode != InodeRecord() { flags |= Flag.hasInode }
         var out = [UInt8](
             words: self.size, self.modified.nanoseconds, self.tag.md5.low, self.tag.md5.high,
             UInt64(self.tag.parts) | flags, self.upload)
         out += (self.extent ?? Extent(chunk: 0, start: 0, length: 0)).encoded
         if self.version != .null { out.append(littleEndian: self.version.number) }
+        if flags & Flag.hasInode != 0 { out += self.inode.encoded }
         out += self.metadata
         return out
     }

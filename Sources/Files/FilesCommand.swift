@@ -105,6 +105,18 @@ package enum ContentSource: Hashable, Sendable {
     case parts(upload: UInt64, key: [UInt8], ClosedRange<UInt16>, offset: UInt64, length: UInt64)
     /// One after the other: neither chunks nor others of its kind.
     case several([ContentSource])
+    /// A hole.
+    case zeros(UInt64)
+    /// By reference, of what a file holds now.
+    case inode(InodeAddress, offset: UInt64, length: UInt64)
+
+    fileprivate var needsInodes: Bool {
+        switch self {
+        case .zeros, .inode: true
+        case .several(let sources): sources.contains(where: \.needsInodes)
+        case .bytes, .chunks, .file, .parts: false
+        }
+    }
 }
 
 package enum ContentDestination: Hashable, Sendable {
@@ -162,6 +174,8 @@ package enum FilesCommand: Hashable, Sendable {
     case removeVersions([ObjectName], Condition)
     /// Refuses all later writes, if the bucket is empty.
     case close
+    /// Under a lease, or `MountLease.unfenced`.
+    case leased(UInt64, InodeCommand)
     /// A mount's change, which takes effect at most once. These are not nested.
     indirect case numbered(MountTicket, FilesCommand)
 
@@ -169,10 +183,14 @@ package enum FilesCommand: Hashable, Sendable {
     package static let sessionVersion: UInt16 = 7
     /// From this version on buckets have public access, versioning and lifecycle rules.
     package static let webVersion: UInt16 = 7
+    /// From this version on there are inodes, leases and times of directories.
+    package static let inodeVersion: UInt16 = 7
 
     /// That entries have from which on all nodes' programs know the command.
     var version: UInt16 {
         switch self {
+        case .leased: Self.inodeVersion
+        case .write(let source, _, _, _) where source.needsInodes: Self.inodeVersion
         case .unlink, .rename, .write(.parts, _, _, _), .write(.several, _, _, _): 3
         case .dismiss, .openSession, .closeSession, .numbered, .restore: Self.sessionVersion
         case .amend, .configure, .removeVersions, .close: Self.webVersion
@@ -233,6 +251,7 @@ package enum FilesQuery: Hashable, Sendable {
     case versions(Listing, after: VersionID?)
     /// Adds the bucket's policy and ACL of the same instant to the reply. These are not nested.
     indirect case withAccess(FilesQuery)
+    case inode(InodeQuery, snapshot: UInt64 = 0)
 
     package struct Listing: Hashable, Sendable {
         package var prefix: [UInt8]
@@ -273,8 +292,10 @@ package struct FileDescription: Hashable, Sendable {
     package var modified: WallTime
     package var tag: EntityTag
     package var metadata: [UInt8]
+    /// Only in replies to an `InodeCommand` or an `InodeQuery`.
+    package var status: InodeStatus?
 
-    /// The number that programs know the file by. If a mount wrote the file, it survives writes and renames.
+    /// The number that older mounts know the file by. If a mount wrote the file, it survives writes and renames.
     package var inode: UInt64 { self.tag.parts == EntityTag.mountParts ? self.tag.md5.low : self.number }
 
     package init(number: UInt64, size: UInt64, modified: WallTime, tag: EntityTag, metadata: [UInt8] = []) {
@@ -340,6 +361,7 @@ package enum FilesReply: Hashable, Sendable {
     case refused(Refusal)
     case deleted([DeletionOutcome])
     case versions(VersionPage)
+    case inode(InodeReply)
     /// A reply about one object, from a bucket with versioning or lifecycle rules.
     indirect case noted(ObjectNotes, FilesReply)
     /// A setting that the bucket lacks is empty.
@@ -374,6 +396,9 @@ package enum FilesReply: Hashable, Sendable {
         case keepsVersions = 17
         /// The bucket is being deleted.
         case closed = 18
+        case leaseEnded = 19
+        /// Of leases, open files, locks, links or metadata.
+        case limitReached = 20
     }
 
     /// As file systems see it.

@@ -35,7 +35,7 @@ extension FilesMachine {
 
     func checkIsOpen(for command: FilesCommand) throws(FilesReply.Refusal) {
         switch command {
-        case .write, .completeUpload, .restore, .snapshot:
+        case .write, .completeUpload, .restore, .snapshot, .leased(_, .create), .leased(_, .patch):
             guard self.fileCount > 0 || self.map[Key.closed] == nil else { throw .closed }
         default: break
         }

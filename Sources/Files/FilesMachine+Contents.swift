@@ -18,13 +18,15 @@ extension FilesMachine {
         return Extent(chunk: self.lastContents, start: 0, length: UInt32(bytes.count))
     }
 
-    private func retain(_ chunk: UInt64) {
+    func retain(_ chunk: UInt64) {
+        guard chunk != Extent.hole else { return }
         if let name = ChunkName(rawValue: chunk) { return self.retain(name) }
         let key = Key.references(chunk)
         self.map[key] = [UInt8](words: (self.map[key]?.word(at: 0) ?? 0) + 1)
     }
 
-    private func release(_ chunk: UInt64) {
+    func release(_ chunk: UInt64) {
+        guard chunk != Extent.hole else { return }
         if let name = ChunkName(rawValue: chunk) { return self.release(name) }
         let key = Key.references(chunk)
         switch self.map[key]?.word(at: 0) {
@@ -43,8 +45,9 @@ extension FilesMachine {
             return
         }
         // Extents are found by their end: the first that ends after `offset` holds it.
-        let prefix = Key.extent(file, end: 0).prefix(9)
-        self.forEach(in: Array(prefix), from: Key.extent(file, end: offset + 1)) { key, value in
+        let owner = record.inode.extentsOwner ?? file
+        let prefix = Key.extent(owner, end: 0).prefix(9)
+        self.forEach(in: Array(prefix), from: Key.extent(owner, end: offset + 1)) { key, value in
             body(Extent(value), Key.number(in: key, from: 9))
         }
     }
@@ -63,6 +66,8 @@ extension FilesMachine {
         var record = record
         record.size = extents.reduce(0) { $0 + UInt64($1.length) }
         record.extent = extents.count == 1 ? extents[0] : nil
+        record.inode.extentsOwner = nil
+        record.inode.holeBytes = extents.reduce(0) { $0 + $1.holeBytes }
         if extents.count > 1 {
             var end: UInt64 = 0
             for extent in extents {
@@ -85,7 +90,7 @@ extension FilesMachine {
         let extents = self.extents(of: file, record)
         if record.extent == nil {
             var ends: [[UInt8]] = []
-            self.forEach(in: Array(Key.extent(file, end: 0).prefix(9))) { key, _ in
+            self.forEach(in: Array(Key.extent(record.inode.extentsOwner ?? file, end: 0).prefix(9))) { key, _ in
                 ends.append(key)
                 return true
             }
@@ -111,7 +116,12 @@ extension FilesMachine {
             let begin = extentEnd - UInt64(extent.length)
             let start = extent.start + UInt32(max(offset, begin) - begin)
             let count = extent.start + UInt32(min(end, extentEnd) - begin) - start
-            if let name = ChunkName(rawValue: extent.chunk) {
+            if extent.chunk == Extent.hole {
+                room = min(room, Chunk.maxBytes)
+                let taken = min(Int(count), room)
+                pieces.append(.bytes([UInt8](repeating: 0, count: taken)))
+                room -= taken
+            } else if let name = ChunkName(rawValue: extent.chunk) {
                 pieces.append(.chunk(self.record(name).chunk(name), start: start, length: count))
             } else {
                 guard let bytes = self.contents[extent.chunk] else {
@@ -162,7 +172,10 @@ extension FilesMachine {
         switch source {
         case .bytes(let bytes): return bytes.isEmpty ? [] : [self.add(bytes)]
         case .chunks(let chunks, let placement): return try self.add(chunks, placement)
-        case .file, .parts:
+        case .zeros(let length):
+            try self.checkExtents(of: [source])
+            return Extent.holes(length)
+        case .file, .parts, .inode:
             return try self.stretches(of: source).flatMap { self.share($0.file, from: $0.offset, length: $0.length) }
         case .several(let sources):
             // What throws has changed nothing: so all are looked for before the first is taken.
@@ -183,6 +196,10 @@ extension FilesMachine {
         for source in sources {
             // Each part is looked at, also where none of its bytes are wanted.
             if case .parts(_, _, let parts, _, _) = source { room -= parts.count }
+            if case .zeros(let length) = source {
+                guard length <= FilePatch.maxFileBytes else { throw .malformed }
+                room -= Int(length / Extent.maxHoleBytes) + 1
+            }
             guard room >= 0 else { throw .malformed }
             for (file, offset, length) in try self.stretches(of: source) where length > 0 {
                 self.forEachExtent(of: file, self.record(file), from: offset) { _, end in
@@ -199,7 +216,12 @@ extension FilesMachine {
         of source: ContentSource
     ) throws(FilesReply.Refusal) -> [(file: UInt64, offset: UInt64, length: UInt64)] {
         switch source {
-        case .bytes: return []
+        case .bytes, .zeros: return []
+        case .inode(let address, let offset, let length):
+            let file = try self.links(at: address, limit: 1)[0].file
+            let size = self.record(file).size
+            guard offset <= size, length <= size - offset else { throw .changed }
+            return [(file, offset, length)]
         case .chunks, .several: throw .malformed
         case .file(let key, let snapshot, let number, let offset, let length):
             if snapshot != 0 || !self.isNoncurrentVersion(number, of: key) {

@@ -22,7 +22,9 @@ extension FilesMachine {
     /// Nil unless a rule is enabled.
     var sweep: Sweep? {
         get {
-            guard let bytes = self.map[Key.sweep], let phase = Sweep.Phase(rawValue: bytes[8]) else { return nil }
+            guard let bytes = self.map[Key.sweep], bytes.count > 8, let phase = Sweep.Phase(rawValue: bytes[8]) else {
+                return nil
+            }
             return Sweep(due: WallTime(nanoseconds: bytes.word(at: 0)), phase: phase, position: Array(bytes[9...]))
         }
         set {

@@ -11,7 +11,8 @@ extension FilesMachine {
         entry.file = file
         self.setEntry(directory, name, entry)
         self.fileCount += 1
-        self.fileBytes += self.record(file).size
+        // Sparse files can add up to any size.
+        self.fileBytes &+= self.record(file).size
     }
 
     /// - Returns: where the key's last name is to stand.
@@ -32,7 +33,9 @@ extension FilesMachine {
 
     func lose(_ file: UInt64, _ key: [UInt8]) {
         self.fileCount -= 1
-        self.fileBytes -= self.record(file).size
+        let record = self.record(file)
+        self.fileBytes &-= record.size
+        self.removeLink(file, record)
         if !self.leaveToSnapshots(file, key) { self.drop(file) }
     }
 
@@ -61,6 +64,7 @@ extension FilesMachine {
             let isKept = entry.file != 0 || (entry.directory != 0 && self.names.holdsAnything(entry.directory))
             self.setEntry(directory, name, isKept ? entry : nil)
             if isKept { break }
+            self.forgetDirectory(entry.directory)
         }
     }
 
@@ -86,6 +90,7 @@ extension FilesMachine {
         case .object(let key, let condition):
             guard Self.isKey(key) else { throw .malformed }
             try self.check(condition, at: key)
+            if let file = try self.rewriteTracked(key, with: source, record) { return .written(file) }
             return .written(self.publish(try self.take(source), record, at: key, time: record.modified))
         case .part(let upload, let key, let number):
             guard (1...Self.maxPartNumber).contains(number) else { throw .invalidPart }
@@ -110,6 +115,9 @@ extension FilesMachine {
         var record = self.record(number)
         guard old == nil || old == record.metadata else { throw .conditionFailed }
         record.metadata = metadata
+        if isCurrent, self.inodeTime != nil {
+            return record.description(self.amend(Link(file: number, key: key)) { $0.metadata = metadata })
+        }
         // A snapshot has it as it was: this is another file, with the same contents.
         if isCurrent, self.isInSnapshot(number) {
             return self.put(self.share(number, from: 0, length: record.size), record, at: key)

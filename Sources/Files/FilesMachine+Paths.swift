@@ -24,16 +24,20 @@ extension FilesMachine {
         guard let directory = names.directory(at: key) else { throw .noSuchKey }
         let prefix = Key.entries(directory)
         var entries: [FilesReply.Entry] = []
+        var room = Self.maxListedMetadata
         var next = prefix + after + (after.isEmpty ? [] : [0])
         while let (found, value) = names.map.first(from: next), found.starts(with: prefix) {
-            guard entries.count < limit else { return .entries(entries, isTruncated: true) }
+            guard entries.count < limit, room > 0 else { return .entries(entries, isTruncated: true) }
             let name = found[prefix.count...]
             entries.append(self.entry(name, DirectoryEntry(value, name: name), of: directory, in: names))
+            room -= entries.last?.file?.metadata.count ?? 0
             next = found + [0]
         }
         return .entries(entries, isTruncated: false)
     }
 
+    /// Bytes in one reply.
+    private static let maxListedMetadata = 1 << 20
     /// Files examined by one query.
     private static let maxLocated = 1000
 
@@ -71,6 +75,7 @@ extension FilesMachine {
             self.lose(entry.file, key)
         }
         self.setEntry(directory, name, nil)
+        self.forgetDirectory(entry.directory)
     }
 
     func rename(_ key: [UInt8], number: UInt64, to newKey: [UInt8], at time: WallTime) throws(FilesReply.Refusal)
@@ -84,8 +89,13 @@ extension FilesMachine {
             // A file has one name for as long as it lives, which is what snapshots go by: this makes another, with its contents.
             var record = self.record(entry.file)
             record.isDraft = false
+            let inode = self.inode(of: entry.file)
+            // As in POSIX, both names stay if they are links of one inode.
+            guard self.names.file(at: newKey).map(self.inode(of:)) != inode else { return .done }
+            if self.inodeTime != nil { (record.inode.number, record.inode.changed) = (inode, time.nanoseconds) }
             let extents = self.share(entry.file, from: 0, length: record.size)
             let file = self.publish(extents, record, at: newKey, time: time)
+            if self.untrack(entry.file, of: inode) { self.track(Link(file: file.number, key: newKey), of: inode) }
             self.markDeleted(key, at: time)
             self.lose(entry.file, key)
             self.setEntry(directory, name, nil)
@@ -99,10 +109,15 @@ extension FilesMachine {
         {
             if self.names.holdsAnything(old.directory) { throw .notEmpty }
             if old.file != 0 { self.lose(old.file, newKey) }
+            self.forgetDirectory(old.directory)
         }
         self.setEntry(directory, name, nil)
         let (newDirectory, newName) = self.makeDirectories(above: newKey)
         self.setEntry(newDirectory, newName, entry)
+        if self.map[Key.parent(entry.directory)] != nil { self.notePlaces(along: newKey) }
+        if self.inodeTime != nil, entry.file != 0 {
+            self.amend(Link(file: entry.file, key: newKey)) { $0.inode.changed = time.nanoseconds }
+        }
         return .done
     }
 }

@@ -74,13 +74,12 @@ extension FilesMachine {
     }
 
     /// All changes of the living tree's names.
-    func setEntry(_ directory: UInt64, _ name: ArraySlice<UInt8>, _ entry: DirectoryEntry?) {
-        let key = Key.entry(directory, name)
+    func setName(_ key: [UInt8], _ value: [UInt8]?) {
         if let newest = self.snapshots.last {
             let bytes = self.names.map.sharedBytes(at: key, with: newest.names.map)
             self.snapshots[self.snapshots.count - 1].ownBytes += bytes
         }
-        self.names.map[key] = entry?.encoded
+        self.names.map[key] = value
     }
 
     /// Whether a snapshot names the file, which has just lost its name: then it stays.
@@ -146,8 +145,8 @@ extension FilesMachine {
             let names = self.snapshots(naming: file, notedFor: Key.number(in: key, from: 1))
             guard !names.isEmpty else { return true }
             let size = self.record(file).size
-            kept.bytes += size
-            if names.count == 1 { kept.alone[self.snapshots[names.lowerBound].number, default: 0] += size }
+            kept.bytes &+= size
+            if names.count == 1 { kept.alone[self.snapshots[names.lowerBound].number, default: 0] &+= size }
             return true
         }
         return .kept(kept)

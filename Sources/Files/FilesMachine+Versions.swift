@@ -76,7 +76,7 @@ extension FilesMachine {
     // MARK: Adding versions
 
     /// S3 cannot name the overlong keys that come of renaming directories, so their versions could never be deleted.
-    private func keepsVersions(of key: [UInt8]) -> Bool { self.versioning != nil && Self.isKey(key) }
+    func keepsVersions(of key: [UInt8]) -> Bool { self.versioning != nil && Self.isKey(key) }
 
     /// Makes a new version the current one.
     func publish(_ extents: [Extent], _ record: FileRecord, at key: [UInt8], time: WallTime) -> FileDescription {
@@ -97,12 +97,13 @@ extension FilesMachine {
     }
 
     /// Makes the latest version noncurrent, and returns the ID of its successor.
-    private func makeWay(for successor: FileRecord, at key: [UInt8], time: WallTime) -> VersionID {
+    func makeWay(for successor: FileRecord, at key: [UInt8], time: WallTime) -> VersionID {
         let isSuspended = self.versioning == .suspended
         if let file = self.names.file(at: key) {
             var record = self.record(file)
             if !successor.continues(record), !(isSuspended && record.version == .null) {
                 record.isDraft = false
+                record.inode = InodeRecord()
                 self.addToHistory(self.share(file, from: 0, length: record.size), record, at: key, time: time)
             }
         } else if var marker = self.history(of: key, limit: 1).first {

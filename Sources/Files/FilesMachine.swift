@@ -25,6 +25,8 @@ package final class FilesMachine: StateMachine {
     /// Decoded from the settings in `map`.
     var versioning: Versioning?
     var lifecycle = Lifecycle()
+    /// The time of the change that is being applied; nil if its version has no inodes. Not part of the state.
+    var inodeTime: WallTime?
 
     var checkpoint: Checkpoint?
     /// Of a state that is being restored: bytes that do not make a record yet.
@@ -65,8 +67,10 @@ package final class FilesMachine: StateMachine {
             return new.count < old.count
         }
         guard self.versioning == nil, command.first == FilesCommand.numberedKind,
-            case .numbered(_, .write(let source, .object(let key, _), _, _)) = try? FilesCommand(command),
-            let file = self.names.file(at: key)
+            case .numbered(_, let change) = try? FilesCommand(command)
+        else { return false }
+        if case .leased(_, .patch(let patch)) = change { return patch.truncation != nil && patch.writes.isEmpty }
+        guard case .write(let source, .object(let key, _), _, _) = change, let file = self.names.file(at: key)
         else { return false }
         switch source {
         case .bytes(let bytes): return UInt64(bytes.count) < self.record(file).size
@@ -84,11 +88,17 @@ package final class FilesMachine: StateMachine {
     package func advance(_ call: inout Call) {
         if self.created.nanoseconds == 0 { self.created = call.time }
         self.releaseFiles()
+        // Lifecycle rules and leases exist only in versions that have inodes.
+        self.inodeTime = call.time
         self.expire(at: call.time)
+        self.ageLeases(at: call.time)
     }
 
-    /// A dropped snapshot's files, and expired objects, go also if nobody writes.
-    package var nextChange: WallTime? { self.hasFilesToRelease ? WallTime(nanoseconds: 0) : self.sweep?.due }
+    /// A dropped snapshot's files, expired objects and silent leases go also if nobody writes.
+    package var nextChange: WallTime? {
+        self.hasFilesToRelease
+            ? WallTime(nanoseconds: 0) : [self.sweep?.due, self.nextPeriod?.end].compactMap { $0 }.min()
+    }
 
     // MARK: Commands
 
@@ -96,6 +106,7 @@ package final class FilesMachine: StateMachine {
         // A program that does not know the command says just this.
         var reply = FilesReply.refused(.malformed)
         if let command = try? FilesCommand(command), command.version <= call.version {
+            self.inodeTime = call.version >= FilesCommand.inodeVersion ? call.time : nil
             reply = self.outcome(of: command, at: call.time, version: call.version)
             switch (command, reply) {
             case (.write(_, .object(let key, _), _, _), .written(let file)),
@@ -145,6 +156,7 @@ package final class FilesMachine: StateMachine {
             return self.once(ticket, at: time) {
                 self.outcome(of: change, at: time, version: version, isFromMount: true)
             }
+        case .leased(let lease, let command): return try self.carryOut(command, lease: lease, at: time)
         case .discard(let handle):
             if let file = self.map[Key.handle(handle)]?.word(at: 0) {
                 self.map[Key.handle(handle)] = nil
@@ -240,6 +252,7 @@ package final class FilesMachine: StateMachine {
             return .entries(self.find(name, of: directory, in: try self.tree(snapshot)), isTruncated: false)
         case .directory(let key, let snapshot, let after, let limit):
             return try self.entries(of: key, in: try self.tree(snapshot), after: after, limit: Int(min(limit, 1000)))
+        case .inode(let query, let snapshot): return try self.answer(query, snapshot: snapshot)
         case .locate(let inode, let start): return .page(self.locate(inode, from: start))
         case .contents(let source, let limit): return .pieces(try self.pieces(of: source, limit: Int(limit)))
         case .list(let listing, let snapshot): return .page(self.page(listing, of: try self.tree(snapshot)))

@@ -11,7 +11,11 @@ package enum MountRequest: Hashable, Sendable {
     case read(ContentSource)
     /// The contents follow.
     case store(to: ContentDestination, EntityTag, metadata: [UInt8])
-    /// A `send` or a `store` that takes effect at most once.
+    /// The patch's data follows.
+    case patch(lease: UInt64, FilePatch)
+    /// Of the node's disk. It is refused until the cluster has agreed on `FilesCommand.inodeVersion`.
+    case capacity
+    /// A change that takes effect at most once.
     indirect case numbered(MountTicket, MountRequest)
 
     package static let maxReadBytes: UInt64 = 4 << 20
@@ -33,6 +37,8 @@ package enum MountRequest: Hashable, Sendable {
         case .store(let destination, let tag, let metadata):
             kind = 4
             fields = FilesCommand.write(.bytes([]), to: destination, tag, metadata: metadata).encoded
+        case .patch(let lease, let patch): (kind, fields) = (6, FilesCommand.leased(lease, .patch(patch)).encoded)
+        case .capacity: kind = 7
         case .numbered(let ticket, let request):
             kind = 5
             fields.append(ticket)
@@ -74,10 +80,16 @@ package enum MountRequest: Hashable, Sendable {
             var reader = ByteReader(fields)
             let ticket = try reader.mountTicket()
             let kind = try reader.read(UInt8.self)
-            guard kind == 2 || kind == 4 else { throw MalformedBytes("a request that takes no number") }
+            guard kind == 2 || kind == 4 || kind == 6 else { throw MalformedBytes("a request that takes no number") }
             let inner = try reader.take(Int(try reader.read(UInt32.self)))
             try reader.end()
             return .numbered(ticket, try Self.read(kind, inner))
+        case 6:
+            guard case .leased(let lease, .patch(let patch)) = try FilesCommand(fields), patch.data == .bytes([]) else {
+                throw MalformedBytes("not a patch")
+            }
+            return .patch(lease: lease, patch)
+        case 7 where fields.isEmpty: return .capacity
         default: throw MalformedBytes("an unknown request")
         }
     }
@@ -86,7 +98,9 @@ package enum MountRequest: Hashable, Sendable {
     package var isAllowed: Bool {
         switch self {
         case .ask(.find), .ask(.directory), .ask(.usage), .ask(.uploads), .ask(.object), .ask(.locate): true
+        case .ask(.inode), .patch, .capacity: true
         case .ask: false
+        case .read(.inode(_, _, let length)): length <= Self.maxReadBytes
         case .read(.file(_, _, _, _, let length)), .read(.parts(_, _, _, _, let length)): length <= Self.maxReadBytes
         case .read: false
         case .store(.object, _, _), .store(.part, _, _): true
@@ -95,6 +109,9 @@ package enum MountRequest: Hashable, Sendable {
             if case .chunks = source { false } else if case .handle = destination { false } else { true }
         case .send(.describe), .send(.unlink), .send(.rename), .send(.beginUpload), .send(.abortUpload): true
         case .send(.openSession), .send(.closeSession): true
+        // Only a node may name chunks.
+        case .send(.leased(_, .patch)): false
+        case .send(.leased): true
         case .send: false
         case .numbered(_, let request): request.isAllowed
         }
@@ -107,45 +124,46 @@ package enum MountRequest: Hashable, Sendable {
             .send(.restore), .send(.configure):
             true
         case .numbered(_, let request): request.isForBackups
-        case .ask, .read, .send, .store: false
+        case .ask, .read, .send, .store, .patch, .capacity: false
         }
     }
 
     package var hasContents: Bool {
         switch self {
-        case .store, .numbered(_, .store): true
-        case .ask, .read, .send, .numbered: false
+        case .store, .numbered(_, .store), .patch, .numbered(_, .patch): true
+        case .ask, .read, .send, .numbered, .capacity: false
         }
     }
 
     /// Whether it is harmless if an abandoned attempt is carried out later.
     package var isSafeToRepeat: Bool {
         switch self {
-        case .ask, .read, .numbered, .send(.openSession), .send(.closeSession): true
-        case .send, .store: false
+        case .ask, .read, .numbered, .send(.openSession), .send(.closeSession), .capacity: true
+        case .send, .store, .patch: false
         }
     }
 
-    /// The new tag, if this replaces one particular version of a file.
+    /// The new tag, if this patches a file or replaces one particular version of it.
     package var conditionalWrite: EntityTag? {
         switch self {
         case .send(.write(_, .object(_, .tag), let tag, _)), .store(.object(_, .tag), let tag, _): tag
-        case .ask, .read, .send, .store, .numbered: nil
+        case .patch(_, let patch): patch.tag
+        case .ask, .read, .send, .store, .numbered, .capacity: nil
         }
     }
 
     /// Nodes before version 7 refuse it, and the mount does without.
     package var isUnknownToOlderNodes: Bool {
         switch self {
-        case .send(.openSession), .ask(.locate): true
-        case .ask, .read, .send, .store, .numbered: false
+        case .send(.openSession), .ask(.locate), .capacity: true
+        case .ask, .read, .send, .store, .numbered, .patch: false
         }
     }
 
     package var isWrite: Bool {
         switch self {
-        case .ask, .read: false
-        case .send, .store, .numbered: true
+        case .ask, .read, .capacity: false
+        case .send, .store, .numbered, .patch: true
         }
     }
 
@@ -159,7 +177,8 @@ package enum MountRequest: Hashable, Sendable {
             .ask(.object(key: key, snapshot: snapshot, range, limit: limit))
         case .read(.file(let key, _, let number, let offset, let length)):
             .read(.file(key: key, snapshot: snapshot, number: number, offset: offset, length: length))
-        case .ask, .read, .send, .store, .numbered: self
+        case .ask(.inode(let query, _)): .ask(.inode(query, snapshot: snapshot))
+        case .ask, .read, .send, .store, .numbered, .patch, .capacity: self
         }
     }
 }

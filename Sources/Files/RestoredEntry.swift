@@ -8,7 +8,7 @@ package struct RestoredEntry: Hashable, Sendable {
 
     /// It may exceed S3's limit, because a mount can rename the directories above it.
     package var key: [UInt8]
-    /// Nil for a directory that is not an object.
+    /// For a directory that is not an object: nil, or only a status under the number 0.
     package var file: FileDescription?
     package var contents = ContentSource.bytes([])
 
@@ -53,15 +53,29 @@ extension FilesMachine {
         try self.checkExtents(of: entries.map(\.contents))
         // An earlier entry could replace the file that a later one refers to.
         for case .file in entries.map(\.contents) { throw .malformed }
+        for case .inode in entries.map(\.contents) { throw .malformed }
+        guard entries.allSatisfy({ $0.file?.status?.inode ?? 0 <= lastNumber }) else { throw .malformed }
+        // Directories keep the times that the backup has.
+        self.inodeTime = WallTime(nanoseconds: 0)
         self.lastNumber = max(self.lastNumber, lastNumber)
         for entry in entries {
-            guard let file = entry.file else {
+            defer {
+                if let status = entry.file?.status, let directory = self.names.directory(at: entry.key) {
+                    self.setTouched(status.touched, of: directory)
+                }
+            }
+            guard let file = entry.file, file.number != 0 || file.status == nil else {
                 _ = self.makeDirectories(above: entry.key + [0])
                 continue
             }
             var record = FileRecord()
             (record.modified, record.tag, record.metadata) = (file.modified, file.tag, file.metadata)
-            _ = self.publish(try self.take(entry.contents), record, at: entry.key, time: time)
+            record.inode.changed = file.status?.changed
+            if let status = file.status, status.inode != 0, entry.key.last != NameTree.slash {
+                (record.inode.number, record.inode.links) = (status.inode, status.links)
+            }
+            let number = self.publish(try self.take(entry.contents), record, at: entry.key, time: time).number
+            if record.inode.links > 1 { self.track(Link(file: number, key: entry.key), of: self.inode(of: number)) }
         }
         return .done
     }

@@ -137,6 +137,7 @@ struct MountCommand: ParsableCommand {
             return source
         }
         defer { for source in sources { source.cancel() } }
+        files.startUpkeep()
         served.run { files.answer($0) }
         files.end()
     }

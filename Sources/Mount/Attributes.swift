@@ -1,4 +1,5 @@
 import CFuse
+import Files
 
 /// What a file system says of a file beside its contents. Kept among the object's metadata under the names that rclone and s3fs
 /// use too, so each shows what another has written.
@@ -9,6 +10,12 @@ package struct Attributes: Hashable, Sendable {
     package var group: UInt32
     /// Since 1970; not before it.
     package var modified: UInt64
+    /// Nil: as `modified`. Reading does not change it.
+    var accessed: UInt64?
+    var changed: UInt64?
+    var device: UInt32 = 0
+
+    enum Field: CaseIterable { case mode, user, group, modified, accessed, device }
 
     static let kind: UInt32 = 0o170000
     static let directory: UInt32 = 0o040000
@@ -23,6 +30,8 @@ package struct Attributes: Hashable, Sendable {
     }
 
     private static let prefix = "x-amz-meta-"
+    private static let accessTime = MetadataLine.mountPrefix + "atime"
+    private static let deviceNumber = MetadataLine.mountPrefix + "rdev"
     private static let names = ["mode", "uid", "gid", "mtime"]
     private static let billion: UInt64 = 1_000_000_000
 
@@ -30,19 +39,21 @@ package struct Attributes: Hashable, Sendable {
     init(_ metadata: [UInt8], standard: Attributes) {
         self = standard
         for line in Self.lines(metadata) {
-            guard line.starts(with: Self.prefix.utf8), let colon = line.firstIndex(of: UInt8(ascii: ":")) else {
+            guard let colon = line.firstIndex(of: UInt8(ascii: ":")) else {
                 continue
             }
             let value = String(decoding: line[(colon + 1)...], as: UTF8.self)
-            switch String(decoding: line[(line.startIndex + Self.prefix.utf8.count)..<colon], as: UTF8.self) {
-            case "mode":
+            switch String(decoding: line[..<colon], as: UTF8.self) {
+            case "x-amz-meta-mode":
                 // rclone writes it in octal.
                 guard let mode = value.first == "0" ? UInt32(value, radix: 8) : UInt32(value) else { continue }
                 let isOther = mode & Self.kind != 0 && standard.mode & Self.kind != Self.directory
                 self.mode = mode & 0o7777 | (isOther ? mode & Self.kind : standard.mode & Self.kind)
-            case "uid": self.user = UInt32(value) ?? self.user
-            case "gid": self.group = UInt32(value) ?? self.group
-            case "mtime": self.modified = Self.time(value) ?? self.modified
+            case "x-amz-meta-uid": self.user = UInt32(value) ?? self.user
+            case "x-amz-meta-gid": self.group = UInt32(value) ?? self.group
+            case Self.accessTime: self.accessed = Self.time(value)
+            case Self.deviceNumber: self.device = UInt32(value) ?? 0
+            case MetadataLine.modificationTime: self.modified = Self.time(value) ?? self.modified
             default: continue
             }
         }
@@ -62,6 +73,22 @@ package struct Attributes: Hashable, Sendable {
         return seconds * Self.billion + fraction * (0..<(9 - digits.count)).reduce(1) { power, _ in power * 10 }
     }
 
+    func lines(of fields: Set<Field>) -> [MetadataLine] {
+        func text(_ time: UInt64) -> String {
+            "\(time / Self.billion).\(String(time % Self.billion + Self.billion).dropFirst())"
+        }
+        return Field.allCases.filter(fields.contains).map { field in
+            switch field {
+            case .mode: MetadataLine(Self.prefix + "mode", "\(self.mode)")
+            case .user: MetadataLine(Self.prefix + "uid", "\(self.user)")
+            case .group: MetadataLine(Self.prefix + "gid", "\(self.group)")
+            case .modified: MetadataLine(MetadataLine.modificationTime, text(self.modified))
+            case .accessed: MetadataLine(Self.accessTime, self.accessed.map(text))
+            case .device: MetadataLine(Self.deviceNumber, self.device == 0 ? nil : "\(self.device)")
+            }
+        }
+    }
+
     /// The same metadata with these attributes.
     ///
     /// - Parameter newPieces: how many new contents have; what was said of the old ones goes. Nil where they are the same.
@@ -74,9 +101,7 @@ package struct Attributes: Hashable, Sendable {
             let isOfContents = line.starts(with: "x-amz-checksum-".utf8) || line.starts(with: "x-upload-".utf8)
             if !isOwn, !(isOfContents && newPieces != nil) { out += line + [UInt8(ascii: "\n")] }
         }
-        let fraction = String(self.modified % Self.billion + Self.billion).dropFirst()
-        let values = ["\(self.mode)", "\(self.user)", "\(self.group)", "\(self.modified / Self.billion).\(fraction)"]
-        for (name, value) in zip(Self.names, values) { out += Array("\(Self.prefix)\(name):\(value)\n".utf8) }
+        out += self.lines(of: [.mode, .user, .group, .modified]).flatMap(\.encoded)
         // Few need no word, which would be in the memory of each node.
         if let newPieces, newPieces > 16 { out += Array("\(Self.pieces)\(newPieces)\n".utf8) }
         return out
@@ -97,9 +122,11 @@ package struct Attributes: Hashable, Sendable {
         attr.ino = number
         attr.size = size
         attr.blocks = (size + 511) / 512
-        (attr.mtime, attr.mtimensec) = (self.modified / Self.billion, UInt32(self.modified % Self.billion))
-        (attr.atime, attr.atimensec) = (attr.mtime, attr.mtimensec)
-        (attr.ctime, attr.ctimensec) = (attr.mtime, attr.mtimensec)
+        func split(_ time: UInt64) -> (UInt64, UInt32) { (time / Self.billion, UInt32(time % Self.billion)) }
+        (attr.mtime, attr.mtimensec) = split(self.modified)
+        (attr.atime, attr.atimensec) = split(self.accessed ?? self.modified)
+        (attr.ctime, attr.ctimensec) = split(self.changed ?? self.modified)
+        attr.rdev = self.device
         attr.mode = self.mode
         attr.nlink = 1
         attr.uid = self.user

@@ -1,12 +1,23 @@
 import CFuse
 import Glibc
 import Platform
+import Synchronization
 
 /// The kernel's side of a mount: requests are read from `/dev/fuse` by some threads, each of which answers what it has read before it
 /// reads the next.
 package final class FuseDevice: Sendable {
     private let descriptor: Int32
     private let notices = NoticeQueue()
+    private let waiting = Mutex(Waiting())
+
+    private struct Waiting {
+        /// By request.
+        var isInterrupted: [UInt64: Bool] = [:]
+        /// The last interruptions of other requests: one can overtake its request on another thread.
+        var early: [UInt64] = []
+    }
+
+    private static let maxWaiting = 1024
 
     /// As many requests are under way at once. A program waits for one at a time, the kernel reads ahead with several.
     private static let threads = 24
@@ -43,10 +54,39 @@ package final class FuseDevice: Sendable {
                 return
             }
             guard let request = FuseRequest(UnsafeRawBufferPointer(rebasing: room[..<count])) else { continue }
-            switch Caller.$thread.withValue(request.thread, operation: { answer(request) }) {
-            case .none: continue
-            case .failure(let code): self.write(id: request.id, error: -code, [])
-            case .bytes(let bytes): self.write(id: request.id, error: 0, bytes)
+            if case .interrupt(let id) = request.operation { self.interrupt(id) }
+            self.send(Caller.$thread.withValue(request.thread) { answer(request) }, to: request.id, of: request.thread)
+        }
+    }
+
+    private func send(_ reply: FuseReply, to id: UInt64, of thread: UInt32) {
+        switch reply {
+        case .none: break
+        case .failure(let code): self.write(id: id, error: -code, [])
+        case .bytes(let bytes): self.write(id: id, error: 0, bytes)
+        case .later(let work):
+            let isAdmitted = self.waiting.withLock { waiting in
+                guard waiting.isInterrupted.count < Self.maxWaiting else { return false }
+                waiting.isInterrupted[id] = waiting.early.contains(id)
+                return true
+            }
+            guard isAdmitted else { return self.write(id: id, error: -ENOLCK, []) }
+            startDetached(name: "mount lock") {
+                let reply = Caller.$thread.withValue(thread) {
+                    work { self.waiting.withLock { $0.isInterrupted[id] == true } }
+                }
+                self.waiting.withLock { $0.isInterrupted[id] = nil }
+                self.send(reply, to: id, of: thread)
+            }
+        }
+    }
+
+    private func interrupt(_ id: UInt64) {
+        self.waiting.withLock { waiting in
+            if waiting.isInterrupted[id] == nil {
+                waiting.early = waiting.early.suffix(Self.maxWaiting) + [id]
+            } else {
+                waiting.isInterrupted[id] = true
             }
         }
     }
@@ -70,7 +110,7 @@ package final class FuseDevice: Sendable {
     /// request that this comes from.
     package func notify(_ notice: FuseNotice) {
         switch notice {
-        case .attributes: self.tell(notice)
+        case .attributes, .contentsNow: self.tell(notice)
         case .contents: self.notices.add(notice)
         }
     }
@@ -79,7 +119,7 @@ package final class FuseDevice: Sendable {
         let (node, offset): (UInt64, Int64) =
             switch notice {
             case .attributes(let node): (node, -1)
-            case .contents(let node): (node, 0)
+            case .contents(let node), .contentsNow(let node): (node, 0)
             }
         let what = fuse_notify_inval_inode_out(ino: node, off: offset, len: 0)
         self.write(id: 0, error: Int32(FUSE_NOTIFY_INVAL_INODE.rawValue), [UInt8](value: what))

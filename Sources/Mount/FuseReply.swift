@@ -6,6 +6,8 @@ package enum FuseReply: Sendable {
     case none
     case failure(Int32)
     case bytes([UInt8])
+    /// A lock request, which needs a thread of its own: it may wait for other requests.
+    case later(@Sendable (_ isInterrupted: () -> Bool) -> FuseReply)
 
     static let done = FuseReply.bytes([])
 

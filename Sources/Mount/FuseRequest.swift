@@ -1,4 +1,5 @@
 package import CFuse
+package import Files
 import Glibc
 
 /// One request of the kernel, as its bytes say (`linux/fuse.h`). Names have at least one byte, and neither "/" nor a zero.
@@ -11,7 +12,14 @@ package struct FuseRequest {
         case setattr(fuse_setattr_in)
         case readlink
         case symlink(name: [UInt8], target: [UInt8])
-        case mknod(name: [UInt8], mode: UInt32)
+        case mknod(name: [UInt8], mode: UInt32, device: UInt32)
+        case link(node: UInt64, name: [UInt8])
+        /// Without a name: the list of names.
+        case getxattr(name: [UInt8]?, room: Int)
+        /// Without a value: a removal.
+        case setxattr(name: [UInt8], value: [UInt8]?, flags: UInt32)
+        case testLock(FileLock)
+        case lock(FileLock, handle: UInt64, waits: Bool)
         case mkdir(name: [UInt8], mode: UInt32)
         case unlink(name: [UInt8])
         case rmdir(name: [UInt8])
@@ -23,7 +31,7 @@ package struct FuseRequest {
         /// - Parameter appends: at the end, wherever that is: the kernel goes by where it was.
         case write(handle: UInt64, offset: UInt64, appends: Bool, UnsafeRawBufferPointer)
         case statfs
-        case flush(handle: UInt64)
+        case flush(handle: UInt64, owner: UInt64)
         case fsync(handle: UInt64)
         case release(handle: UInt64)
         case opendir
@@ -34,8 +42,8 @@ package struct FuseRequest {
         case copy(offset: UInt64, to: UInt64, newOffset: UInt64, length: UInt64)
         case initialise(fuse_init_in)
         case destroy
-        /// The kernel would have a request given up. `Caller` knows when that is worth it.
-        case interrupt
+        /// The kernel would have a request given up. That ends a wait for a lock; for others see `Caller`.
+        case interrupt(request: UInt64)
         /// One that this file system does not have.
         case other(opcode: UInt32)
         /// One whose bytes do not make what its opcode says.
@@ -82,7 +90,7 @@ package struct FuseRequest {
             return .symlink(name: name, target: target)
         case FUSE_MKNOD:
             guard let node = fields.take(fuse_mknod_in.self), let name = fields.name() else { return nil }
-            return .mknod(name: name, mode: node.mode)
+            return .mknod(name: name, mode: node.mode, device: node.rdev)
         case FUSE_MKDIR:
             guard let directory = fields.take(fuse_mkdir_in.self), let name = fields.name() else { return nil }
             return .mkdir(name: name, mode: directory.mode)
@@ -109,7 +117,7 @@ package struct FuseRequest {
                 Int32(bitPattern: write.flags) & O_APPEND != 0 && write.write_flags & UInt32(FUSE_WRITE_CACHE) == 0
             return .write(handle: write.fh, offset: write.offset, appends: appends, bytes)
         case FUSE_STATFS: return .statfs
-        case FUSE_FLUSH: return fields.take(fuse_flush_in.self).map { .flush(handle: $0.fh) }
+        case FUSE_FLUSH: return fields.take(fuse_flush_in.self).map { .flush(handle: $0.fh, owner: $0.lock_owner) }
         case FUSE_FSYNC: return fields.take(fuse_fsync_in.self).map { .fsync(handle: $0.fh) }
         case FUSE_RELEASE: return fields.take(fuse_release_in.self).map { .release(handle: $0.fh) }
         case FUSE_OPENDIR: return .opendir
@@ -130,9 +138,35 @@ package struct FuseRequest {
             }
         case FUSE_INIT: return fields.take(fuse_init_in.self, orLess: 16).map { .initialise($0) }
         case FUSE_DESTROY: return .destroy
-        case FUSE_INTERRUPT: return .interrupt
+        case FUSE_INTERRUPT: return fields.take(fuse_interrupt_in.self).map { .interrupt(request: $0.unique) }
+        case FUSE_LINK:
+            guard let link = fields.take(fuse_link_in.self), let name = fields.name() else { return nil }
+            return .link(node: link.oldnodeid, name: name)
+        case FUSE_GETXATTR:
+            guard let head = fields.take(fuse_getxattr_in.self), let name = fields.string() else { return nil }
+            return .getxattr(name: name, room: Int(head.size))
+        case FUSE_LISTXATTR: return fields.take(fuse_getxattr_in.self).map { .getxattr(name: nil, room: Int($0.size)) }
+        case FUSE_SETXATTR:
+            // Without FUSE_SETXATTR_EXT the kernel sends only the first two fields of `fuse_setxattr_in`.
+            guard let size = fields.take(UInt32.self), let flags = fields.take(UInt32.self), let name = fields.string(),
+                let value = fields.take(Int(size))
+            else { return nil }
+            return .setxattr(name: name, value: Array(value), flags: flags)
+        case FUSE_REMOVEXATTR: return fields.string().map { .setxattr(name: $0, value: nil, flags: 0) }
+        case FUSE_GETLK, FUSE_SETLK, FUSE_SETLKW:
+            guard let head = fields.take(fuse_lk_in.self), let lock = Self.lock(head) else { return nil }
+            return opcode == FUSE_GETLK ? .testLock(lock) : .lock(lock, handle: head.fh, waits: opcode == FUSE_SETLKW)
         default: return .other(opcode: opcode.rawValue)
         }
+    }
+
+    private static func lock(_ head: fuse_lk_in) -> FileLock? {
+        let modes: [Int32: FileLock.Mode] = [F_RDLCK: .shared, F_WRLCK: .exclusive, F_UNLCK: .unlocked]
+        guard let mode = modes[Int32(bitPattern: head.lk.type)], head.lk.start <= head.lk.end,
+            head.lk.end <= UInt64(Int64.max)
+        else { return nil }
+        let owner = FileLock.Owner(head.owner, isFlock: head.lk_flags & UInt32(FUSE_LK_FLOCK) != 0)
+        return FileLock(owner, mode, head.lk.start...head.lk.end, process: head.lk.pid)
     }
 
     private static func rename(to parent: UInt64, flags: UInt32, _ fields: inout Fields) -> Operation? {

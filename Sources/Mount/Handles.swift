@@ -4,6 +4,10 @@ import Glibc
 /// An open file, for one opener.
 final class FileHandle: Sendable {
     let ahead = ReadAhead()
+    /// The node's count when the file was opened.
+    let losses: Int
+
+    init(losses: Int) { self.losses = losses }
 }
 
 /// An open directory: what was read of it so far stays as it was.

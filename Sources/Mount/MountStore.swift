@@ -1,10 +1,14 @@
 package import Files
+import Glibc
 
 /// Why something is not done, as programs hear it.
 package struct PosixError: Error, Hashable {
     package var code: Int32
 
     package init(_ code: Int32) { self.code = code }
+
+    /// Whether the change may have taken effect all the same.
+    var isUncertain: Bool { self.code == EIO || self.code == EINTR }
 }
 
 /// The cluster, as a mount sees it.
@@ -20,6 +24,6 @@ package protocol MountStore: Sendable {
     ///
     /// - Returns: the file that it wrote; nil if it wrote none, or if that is not known.
     func resolve(_ tag: EntityTag) throws(PosixError) -> FileDescription?
-    /// The mount has ended.
-    func end()
+    /// The mount has ended, and with it this lease.
+    func end(lease: UInt64?)
 }

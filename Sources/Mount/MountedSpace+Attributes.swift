@@ -7,60 +7,85 @@ extension MountedSpace {
     func getattr(_ node: Node) throws(PosixError) -> fuse_attr_out {
         try node.lock.withLock { () throws(PosixError) in
             // What is written here and nowhere else yet is known here alone.
-            if !(node.image?.isChanged ?? false) { try self.refresh(node) }
+            do throws(PosixError) { if !node.isDirty { try self.refresh(node) } } catch {
+                // The cluster does not keep a deleted directory or pipe for those who have it open.
+                guard error.code == ESTALE, node.file?.status?.links == 0, !self.tree.isNamed(node) else { throw error }
+            }
             return self.answer(node)
         }
     }
 
     private func answer(_ node: Node) -> fuse_attr_out {
-        fuse_attr_out(attr_valid: Self.validity, attr_valid_nsec: 0, dummy: 0, attr: self.attr(node))
+        fuse_attr_out(attr_valid: self.validity(of: node), attr_valid_nsec: 0, dummy: 0, attr: self.attr(node))
     }
 
     func setattr(_ node: Node, _ change: fuse_setattr_in) throws(PosixError) -> fuse_attr_out {
         try node.lock.withLock { () throws(PosixError) in
             func has(_ flag: Int32) -> Bool { change.valid & UInt32(flag) != 0 }
             if has(FATTR_SIZE) { try self.resize(node, to: change.size, isOpen: has(FATTR_FH)) }
-            var new = node.attributes
-            if has(FATTR_MODE) { new.mode = new.mode & Attributes.kind | change.mode & 0o7777 }
-            if has(FATTR_UID) { new.user = change.uid }
-            if has(FATTR_GID) { new.group = change.gid }
-            if has(FATTR_MTIME_NOW) {
-                new.modified = self.now()
-            } else if has(FATTR_MTIME) {
-                // Times before 1970 have no place in the metadata; nor have those of the year 2242 and later.
-                new.modified = change.mtime < 1 << 33 ? change.mtime * 1_000_000_000 + UInt64(change.mtimensec) : 0
-            }
-            guard new != node.attributes else { return self.answer(node) }
             let old = node.attributes
-            node.attributes = new
-            node.hasNewAttributes = true
+            self.setAttributes(change, of: node)
             // With what was written, if somebody has yet to close the file.
             if node.image?.isChanged ?? false { return self.answer(node) }
-            do throws(PosixError) { try self.describe(node) } catch {
+            defer { node.newFields = [] }
+            // The space's own directory has no place for them: they last as long as the mount.
+            guard node !== self.tree.root else { return self.answer(node) }
+            do throws(PosixError) { try self.commit(node) } catch {
                 node.attributes = old
-                node.hasNewAttributes = false
                 throw error
             }
             return self.answer(node)
         }
     }
 
+    private func setAttributes(_ change: fuse_setattr_in, of node: Node) {
+        func has(_ flag: Int32) -> Bool { change.valid & UInt32(flag) != 0 }
+        // Times before 1970 have no place in the metadata; nor have those of the year 2242 and later.
+        func time(_ seconds: UInt64, _ fraction: UInt32) -> UInt64 {
+            seconds < 1 << 33 ? seconds * 1_000_000_000 + UInt64(fraction) : 0
+        }
+        let (old, now) = (node.attributes, self.now())
+        func set(_ field: Attributes.Field, _ body: (inout Attributes) -> Void) {
+            body(&node.attributes)
+            node.attributes.changed = now
+            node.newFields.insert(field)
+        }
+        if has(FATTR_MODE) { set(.mode) { $0.mode = old.mode & Attributes.kind | change.mode & 0o7777 } }
+        if has(FATTR_UID) { set(.user) { $0.user = change.uid } }
+        if has(FATTR_GID) { set(.group) { $0.group = change.gid } }
+        if has(FATTR_MTIME | FATTR_MTIME_NOW) {
+            set(.modified) { $0.modified = has(FATTR_MTIME_NOW) ? now : time(change.mtime, change.mtimensec) }
+        }
+        if has(FATTR_ATIME) {
+            set(.accessed) { $0.accessed = has(FATTR_ATIME_NOW) ? now : time(change.atime, change.atimensec) }
+        } else if has(FATTR_MTIME) && !has(FATTR_SIZE) || change.valid == 0 {
+            // The second is a chown that changes nothing but the ctime.
+            set(.accessed) { $0.accessed = old.accessed ?? old.modified }
+        }
+    }
+
     private func resize(_ node: Node, to size: UInt64, isOpen: Bool) throws(PosixError) {
         guard !node.isDirectory else { throw PosixError(EISDIR) }
         guard size <= Self.maxSize else { throw PosixError(EFBIG) }
-        if !isOpen, !(node.image?.isChanged ?? false) { try self.refresh(node) }
+        if !isOpen || self.hasLease, !node.isDirty {
+            try self.refresh(node, byName: !isOpen && self.tree.isNamed(node))
+        }
+        try self.prepareChange(of: node)
         if node.image == nil { node.image = FileImage(objectSize: node.file?.size ?? 0) }
-        defer { if node.openCount == 0 { node.image = nil } }
+        defer {
+            if node.openCount == 0 {
+                self.discard(node, PosixError(EIO))
+                node.image = nil
+            }
+        }
         node.image?.resize(to: size)
-        node.attributes.modified = self.now()
+        node.newFields.insert(.modified)
         if !isOpen { try self.commit(node) }
     }
 
     /// Gives the cluster new attributes of a file that is as it was; with the node's lock.
     func describe(_ node: Node) throws(PosixError) {
-        defer { node.hasNewAttributes = false }
-        // The space's own directory has no place for them: they last as long as the mount.
-        guard node !== self.tree.root, !node.isUnlinked else { return }
+        defer { node.newFields = [] }
         let key = self.tree.key(of: node)
         for _ in 0..<10 {
             do throws(PosixError) {
@@ -129,7 +154,7 @@ extension MountedSpace {
     private func readOn(_ node: Node, _ directory: DirectoryHandle) throws(PosixError) {
         let asked = self.tree.tick()
         let (entries, isTruncated) = try self.space.entries(
-            of: self.tree.key(of: node), after: directory.listed.last?.entry.name ?? [])
+            of: self.tree.key(of: node), after: directory.listed.last?.entry.name ?? [], withStatus: self.hasInodes)
         for entry in entries {
             let isDirectory = entry.name.last == UInt8(ascii: "/")
             let name = ShownName.shown(entry.name, hasTwin: !isDirectory && entry.directory != 0)

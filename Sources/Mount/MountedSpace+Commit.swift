@@ -2,7 +2,8 @@ import Files
 import Glibc
 import Replication
 
-/// Commits the writes to an open file. They are a patch: each commit names the version of the file that it was built on, and if another
+/// Commits the writes to an open file in a cluster without inodes. The mount applies the patch itself:
+/// each commit names the version of the file that it was built on, and if another
 /// client has changed the file since, the patch is applied to the new version and committed again. Otherwise:
 ///
 /// 1. Mount A reads the whole file in order to compact it.
@@ -22,9 +23,10 @@ extension MountedSpace {
     /// Gives the cluster what was changed here; with the node's lock. One entry of the log replaces the file, so a reader has all of
     /// it or nothing.
     func commit(_ node: Node) throws(PosixError) {
+        if self.hasLease { return try self.commitPatch(node) }
         guard !node.isUnlinked else { return }
         guard node.image?.isChanged ?? false else {
-            if node.hasNewAttributes { try self.describe(node) }
+            if node.isDirty { try self.describe(node) }
             return
         }
         // Another file has the name since: this one's contents have no place.
@@ -103,15 +105,21 @@ extension MountedSpace {
         return node.image?.truncatedTo == 0 ? .present : .tag(current.tag)
     }
 
+    /// - Parameter series: the number by which mounts without inodes know the file.
+    func nextTag(of node: Node, series: UInt64) -> EntityTag {
+        var tag = Space.tag(series)
+        if let last = node.lastTag, last.md5.low == series { tag = last.nextInSeries }
+        node.lastTag = node.openCount > 0 ? tag : nil
+        return tag
+    }
+
     /// Takes over what the cluster makes of a write.
     private func take(
         _ node: Node, pieces: Int,
         _ write: (_ key: [UInt8], EntityTag, _ metadata: [UInt8]) throws(PosixError) -> FileDescription
     ) throws(PosixError) {
         let metadata = node.attributes.written(into: node.file?.metadata ?? [], newPieces: pieces)
-        var tag = Space.tag(node.number)
-        if let last = node.lastTag, last.md5.low == node.number { tag = last.nextInSeries }
-        node.lastTag = node.openCount > 0 ? tag : nil
+        let tag = self.nextTag(of: node, series: node.number)
         node.uncertainCommit = tag
         let file = try write(self.tree.key(of: node), tag, metadata)
         node.uncertainCommit = nil
@@ -121,7 +129,7 @@ extension MountedSpace {
         if node.hasTornPages { node.cachedVersion = 0 }
         node.hasTornPages = false
         node.image?.revert(to: file.size)
-        node.hasNewAttributes = false
+        node.newFields = []
         self.abortUploads(of: node)
     }
 

@@ -13,14 +13,30 @@ extension MountedSpace {
         let isWriter = Int32(bitPattern: flags) & O_ACCMODE != O_RDONLY || Int32(bitPattern: flags) & O_TRUNC != 0
         if isWriter, self.options.isReadOnly { throw PosixError(EROFS) }
         return try node.lock.withLock { () throws(PosixError) in
-            try self.refresh(node)
+            defer { if node.openCount == 0 { self.keeper.closed(node.number) } }
+            // The kernel may have found the node by a name that is another file's by now.
+            try self.hold(node, byName: self.tree.isNamed(node))
+            let truncates = Int32(bitPattern: flags) & O_TRUNC != 0
+            if truncates { try self.prepareChange(of: node) }
             if node.image == nil { node.image = FileImage(objectSize: node.file?.size ?? 0) }
             if isWriter { node.lastTag = nil }
-            if Int32(bitPattern: flags) & O_TRUNC != 0 {
-                node.image?.empty()
-                node.attributes.modified = self.now()
-            }
+            if truncates { node.image?.empty() }
             return self.opened(node)
+        }
+    }
+
+    /// Refreshes the node, and has the cluster keep the file; with the node's lock.
+    func hold(_ node: Node, byName: Bool) throws(PosixError) {
+        guard self.hasLease, !self.keeper.reopen(node.number) else { return try self.refresh(node, byName: byName) }
+        do throws(PosixError) {
+            let file = try self.keeper.withLease { lease throws(PosixError) in
+                try self.keeper.hold(under: lease) { .open(self.address(of: node), serial: $0, byName: byName) }
+            }
+            self.learn(file, node)
+        } catch {
+            // Files stay readable while nothing can be written.
+            guard error.code == ENOSPC || error == LeaseKeeper.ended else { throw error }
+            try self.refresh(node, byName: byName)
         }
     }
 
@@ -34,17 +50,18 @@ extension MountedSpace {
             node.cachedVersion = version
         }
         node.openCount += 1
+        self.tree.setOpen(true, node)
         return fuse_open_out(
-            fh: self.handles.add(FileHandle()), flags: isKept ? UInt32(FOPEN_KEEP_CACHE) : 0)
+            fh: self.handles.add(FileHandle(losses: node.losses)), flags: isKept ? UInt32(FOPEN_KEEP_CACHE) : 0)
     }
 
     func create(
         _ name: [UInt8], in parent: Node, mode: UInt32, _ flags: UInt32, _ owner: (user: UInt32, group: UInt32)
     ) throws(PosixError) -> (fuse_entry_out, fuse_open_out) {
         do throws(PosixError) {
-            let (node, entry) = try self.make(name, in: parent, mode: mode, owner)
+            let (node, entry) = try self.make(name, in: parent, mode: mode, owner, opens: true)
             return node.lock.withLock {
-                if node.image == nil { node.image = FileImage(objectSize: 0) }
+                if node.image == nil { node.image = FileImage(objectSize: node.size) }
                 node.lastTag = node.file?.tag
                 return (entry, self.opened(node))
             }
@@ -60,17 +77,24 @@ extension MountedSpace {
     }
 
     /// Returns once the cluster has all that was written.
-    func flush(_ node: Node) throws(PosixError) {
-        try node.lock.withLock { () throws(PosixError) in try self.commit(node) }
+    func flush(_ node: Node, _ handle: UInt64, unlocking owners: [FileLock.Owner]) throws(PosixError) {
+        try node.lock.withLock { () throws(PosixError) in try self.close(node, unlocking: owners) }
+        try self.checkNothingLost(of: node, since: handle)
+    }
+
+    func checkNothingLost(of node: Node, since handle: UInt64) throws(PosixError) {
+        guard try self.handles.file(handle).losses == node.lock.withLock({ node.losses }) else { throw PosixError(EIO) }
     }
 
     /// The last who has it open has closed it, or what it had mapped is gone.
     func release(_ node: Node, _ handle: UInt64) {
         self.handles.remove(handle)
-        self.finish(node)
         node.lock.withLock {
+            self.finish(node, unlocking: node.lockHandles.filter { $0.value == handle }.map(\.key))
             node.openCount -= 1
             guard node.openCount == 0 else { return }
+            self.tree.setOpen(false, node)
+            self.keeper.closed(node.number)
             node.lastTag = nil
             node.image = nil
             self.abortUploads(of: node)
@@ -78,14 +102,17 @@ extension MountedSpace {
     }
 
     /// Who wrote by a mapping hears of a failure from `msync`; a close has told all others.
-    func finish(_ node: Node) {
-        node.lock.withLock { do throws(PosixError) { try self.commit(node) } catch { self.failed(node, error) } }
+    /// With the node's lock.
+    func finish(_ node: Node, unlocking owners: [FileLock.Owner]) {
+        do throws(PosixError) { try self.close(node, unlocking: owners) } catch { self.discard(node, error) }
     }
 
     // MARK: Reading
 
     func read(_ node: Node, _ handle: FileHandle, _ offset: UInt64, _ size: Int) throws(PosixError) -> [UInt8] {
         guard offset <= UInt64(Int64.max) else { throw PosixError(EINVAL) }
+        let lease = self.keeper.lease
+        if lease.hasLostLocks, !lease.owners(of: node.number).isEmpty { throw LeaseKeeper.ended }
         for _ in 0..<10 {
             // What is here is taken at once; the rest is fetched while others may write.
             let (file, isWhole, pieces, memory) = try node.lock.withLock { () throws(PosixError) in
@@ -106,10 +133,11 @@ extension MountedSpace {
                 }
                 return bytes
             } catch {
-                guard error.code == ESTALE || error.code == ENOENT else { throw error }
-                // It was written since: here, or by somebody else.
+                // It may have been written since: here, which ends its uploads, or by somebody else.
                 try node.lock.withLock { () throws(PosixError) in
-                    if node.file?.number == file?.number { try self.refresh(node) }
+                    guard node.file?.number == file?.number else { return }
+                    guard error.code == ESTALE || error.code == ENOENT else { throw error }
+                    try self.refresh(node)
                 }
             }
         }
@@ -157,6 +185,9 @@ extension MountedSpace {
         if case .part(let part) = piece.source {
             return self.space.source(part, offset: piece.offset, length: piece.length)
         }
+        if self.hasLease, let inode = file?.status?.inode {
+            return .inode(InodeAddress(inode, key: key), offset: piece.offset, length: piece.length)
+        }
         return .file(key: key, number: file?.number ?? 0, offset: piece.offset, length: piece.length)
     }
 
@@ -169,28 +200,29 @@ extension MountedSpace {
         _ node: Node, _ place: UInt64?, expected: UInt64, _ bytes: UnsafeRawBufferPointer
     ) throws(PosixError) -> fuse_write_out {
         try node.lock.withLock { () throws(PosixError) in
-            guard let image = node.image else { throw PosixError(EBADF) }
-            let offset = place ?? image.size
+            guard node.image != nil else { throw PosixError(EBADF) }
+            try self.prepareChange(of: node)
+            let offset = place ?? node.size
             guard offset <= Self.maxSize - UInt64(bytes.count) else { throw PosixError(EFBIG) }
             if place == nil { node.image?.append(bytes) } else { node.image?.write(bytes, at: offset) }
-            if offset != expected { self.notify(.contents(node: node.id)) }
+            if offset != expected { self.noteForeignChange(of: node) }
             if offset % 4096 != 0 { node.hasTornPages = true }
-            node.attributes.modified = self.now()
             if let written = node.image?.written, written.count >= Self.partBytes { try self.store(written, of: node) }
             return fuse_write_out(size: UInt32(bytes.count), padding: 0)
         }
     }
 
-    static let maxSize: UInt64 = 1 << 43
+    static let maxSize = FilePatch.maxFileBytes
 
     func allocate(_ node: Node, _ offset: UInt64, _ length: UInt64, _ mode: UInt32) throws(PosixError) {
         let (keepsSize, punches, zeros) = (UInt32(1), UInt32(2), UInt32(16))
         guard mode & ~(keepsSize | punches | zeros) == 0 else { throw PosixError(EOPNOTSUPP) }
         guard length <= Self.maxSize, offset <= Self.maxSize - length else { throw PosixError(EFBIG) }
         try node.lock.withLock { () throws(PosixError) in
-            guard let image = node.image else { throw PosixError(EBADF) }
+            guard node.image != nil else { throw PosixError(EBADF) }
+            try self.prepareChange(of: node)
             if mode & (punches | zeros) != 0 { node.image?.erase(offset..<offset + length) }
-            if mode & keepsSize == 0, offset + length > image.size { node.image?.resize(to: offset + length) }
+            if mode & keepsSize == 0, offset + length > node.size { node.image?.resize(to: offset + length) }
         }
     }
 
@@ -208,11 +240,12 @@ extension MountedSpace {
         guard offset < file.size else { return fuse_write_out() }
         let length = min(length, file.size - offset, 1 << 30)
         guard newOffset <= Self.maxSize - length else { throw PosixError(EFBIG) }
+        try self.prepareChange(of: node)
         let part = try self.nextPart(of: node, length: Int(length))
+        let piece = FileImage.Piece(source: .object, offset: offset, length: length, start: offset)
         try self.space.store(
-            .file(key: self.tree.key(of: source), number: file.number, offset: offset, length: length), as: part)
+            self.source(of: piece, key: self.tree.key(of: source), file), as: part)
         node.image?.insert(part, at: newOffset)
-        node.attributes.modified = self.now()
         return fuse_write_out(size: UInt32(length), padding: 0)
     }
 
@@ -261,11 +294,23 @@ extension MountedSpace {
         node.lastPart = 0
     }
 
-    private func failed(_ node: Node, _ error: PosixError) {
-        let name = String(decoding: self.tree.key(of: node), as: UTF8.self)
-        self.report("what was written to \(name) since its last sync is lost: \(String(cString: strerror(error.code)))")
+    /// Gives up what could not be committed.
+    func discard(_ node: Node, _ error: PosixError) {
+        if node.image?.isChanged == true {
+            let name = String(decoding: self.tree.key(of: node), as: UTF8.self)
+            let reason = error == LeaseKeeper.ended ? "the lease has ended" : String(cString: strerror(error.code))
+            self.report("what was written to \(name) since its last sync is lost: \(reason)")
+            node.losses += 1
+            self.noteForeignChange(of: node)
+        }
+        if let tag = node.uncertainCommit { self.keeper.leave(.commit(tag)) }
+        self.forgetChanges(of: node)
+    }
+
+    func forgetChanges(of node: Node) {
         node.image?.revert(to: node.file?.size ?? 0)
-        node.uncertainCommit = nil
-        node.hasNewAttributes = false
+        (node.uncertainCommit, node.fence) = (nil, nil)
+        node.newFields = []
+        node.dirtyRounds = 0
     }
 }

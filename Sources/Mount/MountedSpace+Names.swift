@@ -9,7 +9,7 @@ extension MountedSpace {
     /// What the cluster has under a name that the kernel shows.
     private func find(_ shownName: [UInt8], in parent: Node) throws(PosixError) -> FilesReply.Entry? {
         let (name, isTwin) = ShownName.stored(shownName)
-        let entries = try self.space.find(name, in: self.tree.key(of: parent))
+        let entries = try self.space.find(name, in: self.tree.key(of: parent), withStatus: self.hasInodes)
         let (file, directory) = (
             entries.first { $0.name.last != Self.slash }, entries.first { $0.name.last == Self.slash }
         )
@@ -22,7 +22,7 @@ extension MountedSpace {
         let entry = listed.entry
         let node = self.tree.adopt(
             parent, listed.shownName, entry.name, number: self.number(of: entry), asked: listed.asked,
-            self.attributes(of: entry))
+            byInode: self.hasInodes && entry.name.last != Self.slash, self.attributes(of: entry))
         return node.lock.withLock {
             self.learn(entry, asked: listed.asked, node)
             return self.entry(node)
@@ -32,8 +32,8 @@ extension MountedSpace {
     func entry(_ node: Node) -> fuse_entry_out {
         var out = fuse_entry_out()
         out.nodeid = node.id
-        out.entry_valid = Self.validity
-        out.attr_valid = Self.validity
+        out.entry_valid = self.validity(of: node)
+        out.attr_valid = out.entry_valid
         out.attr = self.attr(node)
         return out
     }
@@ -41,6 +41,7 @@ extension MountedSpace {
     func lookup(_ shownName: [UInt8], in parent: Node) throws(PosixError) -> fuse_entry_out {
         let asked = self.tree.tick()
         guard let entry = try self.find(shownName, in: parent) else {
+            if self.hasInodes, self.tree.child(parent, shownName) != nil { self.tree.remove(shownName, in: parent) }
             throw PosixError(shownName.count > Self.maxName ? ENAMETOOLONG : ENOENT)
         }
         return self.adopt(DirectoryHandle.Listed(entry: entry, shownName: shownName, asked: asked), in: parent)
@@ -49,7 +50,7 @@ extension MountedSpace {
     /// Of names that are made here, in bytes, as on other file systems: programs count on it. S3 may have longer ones.
     static let maxName = 255
 
-    private func check(_ shownName: [UInt8], _ key: [UInt8]) throws(PosixError) {
+    func check(_ shownName: [UInt8], _ key: [UInt8]) throws(PosixError) {
         guard shownName.count <= Self.maxName, key.count <= FilesMachine.maxKeyLength else {
             throw PosixError(ENAMETOOLONG)
         }
@@ -62,15 +63,15 @@ extension MountedSpace {
     /// - Parameter contents: where a link leads.
     func make(
         _ shownName: [UInt8], in parent: Node, mode: UInt32, _ owner: (user: UInt32, group: UInt32),
-        _ contents: [UInt8] = []
+        _ contents: [UInt8] = [], device: UInt32 = 0, opens: Bool = false
     ) throws(PosixError) -> (node: Node, entry: fuse_entry_out) {
         let kind = mode & Attributes.kind
-        // Devices would need a number beside the mode.
-        guard kind != S_IFBLK, kind != S_IFCHR else { throw PosixError(EPERM) }
+        guard self.hasLease || kind != S_IFBLK && kind != S_IFCHR else { throw PosixError(EPERM) }
         let isDirectory = kind == Attributes.directory
         let name = ShownName.stored(shownName).name + (isDirectory ? [Self.slash] : [])
         var attributes = Attributes(
             mode: kind == 0 ? mode | Attributes.file : mode, user: owner.user, group: owner.group, modified: self.now())
+        attributes.device = device
         // What colleagues make in a directory that has the bit belongs to their group, at any depth.
         let above = parent.lock.withLock { parent.attributes }
         if above.mode & S_ISGID != 0 {
@@ -81,11 +82,10 @@ extension MountedSpace {
         let number = UInt64.random(in: 1 << 62..<1 << 63)
         let key = self.tree.key(of: parent) + name
         try self.check(shownName, key)
-        let file = try self.space.create(
-            key, Space.tag(number),
-            attributes.written(into: [], newPieces: 1), contents)
-        var entry = FilesReply.Entry(name: name, directory: 0, file: file)
-        if isDirectory {
+        let metadata = attributes.lines(of: Set(Attributes.Field.allCases)).flatMap(\.encoded)
+        let file = try self.createFile(key, Space.tag(number), metadata, contents, opens: opens)
+        var entry = FilesReply.Entry(name: name, directory: isDirectory ? Space.number(of: file) : 0, file: file)
+        if isDirectory, !self.hasLease {
             guard let made = try self.space.find(key) else { throw PosixError(ENOENT) }
             entry = made
         }
@@ -94,13 +94,24 @@ extension MountedSpace {
         return (try self.node(out.nodeid), out)
     }
 
+    private func createFile(_ key: [UInt8], _ tag: EntityTag, _ metadata: [UInt8], _ contents: [UInt8], opens: Bool)
+        throws(PosixError) -> FileDescription
+    {
+        guard self.hasLease else { return try self.space.create(key, tag, metadata, contents) }
+        func command(_ serial: UInt64) -> InodeCommand {
+            .create(key: key, tag, metadata: metadata, contents: contents, serial: serial)
+        }
+        guard opens else { return try Space.file(in: self.keeper.send(command(0))) }
+        return try self.keeper.withLease { lease throws(PosixError) in try self.keeper.hold(under: lease, command) }
+    }
+
     func readlink(_ node: Node) throws(PosixError) -> [UInt8] {
         try node.lock.withLock { () throws(PosixError) in
             guard let file = node.file else { throw PosixError(EINVAL) }
             // S3 can give an object of any size the mode of a link.
             guard file.size < PATH_MAX else { throw PosixError(ENAMETOOLONG) }
-            return try self.space.read(
-                .file(key: self.tree.key(of: node), number: file.number, offset: 0, length: file.size))
+            return try self.fetch(
+                FileImage.Piece(source: .object, offset: 0, length: file.size, start: 0), file, of: node)
         }
     }
 
@@ -117,6 +128,7 @@ extension MountedSpace {
         let (node, isLent) = try self.child(shownName, of: parent)
         defer { if isLent { self.tree.forget(node.id, lookups: 1) } }
         try node.lock.withLock { () throws(PosixError) in
+            if self.hasLease { return try self.removeLink(shownName, in: parent, to: node) }
             try self.keepContents(of: node)
             let key = self.tree.key(of: node)
             try self.withCurrentNumber(of: node) { number throws(PosixError) in
@@ -159,18 +171,26 @@ extension MountedSpace {
     // MARK: Moving
 
     func rename(
-        _ shownName: [UInt8], in parent: Node, to newShownName: [UInt8], in newParent: Node
+        _ shownName: [UInt8], in parent: Node, to newShownName: [UInt8], in newParent: Node, mayReplace: Bool
     ) throws(PosixError) {
         let (node, isLent) = try self.child(shownName, of: parent)
         defer { if isLent { self.tree.forget(node.id, lookups: 1) } }
-        let old = self.tree.child(newParent, newShownName)
-        guard old !== node else { return }
+        var old = self.tree.child(newParent, newShownName)
+        // With inodes, the new name may be one that the file had before another mount renamed it.
+        if old === node {
+            guard self.hasLease else { return }
+            old = nil
+        }
         guard !self.tree.isWithin(newParent, node) else { throw PosixError(EINVAL) }
         if let old, old.isDirectory != node.isDirectory { throw PosixError(old.isDirectory ? EISDIR : ENOTDIR) }
         // Always in one order: two threads may exchange names.
         let locked = [node, old].compactMap { $0 }.sorted { $0.id < $1.id }
         for each in locked { each.lock.lock() }
         defer { for each in locked { each.lock.unlock() } }
+        if self.hasLease {
+            return try self.moveLink(
+                (shownName, parent), to: (newShownName, newParent), of: node, replacing: old, mayReplace: mayReplace)
+        }
         if let old { try self.keepContents(of: old) }
         let newName = old?.name ?? ShownName.stored(newShownName).name + (node.isDirectory ? [Self.slash] : [])
         let newKey = self.tree.key(of: newParent) + newName

@@ -2,6 +2,7 @@ import CFuse
 import Files
 import Glibc
 import Replication
+import Synchronization
 
 /// How a space is shown.
 package struct MountOptions: Sendable {
@@ -25,6 +26,8 @@ package enum FuseNotice: Hashable, Sendable {
     case attributes(node: UInt64)
     /// These, and the contents that it has in memory.
     case contents(node: UInt64)
+    /// The same, before the call returns. The caller must not hold up other requests.
+    case contentsNow(node: UInt64)
 }
 
 /// A space of files as the kernel's FUSE protocol wants a file system: one call a request, by any number of threads. It knows
@@ -37,6 +40,7 @@ package final class MountedSpace: Sendable {
     let options: MountOptions
     let tree: Tree
     let handles = Handles()
+    let keeper: LeaseKeeper
     /// All that names something at the cluster holds it, and a directory's rename has it alone: else a file would be written under
     /// the directory's old name, and make that again.
     let names = SharedLock()
@@ -46,6 +50,13 @@ package final class MountedSpace: Sendable {
     /// For the log of the mount.
     let report: @Sendable (String) -> Void
     private let started: UInt64
+    /// Settled by `begin`, because the kernel asks only once who keeps the locks.
+    private let abilities = Mutex((hasInodes: false, hasLease: false))
+
+    /// Whether the cluster's agreed version has them. If not, files are addressed by key and replaced as a whole.
+    var hasInodes: Bool { self.abilities.withLock { $0.hasInodes } }
+    /// A lease also needs the right to write.
+    var hasLease: Bool { self.abilities.withLock { $0.hasLease } }
 
     /// How long the kernel goes on with what it was told, in seconds. An open asks anyway.
     static let validity: UInt64 = 1
@@ -60,6 +71,7 @@ package final class MountedSpace: Sendable {
     ) {
         self.space = Space(store: store, uploadKey: MountRequest.uploadPrefix + options.name.utf8)
         self.options = options
+        self.keeper = LeaseKeeper(store, report: report)
         self.now = now
         self.notify = notify
         self.report = report
@@ -74,7 +86,15 @@ package final class MountedSpace: Sendable {
     /// - Returns: whether anything can be written: a key may be good for reading alone.
     package func begin() throws(PosixError) -> Bool {
         _ = try self.space.usage()
-        guard !self.options.isReadOnly else { return false }
+        let hasInodes = try self.space.capacity() != nil
+        if !hasInodes { self.report("locks hold only within this mount: mount again once all nodes are upgraded") }
+        let mayWrite = self.options.isReadOnly ? false : try self.clearUploads()
+        let hasLease = hasInodes && (mayWrite || (try? self.keeper.withLease { $0 }) != nil)
+        self.abilities.withLock { $0 = (hasInodes, hasLease) }
+        return mayWrite
+    }
+
+    private func clearUploads() throws(PosixError) -> Bool {
         do throws(PosixError) {
             try self.space.abortOldUploads()
             try self.space.abort(try self.space.beginUpload())
@@ -87,12 +107,21 @@ package final class MountedSpace: Sendable {
 
     /// Once the kernel asks for nothing more: what was written by way of memory that is mapped may have had no other end.
     package func end() {
-        for node in self.tree.openNodes { self.finish(node) }
-        self.space.store.end()
+        for node in self.tree.openNodes { node.lock.withLock { self.finish(node, unlocking: []) } }
+        self.space.store.end(lease: self.keeper.lease.number)
     }
 
     package func answer(_ request: FuseRequest) -> FuseReply {
-        do throws(PosixError) { return try self.carryOut(request) } catch { return .failure(error.code) }
+        do throws(PosixError) { return try self.carryOut(request) } catch { return Self.failure(error) }
+    }
+
+    private static func failure(_ error: PosixError) -> FuseReply {
+        .failure(error == LeaseKeeper.ended ? EIO : error.code)
+    }
+
+    /// For work outside a request, which holds `names` already.
+    func withLocked<Value>(_ node: Node, _ body: () throws(PosixError) -> Value) throws(PosixError) -> Value {
+        try self.names.with(alone: false) { () throws(PosixError) in try node.lock.withLock(body) }
     }
 
     private func carryOut(_ request: FuseRequest) throws(PosixError) -> FuseReply {
@@ -110,11 +139,12 @@ package final class MountedSpace: Sendable {
         case .other: throw PosixError(ENOSYS)
         case .rename(let name, let newParent, let newName, let flags):
             try self.checkWritable()
-            guard flags == 0 else { throw PosixError(EINVAL) }
+            let noReplace: UInt32 = 1
+            guard flags == 0 || flags == noReplace && self.hasLease else { throw PosixError(EINVAL) }
             let (parent, newParent) = (try self.node(request.node), try self.node(newParent))
             let isDirectory = self.tree.child(parent, name)?.isDirectory ?? true
             try self.names.with(alone: isDirectory) { () throws(PosixError) in
-                try self.rename(name, in: parent, to: newName, in: newParent)
+                try self.rename(name, in: parent, to: newName, in: newParent, mayReplace: flags == 0)
             }
             return .done
         default:
@@ -135,9 +165,28 @@ package final class MountedSpace: Sendable {
         case .symlink(let name, let target):
             try self.checkWritable()
             return .value(try self.make(name, in: node, mode: Attributes.link | 0o777, owner, target).entry)
-        case .mknod(let name, let mode):
+        case .link(let target, let name):
             try self.checkWritable()
-            return .value(try self.make(name, in: node, mode: mode, owner).entry)
+            return .value(try self.link(try self.node(target), as: name, in: node))
+        case .getxattr(let name, let room): return try self.getxattr(name, of: node, room: room)
+        case .setxattr(let name, let value, let flags):
+            try self.checkWritable()
+            try self.setxattr(name, to: value, of: node, flags: flags)
+            return .done
+        case .testLock(let lock): return .value(try self.testLock(lock, on: node))
+        case .lock(let lock, _, _) where lock.mode == .unlocked:
+            try self.unlock(lock, on: node)
+            return .done
+        case .lock(let lock, let handle, let waits):
+            return .later { isInterrupted in
+                do throws(PosixError) {
+                    try self.acquire(lock, on: node, by: handle, waits: waits, isInterrupted: isInterrupted)
+                } catch { return Self.failure(error) }
+                return .done
+            }
+        case .mknod(let name, let mode, let device):
+            try self.checkWritable()
+            return .value(try self.make(name, in: node, mode: mode, owner, device: device).entry)
         case .mkdir(let name, let mode):
             try self.checkWritable()
             return .value(try self.make(name, in: node, mode: Attributes.directory | mode & 0o7777, owner).entry)
@@ -152,11 +201,15 @@ package final class MountedSpace: Sendable {
             return .bytes([UInt8](value: entry) + [UInt8](value: opened))
         case .read(let handle, let offset, let size):
             return .bytes(try self.read(node, try self.handles.file(handle), offset, min(size, Self.maxWrite)))
-        case .write(_, let offset, let appends, let bytes):
+        case .write(let handle, let offset, let appends, let bytes):
+            try self.checkNothingLost(of: node, since: handle)
             return .value(try self.write(node, appends ? nil : offset, expected: offset, bytes))
         case .statfs: return .value(try self.statfs())
-        case .flush, .fsync:
-            try self.flush(node)
+        case .flush(let handle, let owner):
+            try self.flush(node, handle, unlocking: [FileLock.Owner(owner, isFlock: false)])
+            return .done
+        case .fsync(let handle):
+            try self.flush(node, handle, unlocking: [])
             return .done
         case .release(let handle):
             self.release(node, handle)
@@ -201,7 +254,8 @@ package final class MountedSpace: Sendable {
         out.major = UInt32(FUSE_KERNEL_VERSION)
         out.minor = min(kernel.minor, UInt32(FUSE_KERNEL_MINOR_VERSION))
         out.max_readahead = kernel.max_readahead
-        out.flags = kernel.flags & wanted
+        let locks = self.hasLease ? UInt32(FUSE_POSIX_LOCKS) | UInt32(FUSE_FLOCK_LOCKS) : 0
+        out.flags = kernel.flags & (wanted | locks)
         out.max_background = 64
         out.congestion_threshold = 48
         out.max_write = UInt32(Self.maxWrite)
@@ -216,10 +270,11 @@ package final class MountedSpace: Sendable {
         out.st.bsize = 4096
         out.st.frsize = 4096
         out.st.namelen = UInt32(Self.maxName)
-        // What the nodes' disks still take is not known here: a petabyte, as others say who do not know.
-        out.st.bfree = 1 << 38
+        // An older cluster does not tell: a petabyte, as others say who do not know.
+        let disk = self.hasInodes ? try self.space.capacity() : nil
+        out.st.bfree = (disk?.free ?? 1 << 50) / 4096
         out.st.bavail = out.st.bfree
-        out.st.blocks = out.st.bfree + (bytes + 4095) / 4096
+        out.st.blocks = disk.map { $0.total / 4096 } ?? out.st.bfree + bytes / 4096
         out.st.ffree = 1 << 40
         out.st.files = out.st.ffree + files
         return out
@@ -229,12 +284,20 @@ package final class MountedSpace: Sendable {
 
     /// - Parameter entry: as the cluster has it.
     func attributes(of entry: FilesReply.Entry) -> Attributes {
-        let isDirectory = entry.name.last == UInt8(ascii: "/")
+        self.attributes(of: entry.file, isDirectory: entry.name.last == UInt8(ascii: "/"))
+    }
+
+    func attributes(of file: FileDescription?, isDirectory: Bool) -> Attributes {
         let standard = Attributes(
             mode: isDirectory ? Attributes.directory | 0o755 : Attributes.file | 0o644, user: self.options.user,
-            group: self.options.group, modified: entry.file?.modified.nanoseconds ?? self.started)
-        return entry.file.map { Attributes($0.metadata, standard: standard) } ?? standard
+            group: self.options.group, modified: file?.modified.nanoseconds ?? self.started)
+        var attributes = Attributes(file?.metadata ?? [], standard: standard)
+        attributes.changed = file?.status?.changed
+        if let touched = file?.status?.touched, touched != 0 { attributes.modified = touched }
+        return attributes
     }
+
+    func address(of node: Node) -> InodeAddress { InodeAddress(node.number, key: self.tree.key(of: node)) }
 
     func number(of entry: FilesReply.Entry) -> UInt64 {
         entry.name.last == UInt8(ascii: "/") ? entry.directory : entry.file.map(Space.number) ?? 0
@@ -242,17 +305,48 @@ package final class MountedSpace: Sendable {
 
     /// Takes over what the cluster said when it was asked at `asked`; with the node's lock.
     func learn(_ entry: FilesReply.Entry, asked: UInt64, _ node: Node) {
-        guard node.changed < asked, !node.isUnlinked, !(node.image?.isChanged ?? false), !node.hasNewAttributes else {
-            return
-        }
+        guard node.changed < asked else { return }
+        if let file = entry.file, file.status != nil { return self.learn(file, node, asked: asked) }
+        guard !node.isUnlinked, !node.isDirty else { return }
         let isNew = node.file?.number != entry.file?.number
         node.file = entry.file
         node.attributes = self.attributes(of: entry)
         guard isNew, let file = entry.file, node.image != nil else { return }
         // Somebody else has written to it: who has it open goes on with what it is now.
         node.image?.revert(to: file.size)
+        self.noteForeignChange(of: node)
+    }
+
+    /// The same for a file with a status.
+    ///
+    /// - Parameter asked: nil if the node's lock has been held since.
+    func learn(_ file: FileDescription, _ node: Node, asked: UInt64? = nil) {
+        // The file may or may not have the writes of that commit.
+        guard node.uncertainCommit == nil else { return }
+        let new = self.attributes(of: file, isDirectory: node.isDirectory)
+        if node === self.tree.root {
+            if file.status != node.file?.status {
+                (node.attributes.modified, node.attributes.changed) = (new.modified, new.changed)
+            }
+        } else if !node.isDirty {
+            node.attributes = new
+        }
+        if let old = node.file, old.tag != file.tag, !node.isDirectory {
+            if node.image?.isChanged == true {
+                node.image?.rebase(from: old.size, to: file.size)
+            } else {
+                node.image?.revert(to: file.size)
+            }
+            self.noteForeignChange(of: node)
+        }
+        self.changed(node, to: file)
+        if let asked { node.changed = asked }
+    }
+
+    func noteForeignChange(of node: Node) {
         node.cachedVersion = 0
-        self.notify(.contents(node: node.id))
+        node.foreignChanges += 1
+        if node.image != nil { self.notify(.contents(node: node.id)) }
     }
 
     /// Takes over what came of a change that was made here; with the node's lock.
@@ -264,7 +358,13 @@ package final class MountedSpace: Sendable {
     }
 
     /// Asks what the node is now; with its lock.
-    func refresh(_ node: Node) throws(PosixError) {
+    ///
+    /// - Parameter byName: it must still have the name by which it was found.
+    func refresh(_ node: Node, byName: Bool = false) throws(PosixError) {
+        if self.hasInodes {
+            return self.learn(
+                try Space.file(in: self.space.ask(.inode(.status(self.address(of: node), byName: byName)))), node)
+        }
         guard node !== self.tree.root, !node.isUnlinked else { return }
         let asked = self.tree.tick()
         guard let entry = try self.space.find(self.tree.key(of: node)), self.number(of: entry) == node.number else {
@@ -276,7 +376,17 @@ package final class MountedSpace: Sendable {
 
     func attr(_ node: Node) -> fuse_attr {
         var attr = node.attributes.attr(number: node.number, size: node.size)
+        if let status = node.file?.status {
+            attr.nlink = UInt32(clamping: status.links)
+            if !node.isDirty { attr.blocks -= min(attr.blocks, status.holeBytes / 512) }
+        }
         if node.isUnlinked { attr.nlink = 0 }
         return attr
+    }
+
+    /// An empty file may be in the making elsewhere, and is not cached: SQLite takes an empty journal for none.
+    func validity(of node: Node) -> UInt64 {
+        let isEmptyFile = node.attributes.mode & Attributes.kind == Attributes.file && node.size == 0
+        return isEmptyFile && node.openCount == 0 && self.keeper.lease.fence != MountLease.unfenced ? 0 : Self.validity
     }
 }

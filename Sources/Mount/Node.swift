@@ -6,7 +6,7 @@ final class Node: @unchecked Sendable {
     let isDirectory: Bool
 
     // Of the tree, under its lock.
-    /// That programs see. It is the same in every mount, and after a rename; a file that came by S3 gets another with its new name.
+    /// That programs see. It is the same in every mount, and after a rename; without inodes, a file that came by S3 gets another with its new name.
     fileprivate(set) var number: UInt64
     /// When it got that: who had asked before knows it by the old one.
     fileprivate var numbered: UInt64 = 0
@@ -14,6 +14,8 @@ final class Node: @unchecked Sendable {
     /// As the space has it; that of a directory ends with "/".
     fileprivate(set) var name: [UInt8]
     fileprivate(set) var shownName: [UInt8]
+    /// Its other known names. The one above was seen last.
+    fileprivate var aliases: [(parent: Node, shownName: [UInt8], name: [UInt8])] = []
     fileprivate var lookups: UInt64 = 0
     /// The key that another mount renamed it to while it was open here.
     fileprivate var movedKey: [UInt8]?
@@ -23,16 +25,28 @@ final class Node: @unchecked Sendable {
     /// As the cluster was last known to have it; nil for a directory that nobody made.
     var file: FileDescription?
     var attributes: Attributes
-    /// They go to the cluster with the contents.
-    var hasNewAttributes = false
+    /// Changed attributes. They go to the cluster with the contents.
+    var newFields: Set<Attributes.Field> = []
     /// Of an open file.
     var image: FileImage?
     /// Of the last commit since the file was opened for writing. A bucket with versioning keeps one version of such a series.
     var lastTag: EntityTag?
     /// The tag of a commit that failed, and may have taken effect.
     var uncertainCommit: EntityTag?
+    /// The size of the image in that commit.
+    var uncertainSize: UInt64 = 0
+    /// The lease under whose locks the uncommitted data was written.
+    var fence: UInt64?
+    /// How often written data was discarded. Descriptors from before that can neither write nor sync.
+    var losses = 0
+    var dirtyRounds = 0
+    /// The descriptor through which each owner last asked for a lock.
+    var lockHandles: [FileLock.Owner: UInt64] = [:]
+    /// How often the kernel's pages became stale, and that count when they were last dropped for a lock.
+    var foreignChanges = 0
+    var droppedChanges = 0
     var openCount = 0
-    /// It has lost its name while somebody had it open, and goes with the last who has.
+    /// Without a lease: it has lost its name while somebody had it open, and goes with the last who has.
     var isUnlinked = false
     /// Of what was written, and of what was read when the name went.
     var uploads: [UInt64] = []
@@ -59,6 +73,7 @@ final class Node: @unchecked Sendable {
         self.attributes = attributes
     }
 
+    var isDirty: Bool { self.image?.isChanged == true || !self.newFields.isEmpty }
     var size: UInt64 { self.isDirectory ? 0 : self.image?.size ?? self.file?.size ?? 0 }
 }
 
@@ -72,11 +87,16 @@ final class Tree: @unchecked Sendable {
     private let lock = Lock()
     private var nodes: [UInt64: Node] = [:]
     private var children: [Place: Node] = [:]
+    /// By inode, if the cluster has inodes.
+    private var files: [UInt64: Node] = [:]
+    private var open: [UInt64: Node] = [:]
     private var lastID: UInt64 = 1
     private var ticks: UInt64 = 0
     /// When a name last went from a directory: a listing from before that may have it.
     private var removals: [UInt64: UInt64] = [:]
     let root: Node
+
+    private static let maxAliases = 1000
 
     init(_ attributes: Attributes) {
         self.root = Node(
@@ -100,12 +120,15 @@ final class Tree: @unchecked Sendable {
 
     /// The node of this name, if it is still that file; the kernel knows it once more from now on.
     func adopt(
-        _ parent: Node, _ shownName: [UInt8], _ name: [UInt8], number: UInt64, asked: UInt64, _ attributes: Attributes
+        _ parent: Node, _ shownName: [UInt8], _ name: [UInt8], number: UInt64, asked: UInt64, byInode: Bool,
+        _ attributes: Attributes
     ) -> Node {
         self.lock.withLock {
             let place = Place(parent: parent.id, shownName: shownName)
             let node: Node
-            if let known = self.children[place], known.name == name,
+            if byInode, let known = self.files[number] {
+                node = known
+            } else if let known = self.children[place], known.name == name,
                 known.number == number || known.numbered > asked
             {
                 node = known
@@ -115,8 +138,9 @@ final class Tree: @unchecked Sendable {
                     id: self.lastID, number: number, isDirectory: name.last == UInt8(ascii: "/"), parent: parent,
                     name: name, shownName: shownName, attributes)
                 self.nodes[node.id] = node
-                self.children[place] = node
+                if byInode { self.files[number] = node }
             }
+            self.name(node, parent, shownName, name)
             node.lookups += 1
             return node
         }
@@ -129,7 +153,45 @@ final class Tree: @unchecked Sendable {
             guard node.lookups == 0 else { return }
             self.nodes[id] = nil
             self.removals[id] = nil
+            if self.files[node.number] === node { self.files[node.number] = nil }
+            for alias in node.aliases { self.vacate(Place(parent: alias.parent.id, shownName: alias.shownName)) }
             self.unplace(node)
+        }
+    }
+
+    /// Makes this the name by which the node is addressed.
+    private func name(_ node: Node, _ parent: Node, _ shownName: [UInt8], _ name: [UInt8]) {
+        let place = Place(parent: parent.id, shownName: shownName)
+        if self.children[place] === node, node.parent === parent, node.shownName == shownName { return }
+        self.vacate(place)
+        if let old = node.parent, self.children[Place(parent: old.id, shownName: node.shownName)] === node {
+            if node.aliases.count < Self.maxAliases {
+                node.aliases.append((old, node.shownName, node.name))
+            } else {
+                self.unplace(node)
+            }
+        }
+        (node.parent, node.shownName, node.name) = (parent, shownName, name)
+        self.children[place] = node
+    }
+
+    private func vacate(_ place: Place) {
+        guard let node = self.children.removeValue(forKey: place) else { return }
+        node.aliases.removeAll { $0.parent.id == place.parent && $0.shownName == place.shownName }
+        guard node.parent?.id == place.parent, node.shownName == place.shownName, let next = node.aliases.popLast()
+        else { return }
+        (node.parent, node.shownName, node.name) = (next.parent, next.shownName, next.name)
+    }
+
+    func add(_ node: Node, to parent: Node, _ shownName: [UInt8], _ name: [UInt8]) {
+        self.lock.withLock { self.name(node, parent, shownName, name) }
+    }
+
+    func remove(_ shownName: [UInt8], in parent: Node) {
+        self.lock.withLock {
+            self.vacate(Place(parent: parent.id, shownName: shownName))
+            self.ticks += 1
+            self.removals[parent.id] = self.ticks
         }
     }
 
@@ -150,7 +212,9 @@ final class Tree: @unchecked Sendable {
     }
 
     /// All that somebody has open.
-    var openNodes: [Node] { self.lock.withLock { self.nodes.values.filter { $0.openCount > 0 } } }
+    var openNodes: [Node] { self.lock.withLock { Array(self.open.values) } }
+
+    func setOpen(_ isOpen: Bool, _ node: Node) { self.lock.withLock { self.open[node.id] = isOpen ? node : nil } }
 
     /// The name is gone.
     func remove(_ node: Node) {

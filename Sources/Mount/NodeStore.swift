@@ -94,7 +94,11 @@ package final class NodeStore: MountStore {
             guard let ticket = try self.ticket() else { return try self.send(request, contents) }
             let (reply, isRepeated): (FilesReply, Bool)
             do throws(PosixError) { (reply, isRepeated) = try self.send(.numbered(ticket, request), contents) } catch {
-                self.abandon(ticket, of: request)
+                if error.isUncertain {
+                    self.abandon(ticket, of: request)
+                } else {
+                    self.state.withLock { $0.session?.end(ticket) }
+                }
                 throw error
             }
             self.state.withLock { $0.session?.end(ticket) }
@@ -107,8 +111,8 @@ package final class NodeStore: MountStore {
         throw PosixError(EIO)
     }
 
-    /// The state keeps the reply to a conditional write until `resolve` asks for it. If such a write is applied late, it finds the
-    /// file unchanged or does nothing.
+    /// The state keeps the reply to a conditional write until `resolve` asks for it. The next commit of the file does
+    /// that first, so the write cannot land after it.
     private func abandon(_ ticket: MountTicket, of request: MountRequest) {
         self.state.withLock { state in
             guard let tag = request.conditionalWrite else {
@@ -131,8 +135,7 @@ package final class NodeStore: MountStore {
             state.unresolved.removeAll { $0.tag == tag }
             state.session?.end(ticket)
         }
-        guard case .written(let file) = reply else { return nil }
-        return file
+        return try? Space.file(in: reply)
     }
 
     /// Opens a session if there is none. Nil if the cluster's agreed version has no sessions.
@@ -151,8 +154,11 @@ package final class NodeStore: MountStore {
     }
 
     /// One attempt: a session that stays open is closed when the space needs room for others.
-    package func end() {
+    package func end(lease: UInt64? = nil) {
         let (session, node) = self.state.withLock { ($0.session.take(), $0.nodes[0]) }
+        if let lease {
+            _ = self.ask(node, .send(.leased(lease, .endLease)), [], timeout: AnswerTimeout.seconds.lowerBound)
+        }
         guard let session else { return }
         _ = self.ask(node, .send(.closeSession(session.id)), [], timeout: AnswerTimeout.seconds.lowerBound)
     }
@@ -187,7 +193,8 @@ package final class NodeStore: MountStore {
                 return (reply, isRepeated)
             case .refused(let error, let text):
                 self.complain(text)
-                throw error
+                // An earlier attempt may have taken effect.
+                throw isRepeated && request.isWrite ? PosixError(EIO) : error
             case .notTaken(let text): reason = text
             case .unknown(let text):
                 reason = text

@@ -15,13 +15,20 @@ struct Space: Sendable {
     }
 
     /// The number that programs know a file by: they take two names with one number for the same file.
-    static func number(of file: FileDescription) -> UInt64 { file.inode }
+    static func number(of file: FileDescription) -> UInt64 { file.status?.inode ?? file.inode }
 
-    private func ask(_ query: FilesQuery) throws(PosixError) -> FilesReply {
+    static func file(in reply: FilesReply) throws(PosixError) -> FileDescription {
+        switch reply {
+        case .written(let file), .inode(.patched(let file, _, _)): return file
+        default: throw PosixError(EIO)
+        }
+    }
+
+    func ask(_ query: FilesQuery) throws(PosixError) -> FilesReply {
         try Self.checked(try self.store.carryOut(.ask(query), []).reply)
     }
 
-    private static func checked(_ reply: FilesReply) throws(PosixError) -> FilesReply {
+    static func checked(_ reply: FilesReply) throws(PosixError) -> FilesReply {
         if case .refused(let refusal) = reply { throw Self.error(refusal) }
         return reply
     }
@@ -45,8 +52,11 @@ struct Space: Sendable {
     // MARK: Names
 
     /// What has the name: a file, a directory, or both.
-    func find(_ name: [UInt8], in directory: [UInt8]) throws(PosixError) -> [FilesReply.Entry] {
-        guard case .entries(let entries, _) = try self.ask(.find(directory: directory, name: name)) else {
+    func find(_ name: [UInt8], in directory: [UInt8], withStatus: Bool = false) throws(PosixError) -> [FilesReply.Entry]
+    {
+        let query: FilesQuery =
+            withStatus ? .inode(.find(directory: directory, name: name)) : .find(directory: directory, name: name)
+        guard case .entries(let entries, _) = try self.ask(query) else {
             throw PosixError(EIO)
         }
         return entries
@@ -72,11 +82,23 @@ struct Space: Sendable {
         return nil
     }
 
-    func entries(of key: [UInt8], after: [UInt8]) throws(PosixError) -> (entries: [FilesReply.Entry], isTruncated: Bool)
-    {
-        let reply = try self.ask(.directory(key: key, after: after, limit: 1000))
+    func entries(of key: [UInt8], after: [UInt8], withStatus: Bool) throws(PosixError) -> (
+        entries: [FilesReply.Entry], isTruncated: Bool
+    ) {
+        let reply = try self.ask(
+            withStatus
+                ? .inode(.directory(key: key, after: after, limit: 1000))
+                : .directory(key: key, after: after, limit: 1000))
         guard case .entries(let entries, let isTruncated) = reply else { throw PosixError(EIO) }
         return (entries, isTruncated)
+    }
+
+    /// Nil if the cluster's agreed version has no inodes.
+    func capacity() throws(PosixError) -> (free: UInt64, total: UInt64)? {
+        guard case .inode(.capacity(let free, let total)) = try self.store.carryOut(.capacity, []).reply else {
+            return nil
+        }
+        return (free, total)
     }
 
     func usage() throws(PosixError) -> (files: UInt64, bytes: UInt64) {

@@ -86,7 +86,7 @@ final class Pending<Value: Sendable>: @unchecked Sendable {
 }
 
 /// A thread that nobody waits for.
-private func startDetached(name: String, _ run: @escaping @Sendable () -> Void) {
+func startDetached(name: String, _ run: @escaping @Sendable () -> Void) {
     let thread = JoinableThread()
     thread.start(name: name, run)
     thread.detach()

@@ -137,7 +137,8 @@ extension Exchange {
         in group: GroupID
     ) async throws -> FileDescription {
         let chunks = self.server.chunks
-        if found.length <= S3Service.smallBytes {
+        // A small file that a mount has patched can have more pieces than one reply lists.
+        if found.length <= S3Service.smallBytes, found.pieces.reduce(0, { $0 + UInt64($1.length) }) == found.length {
             var bytes: [UInt8] = []
             for piece in found.pieces { bytes += try await chunks.read(piece, in: source.group) }
             return try await self.store(.bytes(bytes), to: destination, found.tag, metadata, in: group)

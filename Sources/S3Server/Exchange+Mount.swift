@@ -22,6 +22,7 @@ extension Exchange {
         var rest: [UInt8] = []
         if !request.hasContents, try await payload.fill(&rest, to: 1) { throw S3Error(.malformed) }
         guard !request.isWrite || (self.mayWrite && bucket.snapshot == 0) else { throw S3Error.accessDenied }
+        if case .read(.inode) = request, bucket.snapshot != 0 { throw S3Error(.malformed) }
         var reply: FilesReply
         do {
             reply = try await self.carryOut(request.of(snapshot: bucket.snapshot), in: bucket.group)
@@ -45,6 +46,15 @@ extension Exchange {
         case .numbered(let ticket, let request): return try await self.carryOut(request, as: ticket, in: group)
         case .ask(let query): return try await self.node.ask(query, in: group)
         case .send(let command): return try await send(command)
+        case .capacity:
+            guard try await self.node.hasAgreed(on: FilesCommand.inodeVersion) else { return .refused(.malformed) }
+            let (free, total) = self.server.chunks.capacity
+            return .inode(.capacity(free: UInt64(clamping: free), total: UInt64(clamping: total)))
+        case .patch(let lease, var patch):
+            return try await self.receive(in: group) { data in
+                patch.data = data
+                return try await send(.leased(lease, .patch(patch)))
+            }
         case .read(let source):
             let reply = try await self.node.ask(
                 .contents(source, limit: UInt32(MountRequest.maxReadBytes)), in: group)

@@ -1,4 +1,5 @@
 import ByteText
+import Files
 import NIOHTTP1
 
 /// What a client says of an object beside its contents: headers that come back with it. Kept as lines `name:value`.
@@ -112,7 +113,7 @@ struct ObjectMetadata {
     func headers(withChecksum: Bool) -> [(String, String)] {
         var headers: [(String, String)] = []
         for (name, value) in self.lines {
-            if name.hasPrefix(Self.ownPrefix) {
+            if name.hasPrefix(Self.ownPrefix) || name.hasPrefix(MetadataLine.mountPrefix) {
                 continue
             } else if name == "x-amz-tagging" {
                 headers.append(("x-amz-tagging-count", "\(Tags(query: value).pairs.count)"))

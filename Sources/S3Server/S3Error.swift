@@ -53,7 +53,7 @@ struct S3Error: Error {
 
     init(_ refusal: FilesReply.Refusal) {
         switch refusal {
-        case .malformed: self = .invalidRequest("The request is not valid.")
+        case .malformed, .leaseEnded, .limitReached: self = .invalidRequest("The request is not valid.")
         case .noSuchKey: self = .noSuchKey
         case .noSuchUpload:
             self.init(

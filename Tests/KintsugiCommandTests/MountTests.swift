@@ -129,6 +129,58 @@ struct MountTests {
         try reader.shell("! touch b; test -f r/f; ! rm a")
     }
 
+    @Test("two mounts share a counter under flock, and a SQLite file")
+    func locks() throws {
+        let cluster = try Self.cluster()
+        let (one, other) = (try Mounted(cluster), try Mounted(cluster, name: "n"))
+        let script = """
+            import fcntl, os, sqlite3
+            counter, database = os.open("counter", os.O_RDWR), sqlite3.connect("db", timeout=120)
+            for _ in range(20):
+                fcntl.flock(counter, fcntl.LOCK_EX)
+                os.pwrite(counter, b"%d" % (int(os.pread(counter, 9, 0)) + 1), 0)
+                fcntl.flock(counter, fcntl.LOCK_UN)
+                with database: database.execute("insert into t select count(*), randomblob(3000) from t")
+            """
+        try script.write(toFile: cluster.path + "/count.py", atomically: true, encoding: .utf8)
+        try one.shell(
+            """
+            printf 0 > counter; sqlite3 db 'create table t(n unique, b)'
+            \(Program.python) ../count.py & cd ../n; \(Program.python) ../count.py; wait $!
+            flock counter sh -c '! flock --wait 0.2 ../m/counter true'
+            """)
+        #expect(
+            try other.shell("sqlite3 db 'pragma integrity_check; select count(*) from t'; cat counter") == "ok\n40\n40")
+    }
+
+    @Test("links, holes, times and extended attributes survive a copy, a snapshot and a backup")
+    func faithfulCopies() throws {
+        let (cluster, fresh) = (try Self.cluster(), try TestCluster())
+        let mounted = try Mounted(cluster)
+        let describe = """
+            find t -printf '%p %M %n %T@\\n' | sort; cksum t/a t/sparse; test t/a -ef t/d/b; test $(stat -c %b t/sparse) -lt 99
+            \(Program.python) -c 'import os; print(os.getxattr("t/d/b", "user.k"), os.getxattr("t/d", "user.k"))'
+            """
+        let original = try mounted.shell(
+            """
+            mkdir -p o/t/d; cd o; echo one > t/a; ln t/a t/d/b; ln -s a t/s; mkfifo t/p; truncate -s 5M t/sparse
+            \(Program.python) -c 'import os; [os.setxattr(path, "user.k", b"v") for path in ("t/a", "t/d")]'
+            cp -a t ..; \(describe)
+            """)
+        #expect(try mounted.shell(describe) == original)
+        let backups = cluster.path + "/backups"
+        #expect(try Program.kintsugi("files", "snapshot", "photos", "then", "--dir", cluster.path).code == 0)
+        #expect(try Program.kintsugi("backup", "create", backups, "--dir", cluster.path).code == 0)
+        try mounted.shell("echo two >> t/a; rm t/a")
+        let snapshot = try Mounted(cluster, name: "s", space: "photos_then")
+        #expect(try snapshot.shell(describe) == original)
+        #expect(try Program.kintsugi("backup", "restore", backups, "--dir", fresh.path).code == 0)
+        let restored = try Mounted(fresh)
+        #expect(try restored.shell("cd o; " + describe) == original)
+        try restored.shell("echo three > t/a")
+        #expect(try self.s3(fresh, 1, "/photos/t/d/b") == "three\n")
+    }
+
     @Test("a mount goes on when its node is killed, and what it acknowledged is there")
     func faults() throws {
         let cluster = try Self.cluster()

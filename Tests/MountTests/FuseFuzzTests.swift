@@ -24,7 +24,7 @@ import Testing
     /// Each input is a session of requests. Their fields are small numbers, so that they name nodes and handles that exist, or extremes.
     @Test func noRequestTraps() throws {
         for var fuzzer in FuzzInputs("sessions of 100 FUSE requests", quick: 100) {
-            let kernel = Kernel(LocalStore())
+            let kernel = Kernel(LocalStore(version: fuzzer.pick([3, 7])))
             let (node, handle) = try kernel.create("f")
             try kernel.write(node, handle, 0, [1, 2, 3])
             let numbers: [UInt64] = [

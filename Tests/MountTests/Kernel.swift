@@ -22,10 +22,22 @@ final class LocalStore: MountStore, @unchecked Sendable {
     /// Runs once, before the next contents are stored.
     var beforeStore: (() -> Void)?
 
+    let version: UInt16
+
+    init(version: UInt16 = 3) { self.version = version }
+
+    /// With an entry each second, as while the space has a leader.
+    func pass(seconds: Int) {
+        for _ in 0..<seconds {
+            self.time += 1000
+            _ = self.enter(.release)
+        }
+    }
+
     func enter(_ command: FilesCommand) -> FilesReply {
         self.time += 1
-        var call = Call(index: self.time, time: WallTime(nanoseconds: self.time * 1_000_000_000), random: 0)
-        call.version = 3
+        var call = Call(index: self.time, time: WallTime(nanoseconds: self.time * 1_000_000), random: 0)
+        call.version = self.version
         _ = command.encoded.withUnsafeBytes { self.machine.apply($0, &call) }
         self.machine.advance(&call)
         return try! FilesReply(call.reply)
@@ -37,7 +49,7 @@ final class LocalStore: MountStore, @unchecked Sendable {
         return try! FilesReply(call.reply)
     }
 
-    func end() {}
+    func end(lease: UInt64?) {}
 
     func resolve(_ tag: EntityTag) -> FileDescription? { self.unanswered.take() }
 
@@ -61,13 +73,21 @@ final class LocalStore: MountStore, @unchecked Sendable {
             let reply = self.ask(.contents(source, limit: 1000))
             guard case .pieces(let pieces) = reply else { return (reply, false) }
             return (.pieces(pieces), false)
+        case .capacity:
+            return (
+                self.version < FilesCommand.inodeVersion
+                    ? .refused(.malformed) : .inode(.capacity(free: 1 << 20, total: 1 << 30)), false
+            )
+        case .patch(let lease, var patch):
+            patch.data = .bytes(contents)
+            command = .leased(lease, .patch(patch))
         case .send(let sent): command = sent
         case .numbered: fatalError("only NodeStore numbers requests")
         case .store(let destination, let tag, let metadata):
             command = .write(.bytes(contents), to: destination, tag, metadata: metadata)
         }
         let reply = self.enter(command)
-        if self.losesAnswer, case .written(let file) = reply {
+        if self.losesAnswer, let file = try? Space.file(in: reply) {
             (self.losesAnswer, self.unanswered) = (false, file)
             throw PosixError(EIO)
         }
@@ -86,7 +106,7 @@ final class Kernel {
         let all = Mutex<[FuseNotice]>([])
     }
 
-    init(_ store: LocalStore, isReadOnly: Bool = false) {
+    init(_ store: LocalStore, isReadOnly: Bool = false, isOld: Bool = false) {
         self.store = store
         var options = MountOptions(user: 10, group: 20, name: "test")
         options.isReadOnly = isReadOnly
@@ -95,6 +115,7 @@ final class Kernel {
             store, options, now: { 1_700_000_000_123_456_789 },
             notify: { notice in notices.all.withLock { $0.append(notice) } },
             report: { _ in })
+        if store.version >= FilesCommand.inodeVersion, !isOld { _ = try! self.files.begin() }
     }
 
     static func request(_ opcode: fuse_opcode, _ node: UInt64, _ body: [UInt8]) -> [UInt8] {
@@ -109,9 +130,10 @@ final class Kernel {
     }
 
     func call(_ opcode: fuse_opcode, _ node: UInt64, _ body: [UInt8] = []) throws(PosixError) -> [UInt8] {
-        let reply = Self.request(opcode, node, body).withUnsafeBytes { self.files.answer(FuseRequest($0)!) }
+        var reply = Self.request(opcode, node, body).withUnsafeBytes { self.files.answer(FuseRequest($0)!) }
+        if case .later(let work) = reply { reply = work { true } }
         switch reply {
-        case .none: return []
+        case .none, .later: return []
         case .failure(let code): throw PosixError(code)
         case .bytes(let bytes): return bytes
         }

@@ -219,8 +219,9 @@ struct MountedSpaceTests {
     @Test("holds what a plain model holds", arguments: 0..<16)
     func model(seed: UInt64) throws {
         var random = SplitMix(state: seed)
-        self.store.repeats = seed % 2 == 0 ? 0 : 30
-        let kernels = [Kernel(self.store), Kernel(self.store)]
+        let store = LocalStore(version: seed % 4 == 0 ? 7 : 3)
+        store.repeats = seed % 2 == 0 ? 0 : 30
+        let kernels = [Kernel(store), Kernel(store)]
         let directories = ["", "a", "b"]
         for directory in directories.dropFirst() { _ = try kernels[0].mkdir(directory) }
         var model: [String: [UInt8]] = [:]
@@ -265,7 +266,7 @@ struct MountedSpaceTests {
             case 4:
                 guard model[file.whole] != nil else {
                     // Who was answered the second time only cannot tell who took it away.
-                    guard self.store.repeats == 0 else { break }
+                    guard store.repeats == 0 else { break }
                     #expect(throws: PosixError(ENOENT)) { try kernel.unlink(file.name, in: parent) }
                     break
                 }

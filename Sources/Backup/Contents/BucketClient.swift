@@ -30,11 +30,19 @@ final class BucketClient: Sendable {
 
     static let unexpectedReply = BackupError("a node's reply does not match the request")
 
-    @discardableResult
-    func call(_ request: MountRequest, _ contents: [UInt8] = []) throws -> FilesReply {
-        guard let reply = try? self.store.carryOut(request, contents).reply else {
+    /// Whether the cluster's agreed version has them.
+    func hasInodes() throws -> Bool { try self.reply(to: .capacity, []) != .refused(.malformed) }
+
+    private func reply(to request: MountRequest, _ contents: [UInt8]) throws -> FilesReply {
+        guard let answer = try? self.store.carryOut(request, contents) else {
             throw ClientError(description: self.complaint.text.withLock { $0 })
         }
+        return answer.reply
+    }
+
+    @discardableResult
+    func call(_ request: MountRequest, _ contents: [UInt8] = []) throws -> FilesReply {
+        let reply = try self.reply(to: request, contents)
         if case .refused(let refusal) = reply { throw BackupError("the bucket refused a request: \(refusal)") }
         return reply
     }

@@ -49,9 +49,14 @@ struct BucketContents: SpaceContents {
     }
 
     private static func saveTree(of snapshot: BucketClient, to writer: SpaceWriter) throws {
+        let hasInodes = try snapshot.hasInodes()
         var pending: [(directory: [UInt8], after: [UInt8])] = [([], [])]
         while let (directory, after) = pending.popLast() {
-            let reply = try snapshot.call(.ask(.directory(key: directory, after: after, limit: 256)))
+            let query: FilesQuery =
+                hasInodes
+                ? .inode(.directory(key: directory, after: after, limit: 256))
+                : .directory(key: directory, after: after, limit: 256)
+            let reply = try snapshot.call(.ask(query))
             guard case .entries(let entries, let isTruncated) = reply else { throw BucketClient.unexpectedReply }
             if isTruncated, let last = entries.last { pending.append((directory, last.name)) }
             for entry in entries {

@@ -35,12 +35,16 @@ struct BucketLoader {
         {
             try self.commit()
         }
-        if size > Self.smallBytes { entry.contents = try self.store(size, inPartsOf: partBytes, from: reader) }
+        let isSparse = entry.file?.status?.holeBytes ?? 0 > 0
+        if size > Self.smallBytes {
+            entry.contents = try self.store(size, inPartsOf: partBytes, isSparse: isSparse, from: reader)
+        }
         self.entries.append(entry)
         self.commandBytes += length
     }
 
-    private mutating func store(_ size: Int, inPartsOf partBytes: Int, from reader: SpaceReader) throws -> ContentSource
+    private mutating func store(_ size: Int, inPartsOf partBytes: Int, isSparse: Bool, from reader: SpaceReader) throws
+        -> ContentSource
     {
         if self.upload == nil,
             case .begun(let upload) = try self.bucket.call(.send(.beginUpload(key: Self.uploadKey, metadata: [])))
@@ -52,7 +56,12 @@ struct BucketLoader {
         for offset in stride(from: 0, to: size, by: partBytes) {
             self.partCount += 1
             let part = ContentDestination.part(upload: upload, key: Self.uploadKey, number: UInt16(self.partCount))
-            self.unsent.append((.store(to: part, .none, metadata: []), try reader.read(min(partBytes, size - offset))))
+            let bytes = try reader.read(min(partBytes, size - offset))
+            if isSparse, bytes.allSatisfy({ $0 == 0 }) {
+                self.unsent.append((.send(.write(.zeros(UInt64(bytes.count)), to: part, .none, metadata: [])), []))
+            } else {
+                self.unsent.append((.store(to: part, .none, metadata: []), bytes))
+            }
             if self.unsent.count == Self.parallelParts { try self.sendParts() }
         }
         return .parts(

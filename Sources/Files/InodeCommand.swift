@@ -1,0 +1,75 @@
+/// Names a file whatever becomes of its names, as long as it is open or has several. Otherwise `key` must still lead to it.
+package struct InodeAddress: Hashable, Sendable {
+    package var inode: UInt64
+    /// That of a directory ends with "/". The root's is empty.
+    package var key: [UInt8]
+
+    package init(_ inode: UInt64, key: [UInt8]) {
+        self.inode = inode
+        self.key = key
+    }
+}
+
+/// What a file system shows of a file and S3 does not. Times are nanoseconds since 1970.
+package struct InodeStatus: Hashable, Sendable {
+    /// Unique in the space. It survives patches and renames, and hard links share it.
+    package var inode: UInt64
+    package var links: UInt64
+    package var changed: UInt64
+    /// When a directory last gained or lost a name; 0 if its time was set since.
+    package var touched: UInt64 = 0
+    package var holeBytes: UInt64 = 0
+}
+
+/// A lease's claim on an open file.
+package struct Hold: Hashable, Sendable {
+    package var inode: UInt64
+    /// Differs for each opening, so that a late release does not end the next one.
+    package var serial: UInt64
+
+    package init(_ inode: UInt64, serial: UInt64) {
+        self.inode = inode
+        self.serial = serial
+    }
+}
+
+/// What a mount asks of the state under a lease (decision 0047). Each command renews the lease, and is refused if that has ended.
+package enum InodeCommand: Hashable, Sendable {
+    case beginLease
+    case renewLease
+    case endLease
+    /// Replies with the file.
+    ///
+    /// - byName: the key must name the file, even if the inode is known.
+    case open(InodeAddress, serial: UInt64, byName: Bool)
+    /// Also releases the lease's locks on these files.
+    case release([Hold])
+    /// Replies with the file as it is at that instant, or with the conflict.
+    case lock(inode: UInt64, FileLock)
+    /// A file or a directory, in a directory that exists. A serial other than 0 opens it too.
+    case create(key: [UInt8], EntityTag, metadata: [UInt8], contents: [UInt8], serial: UInt64)
+    case patch(FilePatch)
+    case link(InodeAddress, to: [UInt8])
+    case unlink(key: [UInt8])
+    case rename(key: [UInt8], to: [UInt8], mayReplace: Bool)
+
+    package static let maxReleased = 1000
+}
+
+package enum InodeQuery: Hashable, Sendable {
+    /// As `InodeCommand.open`, without a hold.
+    case status(InodeAddress, byName: Bool)
+    /// As their namesakes in `FilesQuery`. Every entry has a file with a status, whose number is 0 if it is no object.
+    case find(directory: [UInt8], name: [UInt8])
+    case directory(key: [UInt8], after: [UInt8], limit: UInt32)
+    case conflict(inode: UInt64, FileLock)
+}
+
+package enum InodeReply: Hashable, Sendable {
+    /// - previous: the tag that the patch was applied to.
+    /// - crowded: the start of a window that is worth compacting.
+    case patched(FileDescription, previous: EntityTag, crowded: UInt64?)
+    case conflict(FileLock?)
+    /// Bytes of a node's disk.
+    case capacity(free: UInt64, total: UInt64)
+}

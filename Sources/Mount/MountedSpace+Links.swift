@@ -1,0 +1,56 @@
+import CFuse
+import Files
+import Glibc
+
+/// Changes of names under a lease. A node may have several names, and the cluster keeps an open file that has none.
+extension MountedSpace {
+    private func key(_ shownName: [UInt8], in parent: Node, isDirectory: Bool) -> (name: [UInt8], whole: [UInt8]) {
+        let name = ShownName.stored(shownName).name + (isDirectory ? [UInt8(ascii: "/")] : [])
+        return (name, self.tree.key(of: parent) + name)
+    }
+
+    func link(_ node: Node, as shownName: [UInt8], in parent: Node) throws(PosixError) -> fuse_entry_out {
+        guard self.hasLease, !node.isDirectory else { throw PosixError(EPERM) }
+        let (name, key) = self.key(shownName, in: parent, isDirectory: false)
+        try self.check(shownName, key)
+        let asked = self.tree.tick()
+        let file = try node.lock.withLock { () throws(PosixError) in
+            try self.commit(node)
+            let file = try Space.file(in: self.keeper.send(.link(self.address(of: node), to: key)))
+            self.learn(file, node)
+            return file
+        }
+        let entry = FilesReply.Entry(name: name, directory: 0, file: file)
+        return self.adopt(DirectoryHandle.Listed(entry: entry, shownName: shownName, asked: asked), in: parent)
+    }
+
+    /// With the node's lock.
+    func removeLink(_ shownName: [UInt8], in parent: Node, to node: Node) throws(PosixError) {
+        try self.keeper.send(.unlink(key: self.key(shownName, in: parent, isDirectory: node.isDirectory).whole))
+        self.lostLink(shownName, in: parent, to: node)
+    }
+
+    /// With the locks of both nodes.
+    func moveLink(
+        _ from: (shownName: [UInt8], parent: Node), to: (shownName: [UInt8], parent: Node), of node: Node,
+        replacing old: Node?, mayReplace: Bool
+    ) throws(PosixError) {
+        let key = self.key(from.shownName, in: from.parent, isDirectory: node.isDirectory).whole
+        let (newName, newKey) = self.key(to.shownName, in: to.parent, isDirectory: node.isDirectory)
+        try self.check(to.shownName, newKey)
+        // Whoever finds the new name finds the contents.
+        try self.commit(node)
+        try self.keeper.send(.rename(key: key, to: newKey, mayReplace: mayReplace))
+        if let old { self.lostLink(to.shownName, in: to.parent, to: old) }
+        self.tree.remove(from.shownName, in: from.parent)
+        self.tree.add(node, to: to.parent, to.shownName, newName)
+        node.changed = self.tree.tick()
+    }
+
+    private func lostLink(_ shownName: [UInt8], in parent: Node, to node: Node) {
+        self.tree.remove(shownName, in: parent)
+        node.changed = self.tree.tick()
+        let links = node.isDirectory ? 0 : max(1, node.file?.status?.links ?? 1) - 1
+        node.file?.status?.links = links
+    }
+}

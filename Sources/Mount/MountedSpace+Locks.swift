@@ -1,0 +1,88 @@
+import CFuse
+import Files
+import Glibc
+
+/// `flock` and `fcntl` locks across mounts. Taking a lock drops cached pages, and giving one up commits first. Otherwise:
+///
+/// 1. Mount A increments a counter under the lock, and unlocks.
+/// 2. B takes the lock, and reads the counter as it was before.
+extension MountedSpace {
+    /// Microseconds between the questions of a program that waits.
+    private static let pauses: ClosedRange<UInt32> = 2000...100_000
+
+    func testLock(_ lock: FileLock, on node: Node) throws(PosixError) -> fuse_lk_out {
+        var out = fuse_lk_out()
+        out.lk.type = UInt32(F_UNLCK)
+        guard let other = try self.conflict(with: lock, on: node) else { return out }
+        out.lk = fuse_file_lock(
+            start: other.range.lowerBound, end: other.range.upperBound,
+            type: UInt32(other.mode == .shared ? F_RDLCK : F_WRLCK),
+            pid: other.lease == self.keeper.lease.number ? other.process : 0)
+        return out
+    }
+
+    private func conflict(with wanted: FileLock, on node: Node) throws(PosixError) -> FileLock? {
+        var lock = wanted
+        lock.lease = self.keeper.lease.number ?? MountLease.unfenced
+        guard case .inode(.conflict(let other)) = try self.space.ask(.inode(.conflict(inode: node.number, lock))) else {
+            throw PosixError(EIO)
+        }
+        return other
+    }
+
+    /// Runs on a thread of its own and holds no mutex while it waits, for a lock or for the kernel.
+    func acquire(_ lock: FileLock, on node: Node, by handle: UInt64, waits: Bool, isInterrupted: () -> Bool)
+        throws(PosixError)
+    {
+        var pause = Self.pauses.lowerBound
+        while try !self.withLocked(node, { () throws(PosixError) in try self.attempt(lock, on: node, by: handle) }) {
+            guard waits else { throw PosixError(EAGAIN) }
+            repeat {
+                if isInterrupted() { throw PosixError(EINTR) }
+                usleep(.random(in: pause / 2...pause))
+                pause = min(2 * pause, Self.pauses.upperBound)
+            } while try self.conflict(with: lock, on: node) != nil
+        }
+        let (seen, dropped) = node.lock.withLock { (node.foreignChanges, node.droppedChanges) }
+        guard seen != dropped else { return }
+        self.notify(.contentsNow(node: node.id))
+        node.lock.withLock { node.droppedChanges = max(node.droppedChanges, seen) }
+    }
+
+    private func attempt(_ lock: FileLock, on node: Node, by handle: UInt64) throws(PosixError) -> Bool {
+        // The request may turn an exclusive lock into a shared one.
+        try self.commit(node)
+        node.lockHandles[lock.owner] = handle
+        guard let file = try self.keeper.lock(lock, on: self.address(of: node)) else {
+            // As on Linux: two who convert their shared locks do not wait for each other.
+            if lock.owner.isFlock { try self.keeper.unlock(FileLock(lock.owner, .unlocked), on: node.number) }
+            return false
+        }
+        self.learn(file, node)
+        return true
+    }
+
+    func unlock(_ range: FileLock, on node: Node) throws(PosixError) {
+        try node.lock.withLock { () throws(PosixError) in
+            do throws(PosixError) { try self.commit(node) } catch {
+                if error == LeaseKeeper.ended { try self.keeper.unlock(range, on: node.number) }
+                throw error
+            }
+            try self.keeper.unlock(range, on: node.number)
+        }
+    }
+
+    /// A close ends locks even if it fails; with the node's lock. What could not be committed under them is discarded.
+    func close(_ node: Node, unlocking owners: [FileLock.Owner]) throws(PosixError) {
+        for owner in owners { node.lockHandles[owner] = nil }
+        let holders = owners.filter(self.keeper.lease.owners(of: node.number).contains)
+        do throws(PosixError) {
+            try self.commit(node)
+            for owner in holders { try self.keeper.unlock(FileLock(owner, .unlocked), on: node.number) }
+        } catch {
+            if !holders.isEmpty { self.discard(node, error) }
+            for owner in holders { self.keeper.leave(.locks(owner, inode: node.number)) }
+            throw error
+        }
+    }
+}

@@ -1,0 +1,88 @@
+import Files
+import Glibc
+
+/// Commits the writes to an open file as a patch to its inode, which the log applies to whatever the file holds by then.
+extension MountedSpace {
+    /// With the node's lock.
+    func commitPatch(_ node: Node) throws(PosixError) {
+        guard node.isDirty else { return }
+        // Other patches can be applied twice, but an append cannot.
+        if let tag = node.uncertainCommit, try self.space.store.resolve(tag) != nil, node.image?.appended != nil {
+            node.image?.objectGrew(to: node.uncertainSize)
+        }
+        node.uncertainCommit = nil
+        try self.settleTransfers(of: node)
+        var patch = FilePatch(self.address(of: node))
+        patch.changed = node.attributes.changed
+        if let image = node.image, image.isChanged {
+            self.fill(&patch, from: image, objectSize: node.file?.size ?? 0)
+            patch.tag = self.nextTag(of: node, series: node.file?.inode ?? node.number)
+            node.newFields.insert(.modified)
+            (node.uncertainCommit, node.uncertainSize) = (patch.tag, image.size)
+        }
+        patch.lines = node.attributes.lines(of: node.newFields)
+        let reply: FilesReply
+        do throws(PosixError) {
+            reply = try self.keeper.send(.patch(patch), under: node.fence, data: node.image?.written ?? [])
+        } catch {
+            if !error.isUncertain { node.uncertainCommit = nil }
+            if error == LeaseKeeper.ended || error.code == ESTALE && patch.tag != nil { self.discard(node, error) }
+            throw error
+        }
+        guard case .inode(.patched(let file, let previous, let crowded)) = reply else { throw PosixError(EIO) }
+        if previous != node.file?.tag { self.noteForeignChange(of: node) }
+        self.changed(node, to: file)
+        if node.hasTornPages { node.cachedVersion = 0 }
+        node.hasTornPages = false
+        self.forgetChanges(of: node)
+        node.attributes = self.attributes(of: file, isDirectory: node.isDirectory)
+        self.abortUploads(of: node)
+        if let crowded { try? self.compact(window: crowded, of: node, file) }
+    }
+
+    private func fill(_ patch: inout FilePatch, from image: FileImage, objectSize: UInt64) {
+        var supplied = UInt64(image.written.count)
+        for piece in image.pieces {
+            let offset = image.appended == nil ? piece.start : nil
+            switch piece.source {
+            case .object, .hole: continue
+            case .memory:
+                patch.writes.append(FilePatch.Write(at: offset, from: piece.offset, length: piece.length))
+                continue
+            case .part(let part):
+                patch.sources.append(self.space.source(part, offset: piece.offset, length: piece.length))
+            case .zeros: patch.sources.append(.zeros(piece.length))
+            }
+            patch.writes.append(FilePatch.Write(at: offset, from: supplied, length: piece.length))
+            supplied += piece.length
+        }
+        patch.truncation = image.truncatedTo
+        if image.appended == nil, image.size != objectSize || image.truncatedTo != nil {
+            patch.minimumSize = image.size
+        }
+    }
+
+    /// Rewrites a window as one extent, unless the file changes in between.
+    private func compact(window start: UInt64, of node: Node, _ file: FileDescription) throws(PosixError) {
+        guard start < file.size else { return }
+        let length = min(FilePatch.windowBytes, file.size - start)
+        let bytes = try self.fetch(
+            FileImage.Piece(source: .object, offset: start, length: length, start: start), file, of: node)
+        var patch = FilePatch(self.address(of: node))
+        patch.base = file.number
+        patch.writes = [FilePatch.Write(at: start, from: 0, length: length)]
+        self.learn(try Space.file(in: self.keeper.send(.patch(patch), data: bytes)), node)
+    }
+
+    /// To be called before each change of the image; with the node's lock.
+    func prepareChange(of node: Node) throws(PosixError) {
+        if self.hasLease {
+            if node.image?.pieces.count ?? 0 > FilePatch.maxWrites / 2 { try self.commit(node) }
+            let lease = self.keeper.lease
+            if lease.hasLostLocks { throw LeaseKeeper.ended }
+            if lease.fence != MountLease.unfenced { node.fence = node.fence ?? lease.fence }
+        }
+        node.attributes.modified = self.now()
+        node.attributes.changed = node.attributes.modified
+    }
+}
