@@ -77,6 +77,10 @@ extension FilesQuery {
             out.append(listing: listing)
             out.append(optional: version?.number)
         case .withAccess(let query): out = [18] + query.encoded
+        case .inode(let query, let snapshot):
+            out.append(19)
+            query.encode(into: &out)
+            out.append(littleEndian: snapshot)
         case .locate(let inode, let start):
             out.append(15)
             out.append(littleEndian: inode)
@@ -150,6 +154,7 @@ extension FilesQuery {
         case 17: self = .versions(try reader.listing(), after: try reader.optionalVersion())
         case 18: self = .withAccess(try FilesQuery(try reader.message(inside: 18)))
         case 100: self = .packed(try reader.packedPiece())
+        case 19: self = .inode(try InodeQuery(&reader), snapshot: try reader.read(UInt64.self))
         default: throw MalformedBytes("an unknown query")
         }
         try reader.end()
