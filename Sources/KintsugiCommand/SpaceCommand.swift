@@ -50,7 +50,7 @@ struct SpaceCommand: ParsableCommand {
         var strategy = "consensus"
         @Option(
             help:
-                "Number of replicas of a cache or of PostgreSQL; all nodes serve it. Default: 3, or all nodes if there are fewer."
+                "Number of replicas of a cache, of PostgreSQL or of a bucket's contents; all nodes serve it. Default: 3, or all nodes for a bucket or if there are fewer."
         )
         var copies: Int?
         @Option(help: "Writes stop below this many replicas. The default depends on the strategy.") var minCopies: Int?
@@ -84,7 +84,8 @@ struct SpaceCommand: ParsableCommand {
             let (json, node) = try view.askOne(.space(.create(name: self.name, kind: self.kind, settings: settings)))
             guard !self.target.json else { return print(json) }
             for space in try decoded(SpaceList.self, json).spaces {
-                print("created \(space.name)")
+                // Scripts written against release 5138d96 take the number from these words.
+                print("created \(space.name)" + (space.number.map { ": SELECT \($0), or redis-cli -n \($0)" } ?? ""))
                 if let strategy = Strategy(name: space.strategy) { print("\(strategy.name): \(strategy.promise)") }
                 if space.critical_zones != nil { print(space.survival) }
                 if let command = self.client(of: space, at: node, view.access) { print("connect: \(command)") }
