@@ -85,7 +85,7 @@ extension ClusterView {
     ///
     /// - Parameter excluded: a node that is not asked, as it is about to go.
     mutating func askOne(_ request: AdminRequest, not excluded: Int? = nil) throws -> (text: String, node: HostPort) {
-        let isListing = request == .space(.list) || request == .node(.list)
+        let isListing = request == .space(.list) || request == .node(.list) || request == .balance(mode: nil)
         var asked: Set<Int> = []
         var failure = nobodyAnswers
         for isComplete in [false, true] {

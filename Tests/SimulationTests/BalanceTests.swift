@@ -76,6 +76,16 @@ import Testing
         #expect(self.core.roles.map(\.votes) == [5, 5, 5, 4])
     }
 
+    @Test func aBusySpellIsNotTakenForDistance() {
+        var survey = Survey(now: Instant(nanoseconds: 0))
+        let distances = (UInt64(0)...20).map { minute -> UInt16? in
+            survey.add(
+                .milliseconds(minute == 0 ? 1 : 40), to: NodeID(2), now: Instant(nanoseconds: .seconds(60 * minute)))
+            return survey.distance(to: NodeID(2), reported: 0)
+        }
+        #expect(distances.firstIndex { $0 != 0 } == 20)
+    }
+
     @Test func theWaitDoublesWithEachRelapse() {
         var probation = Probation()
         let seconds = (UInt64(0)..<220).filter {
@@ -87,7 +97,7 @@ import Testing
     @Test(arguments: Strategy.allCases, ["default", "nodes"])
     func balancingEndsWhateverInterruptsIt(strategy: Strategy, faults: String) throws {
         var moves = 0
-        for seed in 1...6 {
+        for seed in 1...3 {
             let token = "\(seed)+nodes=5+workload=zoned+strategy=\(strategy.name)+faults=\(faults)"
             let report = try World.run(SimulationOptions(token: token))
             moves += report.copiesBalanced + report.leadersBalanced

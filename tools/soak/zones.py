@@ -75,8 +75,12 @@ class ZonedCluster:
 
     def is_settled(self) -> bool:
         time.sleep(1)
-        up = {node["id"] for node in self.ask("node", "list")["nodes"] if node["state"] == "up"}
-        return up == set(self.processes) and self.ask("cluster", "balance")["settled"]
+        try:
+            up = {node["id"] for node in self.ask("node", "list")["nodes"] if node["state"] == "up"}
+            return up == set(self.processes) and self.ask("cluster", "balance")["settled"]
+        except subprocess.CalledProcessError:
+            # On a busy machine, a command gives up on a node sooner than the clients do.
+            return False
 
 
 class Counting(threading.Thread):
@@ -166,10 +170,10 @@ def soak(cluster: ZonedCluster, options: argparse.Namespace) -> None:
         cluster.ask("node", "remove", node, "--force")
         cluster.kill(node)
     settle("5 nodes", cluster, writers)
-    moves = cluster.count_logged("moving a replica")
+    moves = cluster.count_logged("balancing:")
     time.sleep(3 * cluster.patience)
-    if cluster.count_logged("moving a replica") != moves:
-        raise Stuck("replicas moved again")
+    if cluster.count_logged("balancing:") != moves:
+        raise Stuck("balancing began again")
     check_writers(writers)
     print(f"{sum(writer.count for writer in writers)} writes, each applied once; no client got an error")
 

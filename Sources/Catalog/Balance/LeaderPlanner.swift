@@ -19,11 +19,11 @@ package struct LeaderPlanner {
     /// Bounds the work of one plan. The next one continues from it.
     private static let maxShifts = 128
 
-    /// Those of the candidates whose round trip to a majority of the voters is at most twice the best one's, plus 5 ms.
+    /// Those of the candidates whose round trip to a majority of the voters is at most twice the best one's, plus 10 ms.
     package static func nearest(_ candidates: [NodeID], to voters: [NodeID], in layout: Layout) -> [NodeID] {
         let times = candidates.map { node in voters.map { layout.distance(node, $0) }.sorted()[voters.count / 2] }
         guard let best = times.min() else { return [] }
-        return zip(candidates, times).filter { $0.1 <= 2 * best + 5 }.map(\.0)
+        return zip(candidates, times).filter { $0.1 <= 2 * best + 10 }.map(\.0)
     }
 
     /// The groups whose leadership is to move, and where. Empty if the present leaders are as good as any.

@@ -13,6 +13,6 @@ package struct BalanceRules: Sendable {
     var lookInterval: Nanoseconds { min(max(self.patience / 30, .milliseconds(100)), .seconds(1)) }
     /// Between two plans, while no copy moves.
     var planInterval: Nanoseconds { self.patience / 6 }
-    /// Over which round trips are measured.
+    /// Between two reports of a node's site, and from a change in who is up until leaders are planned.
     var window: Nanoseconds { self.patience / 3 }
 }

@@ -4,6 +4,7 @@ package import Replication
 /// What a node remembers between two looks at the balance.
 struct Balancer {
     var survey: Survey
+    var reportedAt: Instant
     var lookedAt: Instant
     var nextPlan: Instant
     /// The members that are up, and since when it has been these.
@@ -11,7 +12,7 @@ struct Balancer {
 
     init(now: Instant) {
         self.survey = Survey(now: now)
-        (self.lookedAt, self.nextPlan, self.present) = (now, now, ([], now))
+        (self.reportedAt, self.lookedAt, self.nextPlan, self.present) = (now, now, now, ([], now))
     }
 }
 
@@ -46,7 +47,7 @@ extension NodeCore {
         guard self.now - self.balancer.lookedAt >= rules.lookInterval else { return }
         self.balancer.lookedAt = self.now
         for peer in self.peers where !peer.isInDoubt {
-            self.balancer.survey.add(peer.awaited.roundTrip.estimate, to: peer.member.node)
+            self.balancer.survey.add(peer.awaited.roundTrip.estimate, to: peer.member.node, now: self.now)
         }
         let present = self.presentMembers
         if present != self.balancer.present.nodes { self.balancer.present = (present, self.now) }
@@ -74,7 +75,9 @@ extension NodeCore {
 
     private func considerPlan(by rules: BalanceRules) {
         let calm = self.now - self.balancer.present.since
-        guard self.now >= self.balancer.nextPlan, calm >= rules.window, self.mayDecidePlacements else { return }
+        guard self.now >= self.balancer.nextPlan, calm >= rules.window, self.mayDecidePlacements,
+            !self.system.replica.isTransferring
+        else { return }
         if calm >= rules.patience, let move = self.nextMove(),
             let placement = self.catalog.spaces[move.group]?.placement
         {

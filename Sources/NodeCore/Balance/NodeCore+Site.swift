@@ -1,25 +1,6 @@
 package import Catalog
 package import Replication
 
-/// The shortest round trip to each peer within a window: load lengthens some samples, and distance all of them.
-struct Survey {
-    let began: Instant
-    private var shortest: [NodeID: Nanoseconds] = [:]
-
-    init(now: Instant) { self.began = now }
-
-    mutating func add(_ roundTrip: Nanoseconds, to node: NodeID) {
-        if roundTrip > 0 { self.shortest[node] = min(roundTrip, self.shortest[node] ?? .max) }
-    }
-
-    /// In milliseconds. A small change keeps the reported value, so that jitter causes neither entries nor transfers.
-    func distance(to node: NodeID, reported: UInt16?) -> UInt16? {
-        guard let measured = self.shortest[node].map({ UInt16(clamping: $0 / 1_000_000) }) else { return reported }
-        guard let reported else { return measured }
-        return abs(Int(measured) - Int(reported)) > 2 + Int(reported) / 3 ? measured : reported
-    }
-}
-
 /// Each node keeps its own `Layout.Site` in the catalog up to date.
 extension NodeCore {
     package var layout: Layout { self.catalog.layout }
@@ -42,7 +23,7 @@ extension NodeCore {
     func considerSite(by rules: BalanceRules) {
         let me = self.configuration.me.node
         let reported = self.layout.sites[me]
-        let isWindowOver = self.now - self.balancer.survey.began >= rules.window
+        let isWindowOver = self.now - self.balancer.reportedAt >= rules.window
         guard isWindowOver || self.layout.zone(of: me) != self.configuration.zone, self.system.origin.isEmpty,
             self.system.servedBy != nil, self.catalog.register[me] != nil
         else { return }
@@ -51,7 +32,7 @@ extension NodeCore {
         for node in self.peerNodes {
             site.distances[node] = self.balancer.survey.distance(to: node, reported: reported?.distances[node])
         }
-        self.balancer.survey = Survey(now: self.now)
+        self.balancer.reportedAt = self.now
         guard site != reported else { return }
         let system = self.wake(.system)!
         CatalogCommand.layout(.report(me, site)).encoded().withUnsafeBytes {

@@ -30,7 +30,7 @@ extension SimulationInvariant {
     /// What a run comes to in which this does not hold.
     package var verdict: Verdict {
         switch self {
-        case .liveness, .majorityServes, .cutOffNodesRefuse, .requestsAnswered, .terminates: .liveness
+        case .liveness, .majorityServes, .cutOffNodesRefuse, .requestsAnswered, .terminates, .balanced: .liveness
         case .historyUndecided: .unknown
         default: .safety
         }
