@@ -119,7 +119,7 @@ def main() -> None:
             mount.mkdir()
             server = (start_kintsugi if at else start_seaweed)(stack, binary, folder, options.base_port + 10 * at)
             eventually("the mount", mount.is_mount)
-            stack.callback(subprocess.run, ["fusermount3", "-uz", mount], check=False)
+            stack.callback(subprocess.call, ["fusermount3", "-uz", str(mount)])
             prepare(server, mount / "tree")
             systems.append((server, mount / "tree"))
         turns = [[measure(*system) for system in systems] for _ in range(options.turns)]
