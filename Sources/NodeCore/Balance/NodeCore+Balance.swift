@@ -56,10 +56,9 @@ extension NodeCore {
     }
 
     package var pendingBalance: PendingBalance {
-        let moving = self.spaces.filter { $0.placement?.isSettled == false }.map(\.group.id)
         let next = self.nextMove().map { [$0.group] } ?? []
         return PendingBalance(
-            copies: moving + next, leaders: self.preferredLeaders().keys.sorted(),
+            copies: self.movingGroups + next, leaders: self.preferredLeaders().keys.sorted(),
             held: self.currentHolds.keys.sorted(),
             isInformed: self.presentMembers.allSatisfy { self.layout.sites[$0] != nil }
                 && self.spaces.allSatisfy { self.leadership(of: $0.group.id) != nil })
@@ -87,7 +86,7 @@ extension NodeCore {
             self.effects.events.append(.movingCopy(move.group, from: move.from, to: move.to))
             return self.decide(.place([change]), in: self.system)
         }
-        if self.spaces.allSatisfy({ $0.placement?.isSettled ?? true }) {
+        if self.movingGroups.isEmpty {
             self.balancer.nextPlan = self.now + rules.planInterval
         }
         let (preferred, holds) = (self.preferredLeaders(), self.currentHolds)
@@ -142,6 +141,11 @@ extension NodeCore {
         // Leading the system group is little work, so it is planned apart: only its distance matters.
         let spaces = self.spaces.filter { $0.kind != .postgres }.map(\.group.id)
         return plan(spaces).merging(plan([.system])) { first, _ in first }
+    }
+
+    /// Not those that only wait for an absent node, as an in-sync space does for a copy that has left its set.
+    private var movingGroups: [GroupID] {
+        self.spaces.filter { $0.placement?.unsettled.contains(where: self.isUp) ?? false }.map(\.group.id)
     }
 
     private var presentMembers: [NodeID] {
