@@ -7,8 +7,8 @@ final class LeaseKeeper: Sendable {
     private struct Held {
         var lease: UInt64
         var serial: UInt64
-        /// Closed files are released together, a little later. Until then they can be opened again without a log entry.
-        var isOpen = true
+        /// Closed files are released together, after a full tick. Until then they can be opened again without a log entry.
+        var closedAtTick: Int?
     }
 
     /// What a failed request has left at the cluster. It is cleared in order, so that no commit lands after its lock is gone.
@@ -95,7 +95,7 @@ final class LeaseKeeper: Sendable {
     func reopen(_ inode: UInt64) -> Bool {
         self.state.withLock { state in
             guard let held = state.held[inode], held.lease == state.lease.number else { return false }
-            state.held[inode]?.isOpen = true
+            state.held[inode]?.closedAtTick = nil
             return true
         }
     }
@@ -119,13 +119,18 @@ final class LeaseKeeper: Sendable {
         }
     }
 
-    func closed(_ inode: UInt64) { self.state.withLock { $0.held[inode]?.isOpen = false } }
+    func closed(_ inode: UInt64) {
+        self.state.withLock { state in
+            let now = state.ticks
+            state.held[inode]?.closedAtTick = now
+        }
+    }
 
     /// Whether the file is open under a lease that has ended.
     func hasLapsed(_ inode: UInt64) -> Bool {
         self.state.withLock { state in
             guard let held = state.held[inode] else { return false }
-            return held.isOpen && held.lease != state.lease.number
+            return held.closedAtTick == nil && held.lease != state.lease.number
         }
     }
 
@@ -201,8 +206,9 @@ final class LeaseKeeper: Sendable {
     /// Once a second. A mount without open files lets its lease run out, and so writes nothing.
     func tick() {
         let renewed: UInt64? = self.state.withLock { state in
+            let previous = state.ticks
             state.ticks += 1
-            let closed = state.held.filter { !$0.value.isOpen }
+            let closed = state.held.filter { $0.value.closedAtTick ?? .max < previous }
             for inode in closed.keys { state.held[inode] = nil }
             guard let lease = state.lease.number else { return nil }
             let holds = closed.filter { $0.value.lease == lease }.map { Hold($0.key, serial: $0.value.serial) }

@@ -15,7 +15,11 @@ extension MountedSpace {
         return try node.lock.withLock { () throws(PosixError) in
             defer { if node.openCount == 0 { self.keeper.closed(node.number) } }
             // The kernel may have found the node by a name that is another file's by now.
-            try self.hold(node, byName: self.tree.isNamed(node))
+            let byName = self.repeatedOpens.end() != node.id && self.tree.isNamed(node)
+            do throws(PosixError) { try self.hold(node, byName: byName) } catch {
+                if error.code == ESTALE, self.hasLease { self.repeatedOpens.expect(self.tree.shownName(of: node)) }
+                throw error
+            }
             let truncates = Int32(bitPattern: flags) & O_TRUNC != 0
             if truncates { try self.prepareChange(of: node) }
             if node.image == nil { node.image = FileImage(objectSize: node.file?.size ?? 0) }
@@ -23,6 +27,29 @@ extension MountedSpace {
             if truncates { node.image?.empty() }
             return self.opened(node)
         }
+    }
+
+    /// See `RepeatedOpens`.
+    func lookupAndHold(_ shownName: [UInt8], in parent: Node) throws(PosixError) -> fuse_entry_out {
+        self.repeatedOpens.end()
+        for _ in 0..<10 {
+            let entry = try self.lookup(shownName, in: parent)
+            let node = try self.node(entry.nodeid)
+            if node.isDirectory { return entry }
+            do throws(PosixError) {
+                try node.lock.withLock { () throws(PosixError) in
+                    defer { if node.openCount == 0 { self.keeper.closed(node.number) } }
+                    try self.hold(node, byName: false)
+                }
+                // The kernel may look the name up once more.
+                self.repeatedOpens.expect(shownName, held: node.id)
+                return entry
+            } catch {
+                self.tree.forget(node.id, lookups: 1)
+                guard error.code == ESTALE else { throw error }
+            }
+        }
+        throw PosixError(ESTALE)
     }
 
     /// Refreshes the node, and has the cluster keep the file; with the node's lock.

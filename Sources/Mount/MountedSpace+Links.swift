@@ -10,6 +10,7 @@ extension MountedSpace {
     }
 
     func link(_ node: Node, as shownName: [UInt8], in parent: Node) throws(PosixError) -> fuse_entry_out {
+        guard parent.isDirectory else { throw PosixError(ENOTDIR) }
         guard self.hasLease, !node.isDirectory else { throw PosixError(EPERM) }
         let (name, key) = self.key(shownName, in: parent, isDirectory: false)
         try self.check(shownName, key)

@@ -8,6 +8,7 @@ extension MountedSpace {
 
     /// What the cluster has under a name that the kernel shows.
     private func find(_ shownName: [UInt8], in parent: Node) throws(PosixError) -> FilesReply.Entry? {
+        guard parent.isDirectory else { throw PosixError(ENOTDIR) }
         let (name, isTwin) = ShownName.stored(shownName)
         let entries = try self.space.find(name, in: self.tree.key(of: parent), withStatus: self.hasInodes)
         let (file, directory) = (
@@ -65,6 +66,7 @@ extension MountedSpace {
         _ shownName: [UInt8], in parent: Node, mode: UInt32, _ owner: (user: UInt32, group: UInt32),
         _ contents: [UInt8] = [], device: UInt32 = 0, opens: Bool = false
     ) throws(PosixError) -> (node: Node, entry: fuse_entry_out) {
+        guard parent.isDirectory else { throw PosixError(ENOTDIR) }
         let kind = mode & Attributes.kind
         guard self.hasLease || kind != S_IFBLK && kind != S_IFCHR else { throw PosixError(EPERM) }
         let isDirectory = kind == Attributes.directory
@@ -182,6 +184,7 @@ extension MountedSpace {
             old = nil
         }
         guard !self.tree.isWithin(newParent, node) else { throw PosixError(EINVAL) }
+        guard newParent.isDirectory else { throw PosixError(ENOTDIR) }
         if let old, old.isDirectory != node.isDirectory { throw PosixError(old.isDirectory ? EISDIR : ENOTDIR) }
         // Always in one order: two threads may exchange names.
         let locked = [node, old].compactMap { $0 }.sorted { $0.id < $1.id }

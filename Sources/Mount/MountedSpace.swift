@@ -41,6 +41,7 @@ package final class MountedSpace: Sendable {
     let tree: Tree
     let handles = Handles()
     let keeper: LeaseKeeper
+    let repeatedOpens = RepeatedOpens()
     /// All that names something at the cluster holds it, and a directory's rename has it alone: else a file would be written under
     /// the directory's old name, and make that again.
     let names = SharedLock()
@@ -156,6 +157,8 @@ package final class MountedSpace: Sendable {
     private func carryOut(_ request: FuseRequest, on node: Node) throws(PosixError) -> FuseReply {
         let owner = (request.user, request.group)
         switch request.operation {
+        case .lookup(let name) where self.repeatedOpens.expects(name):
+            return .value(try self.lookupAndHold(name, in: node))
         case .lookup(let name): return .value(try self.lookup(name, in: node))
         case .getattr: return .value(try self.getattr(node))
         case .setattr(let change):

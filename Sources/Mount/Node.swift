@@ -112,6 +112,8 @@ final class Tree: @unchecked Sendable {
         }
     }
 
+    func shownName(of node: Node) -> [UInt8] { self.lock.withLock { node.shownName } }
+
     func node(_ id: UInt64) -> Node? { self.lock.withLock { self.nodes[id] } }
 
     func child(_ parent: Node, _ shownName: [UInt8]) -> Node? {

@@ -144,6 +144,9 @@ private struct Trial {
         for snapshot in trial.snapshots { machine.run(.dropSnapshot(label: snapshot.label)) }
         machine.run(.configure(.lifecycle, nil))
         machine.idle(from: trial.now)
+        // The root directory keeps the time of its last change.
+        empty.put([1], [])
+        empty.run(.remove([[1]], .none))
         for each in [machine, empty] { each.setVersioning(.enabled) }
         #expect(machine.wholeCheckpoint().joined().count == empty.wholeCheckpoint().joined().count)
     }

@@ -10,6 +10,7 @@ import Testing
         let kernel = Kernel(LocalStore())
         let (node, _) = try kernel.create("f")
         #expect(throws: PosixError(EINVAL)) { try kernel.rename("f", to: "g", into: node) }
+        #expect(throws: PosixError(ENOTDIR)) { try kernel.link("f", as: "g", in: node) }
     }
 
     @Test func aLinkLongerThanAPathIsNotRead() throws {

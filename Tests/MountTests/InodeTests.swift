@@ -42,6 +42,25 @@ struct InodeTests {
         #expect(throws: PosixError(ESTALE)) { try self.one.open(file.node, O_RDONLY) }
     }
 
+    @Test func aFileThatIsReplacedTwiceCanBeOpened() throws {
+        func replace(by byte: UInt8) throws {
+            try self.one.put("new", [byte])
+            try self.one.rename("new", to: "f")
+            for _ in 0..<2 { self.one.files.keeper.tick() }
+        }
+        func asReader<Value>(_ body: () throws -> Value) throws -> Value {
+            try Caller.$thread.withValue(.max, operation: body)
+        }
+        let first = try self.other.find("f").nodeid
+        try replace(by: 2)
+        #expect(throws: PosixError(ESTALE)) { try asReader { try self.other.open(first, O_RDONLY) } }
+        let second = try asReader { try self.other.find("f").nodeid }
+        try replace(by: 3)
+        self.other.files.keeper.tick()
+        let handle = try asReader { try self.other.open(second, O_RDONLY).fh }
+        #expect(try self.other.read(second, handle, 0, 9) == [2])
+    }
+
     @Test func writesAreCommittedWithoutASync() throws {
         try OpenFile("f", in: self.one).write([2])
         #expect(self.pieces("f") == [[1]])
