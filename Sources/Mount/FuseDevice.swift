@@ -31,7 +31,10 @@ package final class FuseDevice: Sendable {
     package func run(_ answer: @escaping @Sendable (FuseRequest) -> FuseReply) {
         let notifier = JoinableThread()
         notifier.start(name: "mount notices") {
-            while let notice = self.notices.next() { self.tell(notice) }
+            while let (notice, told) = self.notices.next() {
+                self.tell(notice)
+                told?.raise()
+            }
         }
         let threads = (0..<Self.threads).map { _ in
             let thread = JoinableThread()
@@ -110,8 +113,13 @@ package final class FuseDevice: Sendable {
     /// request that this comes from.
     package func notify(_ notice: FuseNotice) {
         switch notice {
-        case .attributes, .contentsNow: self.tell(notice)
+        case .attributes: self.tell(notice)
         case .contents: self.notices.add(notice)
+        case .contentsNow:
+            // Behind the earlier ones. The kernel ignores the answer to a getattr that a notice overtakes, and reads up to the old size.
+            let told = Signal()
+            self.notices.add(notice, told: told)
+            told.wait()
         }
     }
 
@@ -130,11 +138,11 @@ package final class FuseDevice: Sendable {
 private final class NoticeQueue: @unchecked Sendable {
     private let lock = Lock()
     private let signal = Signal()
-    private var notices: [FuseNotice] = []
+    private var notices: [(FuseNotice, told: Signal?)] = []
     private var isEnded = false
 
-    func add(_ notice: FuseNotice) {
-        self.lock.withLock { self.notices.append(notice) }
+    func add(_ notice: FuseNotice, told: Signal? = nil) {
+        self.lock.withLock { if self.isEnded { told?.raise() } else { self.notices.append((notice, told)) } }
         self.signal.raise()
     }
 
@@ -143,7 +151,7 @@ private final class NoticeQueue: @unchecked Sendable {
         self.signal.raise()
     }
 
-    func next() -> FuseNotice? {
+    func next() -> (FuseNotice, told: Signal?)? {
         while true {
             self.signal.wait()
             let (notice, isEnded) = self.lock.withLock {

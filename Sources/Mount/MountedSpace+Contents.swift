@@ -14,6 +14,8 @@ extension MountedSpace {
         if isWriter, self.options.isReadOnly { throw PosixError(EROFS) }
         return try node.lock.withLock { () throws(PosixError) in
             defer { if node.openCount == 0 { self.keeper.closed(node.number) } }
+            node.isBeingOpened = true
+            defer { node.isBeingOpened = false }
             // The kernel may have found the node by a name that is another file's by now.
             let byName = self.repeatedOpens.end() != node.id && self.tree.isNamed(node)
             do throws(PosixError) { try self.hold(node, byName: byName) } catch {

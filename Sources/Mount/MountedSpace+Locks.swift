@@ -46,7 +46,11 @@ extension MountedSpace {
         let (seen, dropped) = node.lock.withLock { (node.foreignChanges, node.droppedChanges) }
         guard seen != dropped else { return }
         self.notify(.contentsNow(node: node.id))
-        node.lock.withLock { node.droppedChanges = max(node.droppedChanges, seen) }
+        node.lock.withLock {
+            node.droppedChanges = max(node.droppedChanges, seen)
+            // So that the next open sends no notice while the holder reads.
+            if node.foreignChanges == seen { node.cachedVersion = node.file?.number ?? 0 }
+        }
     }
 
     private func attempt(_ lock: FileLock, on node: Node, by handle: UInt64) throws(PosixError) -> Bool {

@@ -349,7 +349,7 @@ package final class MountedSpace: Sendable {
     func noteForeignChange(of node: Node) {
         node.cachedVersion = 0
         node.foreignChanges += 1
-        if node.image != nil { self.notify(.contents(node: node.id)) }
+        if node.image != nil, !node.isBeingOpened { self.notify(.contents(node: node.id)) }
     }
 
     /// Takes over what came of a change that was made here; with the node's lock.

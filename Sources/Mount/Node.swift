@@ -45,6 +45,8 @@ final class Node: @unchecked Sendable {
     /// How often the kernel's pages became stale, and that count when they were last dropped for a lock.
     var foreignChanges = 0
     var droppedChanges = 0
+    /// An open drops stale pages by itself. A notice could overtake its question for the size.
+    var isBeingOpened = false
     var openCount = 0
     /// Without a lease: it has lost its name while somebody had it open, and goes with the last who has.
     var isUnlinked = false

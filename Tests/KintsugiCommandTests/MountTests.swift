@@ -138,19 +138,20 @@ struct MountTests {
             counter, database = os.open("counter", os.O_RDWR), sqlite3.connect("db", timeout=120)
             for _ in range(20):
                 fcntl.flock(counter, fcntl.LOCK_EX)
-                os.pwrite(counter, b"%d" % (int(os.pread(counter, 9, 0)) + 1), 0)
+                os.pwrite(counter, os.pread(counter, 99, 0) + b"x", 0)
                 fcntl.flock(counter, fcntl.LOCK_UN)
                 with database: database.execute("insert into t select count(*), randomblob(3000) from t")
             """
         try script.write(toFile: cluster.path + "/count.py", atomically: true, encoding: .utf8)
         try one.shell(
             """
-            printf 0 > counter; sqlite3 db 'create table t(n unique, b)'
+            touch counter; sqlite3 db 'create table t(n unique, b)'
             \(Program.python) ../count.py & cd ../n; \(Program.python) ../count.py; wait $!
             flock counter sh -c '! flock --wait 0.2 ../m/counter true'
             """)
         #expect(
-            try other.shell("sqlite3 db 'pragma integrity_check; select count(*) from t'; cat counter") == "ok\n40\n40")
+            try other.shell("sqlite3 db 'pragma integrity_check; select count(*) from t'; wc -c < counter")
+                == "ok\n40\n40\n")
     }
 
     @Test("links, holes, times and extended attributes survive a copy, a snapshot and a backup")
