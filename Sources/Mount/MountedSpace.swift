@@ -249,9 +249,10 @@ package final class MountedSpace: Sendable {
     private func initialise(_ kernel: fuse_init_in) throws(PosixError) -> FuseReply {
         // From 7.31 (Linux 5.4) on it has all that is asked for here.
         guard kernel.major == FUSE_KERNEL_VERSION, kernel.minor >= 31 else { throw PosixError(EPROTO) }
+        // Every listing brings the attributes, so it always renews them: that spares a lookup for each name.
         let wanted =
             UInt32(FUSE_ASYNC_READ) | UInt32(FUSE_ATOMIC_O_TRUNC) | UInt32(FUSE_BIG_WRITES)
-            | UInt32(FUSE_DO_READDIRPLUS) | UInt32(FUSE_READDIRPLUS_AUTO) | UInt32(FUSE_PARALLEL_DIROPS)
+            | UInt32(FUSE_DO_READDIRPLUS) | UInt32(FUSE_PARALLEL_DIROPS)
             | UInt32(FUSE_MAX_PAGES)
         var out = fuse_init_out()
         out.major = UInt32(FUSE_KERNEL_VERSION)
