@@ -80,7 +80,7 @@ extension MountedSpace {
         }
         node.image?.resize(to: size)
         node.newFields.insert(.modified)
-        if !isOpen { try self.commit(node) }
+        if !isOpen || self.hasLease { try self.commit(node) }
     }
 
     /// Gives the cluster new attributes of a file that is as it was; with the node's lock.

@@ -27,7 +27,10 @@ extension MountedSpace {
             if node.image == nil { node.image = FileImage(objectSize: node.file?.size ?? 0) }
             if isWriter { node.lastTag = nil }
             if truncates { node.image?.empty() }
-            return self.opened(node)
+            let opened = self.opened(node)
+            // Committed later, it would erase what other mounts write in between. `close` and `fsync` report a failure.
+            if truncates, self.hasLease { try? self.commit(node) }
+            return opened
         }
     }
 

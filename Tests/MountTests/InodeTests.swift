@@ -42,6 +42,16 @@ struct InodeTests {
         #expect(throws: PosixError(ESTALE)) { try self.one.open(file.node, O_RDONLY) }
     }
 
+    @Test func aTruncationDoesNotEraseLaterWrites() throws {
+        let node = try self.one.find("f").nodeid
+        let handle = try self.one.open(node, O_WRONLY | O_TRUNC).fh
+        let file = try OpenFile("f", in: self.other)
+        try file.append([2])
+        try file.close()
+        try self.one.close(node, handle)
+        #expect(self.pieces("f") == [[2]])
+    }
+
     @Test func aFileThatIsReplacedTwiceCanBeOpened() throws {
         func replace(by byte: UInt8) throws {
             try self.one.put("new", [byte])

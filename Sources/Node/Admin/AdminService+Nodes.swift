@@ -107,10 +107,12 @@ extension AdminService {
                 "after this \(plan.nodes) nodes vote, and the cluster survives the loss of \(plan.after), not of \(plan.before) as now: add a node first, or pass --force"
             )
         }
+        let notes = [plan.warning, change.departure.flatMap { self.noteOnChunks(at: $0.node) }].compactMap { $0 }
         let response = AdminResponse.nodePlan(
             NodePlan(
                 survives: NodePlan.Survives(before: plan.before, after: plan.after), nodes: plan.nodes,
-                copy_bytes: plan.copyBytes, seconds: plan.seconds, warning: plan.warning))
+                copy_bytes: plan.copyBytes, seconds: plan.seconds,
+                warning: notes.isEmpty ? nil : notes.joined(separator: "; ")))
         // Said again where it is under way already, so that an interrupted command can be given again.
         guard !isDry, !plan.isUnderWay else { return reply(.success(response)) }
         let carryOut = {

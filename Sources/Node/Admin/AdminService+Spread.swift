@@ -36,6 +36,18 @@ extension AdminService {
         }
     }
 
+    /// What the departure of a node means for buckets with `--copies`, as a clause of its plan.
+    func noteOnChunks(at node: Int) -> String? {
+        let notes = self.core.spaces.compactMap { space -> String? in
+            let holders = self.spread(of: space)?.holders.filter { $0.contains { $0.number == node } } ?? []
+            guard !holders.isEmpty else { return nil }
+            return holders.allSatisfy { $0.contains(where: self.core.isUp) }
+                ? "chunks of '\(space.name)' move in addition"
+                : "chunks of '\(space.name)' are only on nodes that do not answer"
+        }
+        return notes.isEmpty ? nil : notes.joined(separator: "; ")
+    }
+
     func amend(_ info: inout SpaceInfo, by spread: ContentsSpread) {
         info.copies = min(info.copies, spread.copies)
         info.min_copies = info.copies / 2 + 1
