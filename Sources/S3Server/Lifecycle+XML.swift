@@ -79,7 +79,7 @@ extension Lifecycle.Rule {
             self.removesLoneMarkers = try action.flag("ExpiredObjectDeleteMarker", yes: "true", no: "false")
             if let text = try action.leaf("Date")?.value {
                 guard let date = Timestamp(iso: text), date.seconds >= 0, date.seconds % 86_400 == 0 else {
-                    throw .invalidArgument("Date must be a midnight in UTC, such as 2030-01-01T00:00:00Z.")
+                    throw .invalidArgument("Date must be a midnight in UTC after 1969, such as 2030-01-01T00:00:00Z.")
                 }
                 self.date = UInt64(date.seconds)
             }

@@ -23,8 +23,13 @@ final class ReferenceServer {
         // ends.
         let script =
             #"program=$1; shift; "$program" "$@" >/dev/null 2>&1 & child=$!; read line; kill $child; wait $child"#
+        // Sockets that other tests' servers have accepted are inherited, and would stay open when those close them.
+        let closing = #"for fd in /proc/$$/fd/*; do fd=${fd##*/}; ((fd > 2)) && exec {fd}>&-; done; "#
         let words =
-            ["/bin/sh", "-c", script, "sh", program, "--port", "\(port)", "--bind", "127.0.0.1", "--dir", directory]
+            [
+                "/bin/bash", "-c", closing + script, "sh", program, "--port", "\(port)", "--bind", "127.0.0.1", "--dir",
+                directory,
+            ]
             + ["--save", "", "--appendonly", "no", "--databases", "16", "--logfile", "\(directory)/log"] + options
         var pipes: [Int32] = [0, 0]
         // Marked at once, or a server started beside this one would inherit the end that keeps this one alive.
@@ -44,7 +49,7 @@ final class ReferenceServer {
         sigemptyset(&none)
         posix_spawnattr_setsigmask(&attributes, &none)
         posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGMASK))
-        let code = posix_spawn(&process, "/bin/sh", &actions, &attributes, &arguments, environ)
+        let code = posix_spawn(&process, "/bin/bash", &actions, &attributes, &arguments, environ)
         posix_spawnattr_destroy(&attributes)
         posix_spawn_file_actions_destroy(&actions)
         for argument in arguments { free(argument) }
