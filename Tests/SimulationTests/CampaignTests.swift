@@ -59,6 +59,7 @@ struct CampaignTests {
         "661300528+nodes=4+ticks=200+workload=placed+faults=rollbacks",
         "774400503+nodes=5+strategy=primary-backup+ticks=400+workload=files+faults=nodes",
         "992801872+workload=database+faults=rot,death-after-rot",
+        "281220633+workload=files+faults=states",
     ]) func runsThatOnceFailed(token: String) throws {
         _ = try World.run(SimulationOptions(token: token))
     }

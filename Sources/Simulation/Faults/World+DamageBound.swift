@@ -44,8 +44,13 @@ extension World {
     func isMinorityDamaged(with node: SimulatedNode) -> Bool {
         let voting = self.voting
         let damaged = voting.count { $0 === node || !self.damage(of: $0).isEmpty }
-        guard damaged <= 1 || !self.spreadsChunks else { return false }
+        guard damaged <= 1 || !self.spreadsChunks, !self.mayDrainToTwo else { return false }
         return damaged * 2 < voting.count && damaged <= self.maxDamagedOfPlaced && !self.isChangingNodes
+    }
+
+    /// A request can take effect long after it was made, and one of two voters is no minority.
+    private var mayDrainToTwo: Bool {
+        self.files?.lastDrainToTwo.map { $0 >= self.changes?.register?.version ?? 0 } ?? false
     }
 
     /// Whether no node is damaged in another way than this one. Not with a lone node: nobody has what it lacks.

@@ -32,6 +32,8 @@ final class FilesLoad {
     /// Each has its index as its key, and is put once.
     var objects: [Object] = []
     let small = SmallObjects()
+    /// The version of the register at which a drain down to two voters was requested.
+    var lastDrainToTwo: UInt64?
     /// The disks that have ever had each chunk.
     var stored: [Chunk: Set<MemberID>] = [:]
     var mounts: [SimulatedMount] = []
@@ -202,6 +204,7 @@ extension World {
         let drained = self.present.first { register[$0.founder.node]?.part == .drained }
         guard drained != nil || self.voting.count >= 3 else { return }
         let node = drained ?? other
+        if drained == nil, self.voting.count == 3 { self.files?.lastDrainToTwo = register.version }
         self.request(.drain(node.founder.node, drained == nil), of: node, through: asked)
     }
 }
