@@ -95,9 +95,10 @@ struct PlacementCommandTests {
             try:
                 for copies in 5, 2, 3:
                     kintsugi(f"space alter jobs --copies {copies} --force")
-                    until(lambda: holders() == list(range(1, copies + 1)))
+                    # Which copies stay depends on which are in sync just then.
+                    until(lambda: len(holders()) == copies and holders() == space()["wanted"])
                 kintsugi("node remove 1 --force")
-                until(lambda: holders() == [2, 3, 4] and space()["settled"])
+                until(lambda: len(holders()) == 3 and 1 not in holders() and space()["settled"])
             finally: isOver = True
             numbers = list(range(1, counted.result() + 1))
             for listener in listeners: assert [int(listener.get_message(timeout=10)["data"]) for _ in numbers] == numbers
