@@ -64,6 +64,8 @@ let package = Package(
         layer("Files", ["Replication", "Formats"]),
         layer("PageStore", ["Replication", "Formats"]),
         layer("NodeCore", ["Replication", "Formats", "Catalog", "PageStore"] + collections),
+        // Divides a client's commands among the shards of a cache, and joins their replies.
+        layer("Sharding", ["Cache", "Catalog", "NodeCore", "Replication"] + collections),
         layer("Pages", ["Replication", "Formats", "PageStore", "CKintsugi"]),
         .systemLibrary(name: "CPgQuery", providers: [.apt(["libpg-query-dev", "libprotobuf-c-dev"])]),
         .systemLibrary(name: "CPCRE", providers: [.apt(["libpcre2-dev"])]),
@@ -78,7 +80,8 @@ let package = Package(
         layer(
             "Simulation",
             [
-                "NodeCore", "Formats", "Replication", "Cache", "Catalog", "Linearizability", "PageStore", "Pages",
+                "Sharding", "NodeCore", "Formats", "Replication", "Cache", "Catalog", "Linearizability", "PageStore",
+                "Pages",
                 "Database", "Files",
             ]
                 + collections),
@@ -111,7 +114,8 @@ let package = Package(
             "RedisServer",
             [
                 "Accounts", "Authentication",
-                "AdminAPI", "Cache", "CKintsugi", "Digests", "Formats", "Journal", "Listening", "Node", "NodeCore",
+                "AdminAPI", "Cache", "CKintsugi", "Catalog", "Sharding", "Digests", "Formats", "Journal", "Listening",
+                "Node", "NodeCore",
                 "Platform",
                 "Replication", "Telemetry", "TLS", logging,
             ] + nio + collections),
@@ -143,7 +147,8 @@ let package = Package(
             "PostgresServer",
             [
                 "Accounts", "Authentication",
-                "CKintsugi", "CPCRE", "CUTF8Proc", "Database", "Journal", "Pages", "PostgresLanguage", "Replication",
+                "CKintsugi", "CPCRE", "NodeCore", "CUTF8Proc", "Database", "Journal", "Pages", "PostgresLanguage",
+                "Replication",
                 "AdminAPI", "Digests", "Formats", "Node", "Platform", "SQLText", "Telemetry", "TLS", logging,
             ] + nio),
 
@@ -203,6 +208,7 @@ let package = Package(
         tests(of: "Cache", ["Fuzzing", "Replication"]),
         tests(of: "Accounts"),
         tests(of: "Catalog", ["Accounts", "Replication"]),
+        tests(of: "Sharding", ["Cache", "NodeCore", "Replication"]),
         tests(of: "Files", ["Replication", "Formats"]),
         tests(of: "Chunks", ["Files", "Listening", "Replication", logging] + nio),
         tests(

@@ -56,7 +56,7 @@ extension AdminRequest {
 
 extension SpaceRequest {
     package static let usage = AdminError.refused(
-        "usage: KINTSUGI SPACE LIST | DROP name | COPY name | RECOVER name nodes | ALTER name [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds] | CREATE name [KIND k] [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds]; the last two with [MAXMEMORY bytes] [MAXMEMORY-POLICY p] [EXTENSION name]… [SET name=value]…"
+        "usage: KINTSUGI SPACE LIST | DROP name | COPY name | RECOVER name nodes | ALTER name [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds] | CREATE name [KIND k] [SHARDS n] [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds]; the last two with [MAXMEMORY bytes] [MAXMEMORY-POLICY p] [EXTENSION name]… [SET name=value]…"
     )
 
     fileprivate init(words: [String]) throws(AdminError) {
@@ -84,6 +84,7 @@ extension SpaceRequest {
             switch (option, Int(value)) {
             case ("KIND", _): kind = value
             case ("NUMBER", let number?): settings.number = number
+            case ("SHARDS", let shards?): settings.shards = shards
             case ("STRATEGY", _): settings.strategy = value
             case ("COPIES", let copies?): settings.copies = copies
             case ("MIN-COPIES", let copies?): settings.minCopies = copies
@@ -119,6 +120,7 @@ extension SpaceSettings {
         var words: [String] = []
         if let strategy { words += ["STRATEGY", strategy] }
         if let number { words += ["NUMBER", "\(number)"] }
+        if let shards { words += ["SHARDS", "\(shards)"] }
         if let copies { words += ["COPIES", "\(copies)"] }
         if let minCopies { words += ["MIN-COPIES", "\(minCopies)"] }
         if let maxMemory { words += ["MAXMEMORY", "\(maxMemory)"] }

@@ -60,6 +60,8 @@ package struct SpaceSettings: Codable, Equatable, Sendable {
     package var maxMemoryPolicy: String?
     /// The number that a restored cache had. Only when it is created.
     package var number: Int?
+    /// Of a cache. Only when it is created.
+    package var shards: Int?
     /// For the kind `postgres`: extensions to install.
     package var extensions: [String]?
     /// For the kind `postgres`: each is `name=value`, or `name=` for the default.

@@ -2,6 +2,8 @@ package struct NodeList: Codable, Equatable, Sendable {
     package var nodes: [NodeInfo]
     /// Of the log's new entries.
     package var version: Int?
+    /// How many nodes vote in the system group. Missing from earlier releases.
+    package var voters: Int?
 
     package init(nodes: [NodeInfo], version: Int? = nil) {
         self.nodes = nodes

@@ -48,6 +48,10 @@ package struct SpaceInfo: Codable, Equatable, Sendable {
     /// Of a cache.
     package var maxmemory_policy: String?
     package var postgres: PostgresInfo?
+    /// Of a sharded cache, whose other fields then summarize these. `leader` is the first shard's, or null if any has none.
+    package var shards: [SpaceInfo]?
+    /// Of a shard: its first and last slot.
+    package var slots: [Int]?
 
     package init(
         name: String, kind: String, number: Int? = nil, strategy: String, copies: Int, min_copies: Int, nodes: [Int],
@@ -78,6 +82,7 @@ extension SpaceInfo {
 
     /// Set if the space does not evict and has used 95% of its quota, so that it refuses writes or soon will.
     package var exhaustedQuota: (used: Int, limit: Int)? {
+        if let shards { return shards.compactMap(\.exhaustedQuota).first }
         guard self.evictionPolicy == "noeviction", let limit = self.maxmemory, let used = self.maxmemory_used,
             used >= limit - limit / 20
         else { return nil }

@@ -65,10 +65,7 @@ package struct RestoreJob {
         if try !cache.hasKeys(), try !cache.hasFunctions() {
             occupied.removeAll { $0.name == RestorePlan.defaultSpace }
         }
-        // `default` is on every voter.
-        let nodes = try self.cluster.retrying {
-            try self.cluster.space(named: RestorePlan.defaultSpace)?.nodes.count ?? 1
-        }
+        let nodes = try self.cluster.ask(.node(.list), for: NodeList.self).voters ?? 1
         return try RestorePlan(self.spaces.map(\.definition), occupied: occupied, nodes: nodes, replaces: self.replaces)
     }
 
@@ -98,7 +95,8 @@ package struct RestoreJob {
         var (first, last) = (definition.settings, SpaceSettings())
         last.maxMemory = first.maxMemory.take()
         if isDefault {
-            last = SpaceSettings(strategy: first.strategy, minCopies: first.minCopies, maxLag: first.maxLag)
+            last = SpaceSettings(
+                strategy: first.strategy, copies: first.copies, minCopies: first.minCopies, maxLag: first.maxLag)
         }
         var isRepeated = false
         try self.cluster.retrying {

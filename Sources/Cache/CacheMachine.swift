@@ -17,6 +17,8 @@ package final class CacheMachine {
     /// Of each database.
     let shardCount: Int
     private let shardMask: UInt64
+    /// Those that it serves as a part of a sharded cache.
+    let slots: Range<Int>?
     var databases = Databases()
     /// What the command under way is on, and where its shards begin.
     var database = 0
@@ -95,7 +97,8 @@ package final class CacheMachine {
     /// - Parameters:
     ///   - shardCount: a power of two. Belongs to the space: SCAN's cursors and the order of a checkpoint depend on it.
     ///   - hashKey: of the cluster; seeds the keys' hashes and the digest.
-    package init(shardCount: Int, hashKey: HashKey) {
+    package init(shardCount: Int, hashKey: HashKey, slots: Range<Int>? = nil) {
+        self.slots = slots
         invariant(shardCount > 0 && shardCount & (shardCount - 1) == 0, "\(shardCount) shards")
         self.shards = Array(repeating: Shard(), count: shardCount)
         self.shardCount = shardCount
@@ -211,6 +214,10 @@ package final class CacheMachine {
     private func run(_ command: UnsafeRawBufferPointer, reply: inout ReplyBuffer) -> Bool {
         guard var reader = CommandReader(command), let id = reader.id else {
             reply.error("ERR malformed command")
+            return true
+        }
+        guard self.slots == nil || self.long.isBegun || self.serves(command) else {
+            reply.error(Self.notHere)
             return true
         }
         self.select(reader.database)

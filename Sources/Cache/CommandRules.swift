@@ -82,13 +82,8 @@ package struct CommandRules: Equatable, Sendable {
         for place in spec.keyPlaces(count, argument) where !Self.matches(patterns, argument(place)) {
             return .key(Array(argument(place)))
         }
-        guard spec.id == .sort || spec.id == .sortRO, !self.readsAllKeys else { return nil }
-        // BY and GET make keys out of the elements.
-        let pattern = (2..<max(2, count)).first { place in
-            (spells(argument(place - 1), "by") || spells(argument(place - 1), "get"))
-                && argument(place).contains(UInt8(ascii: "*"))
-        }
-        return pattern.map { .key(Array(argument($0))) }
+        guard !self.readsAllKeys else { return nil }
+        return spec.keyPattern(count, argument).map { .key(Array(argument($0))) }
     }
 
     private static func matches(_ patterns: [[UInt8]], _ name: UnsafeRawBufferPointer) -> Bool {
@@ -118,34 +113,5 @@ package struct CommandRules: Equatable, Sendable {
         self.allowed = Array(allowed)
         (self.deniedSubcommands, self.readable, self.writable, self.channels) = (lists[0], lists[1], lists[2], lists[3])
         self.hasAllKeys = lists[2].contains(Self.everything)
-    }
-}
-
-extension CommandSpec {
-    /// Every argument that the command may take for a key, counted from 0 without the name. In doubt it names too many.
-    fileprivate func keyPlaces(_ count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> [Int] {
-        var places: [Int] = []
-        if self.keys.first > 0 {
-            let last = self.keys.last < 0 ? count + self.keys.last : self.keys.last - 1
-            places += stride(from: self.keys.first - 1, through: min(last, count - 1), by: self.keys.step)
-        }
-        if self.keyCount > 0, self.keyCount <= count, let keys = integer(argument(self.keyCount - 1)), keys > 0 {
-            places += self.keyCount..<self.keyCount + Int(min(keys, Int64(count - self.keyCount)))
-        }
-        switch self.id {
-        case .sort, .georadius, .georadiusbymember:
-            places += (2..<max(2, count)).filter {
-                spells(argument($0 - 1), "store") || spells(argument($0 - 1), "storedist")
-            }
-        case .xread, .xreadgroup:
-            var at = 0
-            while at < count, !spells(argument(at), "streams") {
-                let word = argument(at)
-                at += spells(word, "group") ? 3 : spells(word, "count") || spells(word, "block") ? 2 : 1
-            }
-            if at < count { places += at + 1..<at + 1 + (count - at) / 2 }
-        default: break
-        }
-        return places
     }
 }

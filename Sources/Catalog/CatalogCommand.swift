@@ -58,6 +58,7 @@ package enum CatalogCommand: Sendable {
             out.put(change.maxLag ?? MaxLag())
             if change.strategy != nil || change.copies != nil { out.put(change.strategy?.rawValue ?? .max) }
             if let copies = change.copies { out.put(copies) }
+            if change.copies != nil, !change.voters.isEmpty { out.put(change.voters) }
             return out.bytes
         case .setQuota(let name, let bytes):
             var out = FieldWriter()

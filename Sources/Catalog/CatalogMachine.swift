@@ -215,14 +215,14 @@ package final class CatalogMachine: StateMachine, DigestedState {
             if command[0] == 2, var wish = reader.wish() {
                 if wish.isPlaced { wish.members.removeAll { self.register.isLeaving($0.node) } }
                 space = try spaces.create(wish, version: self.version, layout: self.layout)
-                if space.strategy.isAppointed {
-                    self.records[space.group.id] = GroupRecord(
-                        strategy: space.strategy, era: 1, copies: space.group.members,
-                        minCopies: space.needed(of: space.group.members.count))
+                for part in spaces.parts(of: space) where part.strategy.isAppointed {
+                    self.records[part.group.id] = GroupRecord(
+                        strategy: part.strategy, era: 1, copies: part.group.members,
+                        minCopies: part.needed(of: part.group.members.count))
                 }
             } else if command[0] == 3, let name = reader.text() {
                 space = try spaces.drop(name)
-                self.records[space.group.id] = nil
+                for part in self.spaces.parts(of: space) { self.records[part.group.id] = nil }
             } else if command[0] == 12, let name = reader.text(), let bytes = reader.take(UInt64.self) {
                 space = try spaces.setQuota(of: name, to: bytes)
             } else if command[0] == 8, let name = reader.text(), let minCopies = reader.take(UInt8.self),
@@ -230,12 +230,14 @@ package final class CatalogMachine: StateMachine, DigestedState {
             {
                 let strategy = reader.take(UInt8.self).flatMap(Strategy.init)
                 let before = spaces[name]
-                space = try spaces.alter(
-                    SpaceTable.Change(
-                        name: name, minCopies: minCopies == 0 ? nil : minCopies, maxLag: hasLag == 0 ? nil : maxLag,
-                        strategy: strategy, copies: reader.take(UInt8.self)), version: self.version)
-                if let before, space.strategy != before.strategy { try self.wish(space, insteadOf: before.strategy) }
-                if minCopies > 0 { self.records[space.group.id]?.need(Int(minCopies)) }
+                var change = SpaceTable.Change(
+                    name: name, minCopies: minCopies == 0 ? nil : minCopies, maxLag: hasLag == 0 ? nil : maxLag,
+                    strategy: strategy, copies: reader.take(UInt8.self))
+                change.voters = reader.members() ?? []
+                space = try spaces.alter(change, version: self.version, nodes: self.register.nodes.map(\.node))
+                let parts = spaces.parts(of: space)
+                if let before, space.strategy != before.strategy { try self.wish(parts, insteadOf: before.strategy) }
+                for part in parts where minCopies > 0 { self.records[part.group.id]?.need(Int(minCopies)) }
             } else {
                 throw CatalogRefusal("the command does not read")
             }
@@ -250,7 +252,16 @@ package final class CatalogMachine: StateMachine, DigestedState {
     }
 
     /// A space is to recover by another strategy: its leader sees the wish, and carries it out (`NodeCore+Strategy`).
-    private func wish(_ space: Space, insteadOf before: Strategy) throws(CatalogRefusal) {
+    private func wish(_ parts: [Space], insteadOf before: Strategy) throws(CatalogRefusal) {
+        for part in parts { try self.prepare(part, insteadOf: before) }
+        for part in parts {
+            let record = self.records[part.group.id]!
+            // What was asked for by the wish before is void.
+            self.records[part.group.id]!.need(record.strategy.isAppointed ? record.minCopies : Int(part.minCopies))
+        }
+    }
+
+    private func prepare(_ space: Space, insteadOf before: Strategy) throws(CatalogRefusal) {
         let id = space.group.id
         if self.records[id] == nil {
             self.records[id] = .ofVotingGroup
@@ -267,8 +278,6 @@ package final class CatalogMachine: StateMachine, DigestedState {
                 )
             }
         }
-        // What was asked for by the wish before is void.
-        self.records[id]!.need(record.strategy.isAppointed ? record.minCopies : Int(space.minCopies))
     }
 
     package func read(_ query: UnsafeRawBufferPointer, _ call: inout Call) -> Completion { .done }

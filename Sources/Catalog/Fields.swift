@@ -73,8 +73,9 @@ struct FieldWriter {
             record.put(wish.minCopies)
             record.put(wish.maxLag)
             record.put(wish.members)
-            if wish.isPlaced || wish.number != nil { record.put(UInt8(wish.isPlaced ? 1 : 0)) }
-            if let number = wish.number { record.put(number) }
+            if wish.isPlaced || wish.number != nil || wish.shards != nil { record.put(UInt8(wish.isPlaced ? 1 : 0)) }
+            if wish.number != nil || wish.shards != nil { record.put(wish.number ?? 0) }
+            if let shards = wish.shards { record.put(shards) }
         }
     }
 
@@ -88,6 +89,7 @@ struct FieldWriter {
             record.put(space.minCopies)
             record.put(space.maxLag)
             space.placement?.encode(into: &record)
+            space.shard?.encode(into: &record)
         }
         self.record { record in
             record.put(space.group.id.rawValue)
@@ -193,6 +195,8 @@ struct FieldReader {
         wish.maxLag = maxLag
         wish.isPlaced = record.take(UInt8.self) == 1
         wish.number = record.take(UInt32.self)
+        wish.shards = record.take(UInt16.self)
+        if wish.shards != nil, wish.number == 0 { wish.number = nil }
         return wish
     }
 
@@ -208,7 +212,10 @@ struct FieldReader {
         space.quota = quota
         guard !record.isAtEnd else { return space }
         space.placement = SpacePlacement(&record)
-        return space.placement == nil ? nil : space
+        guard space.placement != nil else { return nil }
+        guard !record.isAtEnd else { return space }
+        space.shard = SpaceShard(&record)
+        return space.shard == nil ? nil : space
     }
 
     private mutating func group() -> (GroupConfiguration, quota: Int?)? {

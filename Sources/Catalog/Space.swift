@@ -17,6 +17,8 @@ package struct Space: Equatable, Sendable {
     package var placement: SpacePlacement?
     /// In bytes. A cache's quota is in its own state instead.
     package var quota: Int?
+    /// Set for each shard of a sharded cache. The first has the cache's name and number.
+    package var shard: SpaceShard?
 
     package init(
         name: String, kind: SpaceKind, number: UInt32? = nil, strategy: Strategy = .consensus, copies: UInt8 = 3,
@@ -31,6 +33,12 @@ package struct Space: Equatable, Sendable {
         self.maxLag = maxLag
         self.group = group
     }
+
+    /// The group of the space that clients name.
+    package var parent: GroupID { self.shard?.parent ?? self.group.id }
+
+    /// A shard other than the first.
+    package var isHidden: Bool { self.parent != self.group.id }
 
     /// Of so many copies: below which writes stop.
     package func needed(of copies: Int) -> Int {

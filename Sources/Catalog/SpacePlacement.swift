@@ -42,6 +42,19 @@ package struct SpacePlacement: Equatable, Sendable {
         self.holders = self.wanted
     }
 
+    /// For a space that was on all nodes. Any of them may have a copy, and the group's leader corrects `voters`.
+    init(voters: [MemberID], everywhereOn nodes: [NodeID]) {
+        self.init(founders: voters)
+        (self.version, self.holders) = (Self.beyondRegisters, nodes.sorted())
+    }
+
+    /// Such a group's memberships carry versions of the register. Starting above them all, the placement takes over, and a
+    /// leader that has not heard of it can change no member afterwards.
+    private static let beyondRegisters: UInt64 = 1 << 32
+
+    /// An old copy of the catalog has the space on all nodes.
+    package var wasEverywhere: Bool { self.version >= Self.beyondRegisters }
+
     /// All that are wanted count, and nobody else has a copy to give up.
     package var isSettled: Bool {
         self.members.voters.map(\.node) == self.wanted && !self.holders.contains(where: self.isLeaving)

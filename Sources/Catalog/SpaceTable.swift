@@ -30,6 +30,11 @@ package struct SpaceTable: Equatable, Sendable {
         return at < self.spaces.count && self.spaces[at].group.id == group ? self.spaces[at] : nil
     }
 
+    /// All shards of the space, in the order of their slots. A space without shards is its only part.
+    package func parts(of space: Space) -> [Space] {
+        space.shard == nil ? [space] : self.spaces.filter { $0.parent == space.parent }
+    }
+
     /// Whether a group was, and is no more. Of one that this copy of the catalog has not heard of yet it is not said.
     package func hasDropped(_ group: GroupID) -> Bool {
         group != .system && group.rawValue >> 32 < UInt64(self.nextGroup) && self[group] == nil
@@ -49,6 +54,8 @@ package struct SpaceTable: Equatable, Sendable {
         package var isPlaced = false
         /// Of a cache that is restored, from version 7 on. Nil takes the next one.
         package var number: UInt32?
+        /// Of a placed cache, from version 7 on.
+        package var shards: UInt16?
 
         package init(name: String, kind: SpaceKind, members: [MemberID]) {
             self.name = name
@@ -86,26 +93,46 @@ package struct SpaceTable: Equatable, Sendable {
                 throw CatalogRefusal("the number \(requested) belongs to the space '\(owner.name)'")
             }
         }
+        let shards = version >= 7 ? wish.shards.map { Int($0) } : nil
+        if let shards { try self.check(shards: shards, of: wish) }
         var space = Space(
             name: wish.name, kind: wish.kind, number: wish.kind == .cache ? requested ?? self.nextNumber : nil,
             strategy: wish.strategy, copies: wish.copies, minCopies: wish.minCopies, maxLag: wish.maxLag,
             group: GroupConfiguration(id: GroupID(space: self.nextGroup, shard: 0), members: wish.members))
-        if wish.isPlaced {
-            space.group.members = self.founders(for: wish, in: layout)
-            space.placement = SpacePlacement(founders: space.group.members)
-        }
-        self.nextGroup += 1
+
         if let number = space.number { self.nextNumber = max(self.nextNumber, number + 1) }
-        self.spaces.append(space)
-        return space
+        let (parent, first) = (space.group.id, self.spaces.count)
+        for position in 0..<(shards ?? 1) {
+            if position > 0 { (space.name, space.number) = ("\(wish.name)/\(position + 1)", nil) }
+            // Each takes a number of its own, which `hasDropped` relies on.
+            space.group.id = GroupID(space: self.nextGroup, shard: 0)
+            space.shard = shards.map { SpaceShard(position, of: $0, parent: parent) }
+            if wish.isPlaced {
+                space.group.members = self.founders(for: wish, beside: self.spaces[first...], in: layout)
+                space.placement = SpacePlacement(founders: space.group.members)
+            }
+            self.nextGroup += 1
+            self.spaces.append(space)
+        }
+        return self.spaces[first]
     }
 
-    private func founders(for wish: Wish, in layout: Layout) -> [MemberID] {
+    private func check(shards: Int, of wish: Wish) throws(CatalogRefusal) {
+        guard wish.kind == .cache, wish.isPlaced else { throw CatalogRefusal("only caches have shards") }
+        guard (1...SpaceShard.maxCount).contains(shards) else {
+            throw CatalogRefusal("a cache has 1 to \(SpaceShard.maxCount) shards")
+        }
+        guard self.spaces.count + shards <= Self.maxSpaces else {
+            throw CatalogRefusal("a cluster has at most \(Self.maxSpaces) spaces, and each shard counts as one")
+        }
+    }
+
+    private func founders(for wish: Wish, beside shards: ArraySlice<Space>, in layout: Layout) -> [MemberID] {
         let load = self.load
         var (chosen, rest) = ([MemberID](), wish.members)
-        func rank(_ member: MemberID) -> (Int, Int, MemberID) {
+        func rank(_ member: MemberID) -> (Int, Int, Int, MemberID) {
             let crowding = layout.zone(of: member.node).crowding(beside: chosen.map { layout.zone(of: $0.node) })
-            return (crowding, load[member.node] ?? 0, member)
+            return (crowding, shards.count { $0.group.members.contains(member) }, load[member.node] ?? 0, member)
         }
         while chosen.count < wish.copies, let best = rest.indices.min(by: { rank(rest[$0]) < rank(rest[$1]) }) {
             chosen.append(rest.remove(at: best))
@@ -140,6 +167,8 @@ package struct SpaceTable: Equatable, Sendable {
         package var maxLag: MaxLag?
         package var strategy: Strategy?
         package var copies: UInt8?
+        /// With `copies`, from version 7 on: the voters of a space that is on all nodes, and is to be placed.
+        package var voters: [MemberID] = []
 
         package init(
             name: String, minCopies: UInt8? = nil, maxLag: MaxLag? = nil, strategy: Strategy? = nil,
@@ -153,10 +182,29 @@ package struct SpaceTable: Equatable, Sendable {
         }
     }
 
-    mutating func alter(_ change: Change, version: UInt16 = .max) throws(CatalogRefusal) -> Space {
-        guard let at = self.spaces.firstIndex(where: { $0.name == change.name }) else {
-            throw CatalogRefusal("there is no space '\(change.name)'")
+    private func position(of name: String) throws(CatalogRefusal) -> Int {
+        guard let at = self.spaces.firstIndex(where: { $0.name == name }) else {
+            throw CatalogRefusal("there is no space '\(name)'")
         }
+        guard !self.spaces[at].isHidden else { throw CatalogRefusal("'\(name)' is a shard: name its cache") }
+        return at
+    }
+
+    /// - Parameter nodes: all that the register has.
+    mutating func alter(_ change: Change, version: UInt16 = .max, nodes: [NodeID] = []) throws(CatalogRefusal) -> Space
+    {
+        let first = try self.position(of: change.name)
+        let (space, voters) = (self.spaces[first], change.voters.filter { nodes.contains($0.node) })
+        if version >= 7, space.placement == nil, !voters.isEmpty, space.kind == .cache || space.kind == .database {
+            self.spaces[first].placement = SpacePlacement(voters: voters, everywhereOn: nodes)
+        }
+        for at in self.spaces.indices where self.spaces[at].parent == space.parent {
+            try self.alter(at: at, change, version)
+        }
+        return self.spaces[first]
+    }
+
+    private mutating func alter(at: Int, _ change: Change, _ version: UInt16) throws(CatalogRefusal) {
         if let copies = change.copies {
             guard self.spaces[at].placement != nil else {
                 throw CatalogRefusal("'\(change.name)' is on every node, and stays so")
@@ -183,7 +231,6 @@ package struct SpaceTable: Equatable, Sendable {
             guard Self.isAllowed(maxLag) else { throw Self.noLag }
             self.spaces[at].maxLag = maxLag
         }
-        return self.spaces[at]
     }
 
     /// - Parameter version: of entries, that all nodes know.
@@ -204,21 +251,19 @@ package struct SpaceTable: Equatable, Sendable {
         "with a max-lag of 0 nothing could be acknowledged: in-sync is for that")
 
     mutating func setQuota(of name: String, to bytes: UInt64) throws(CatalogRefusal) -> Space {
-        guard let at = self.spaces.firstIndex(where: { $0.name == name }) else {
-            throw CatalogRefusal("there is no space '\(name)'")
-        }
+        let at = try self.position(of: name)
         self.spaces[at].quota = bytes == 0 ? nil : Int(clamping: bytes)
         return self.spaces[at]
     }
 
     mutating func drop(_ name: String) throws(CatalogRefusal) -> Space {
-        guard let at = self.spaces.firstIndex(where: { $0.name == name }) else {
-            throw CatalogRefusal("there is no space '\(name)'")
-        }
+        let at = try self.position(of: name)
         guard self.spaces[at].group.id != .default else {
             throw CatalogRefusal("the space 'default' stays: FLUSHALL empties it")
         }
-        return self.spaces.remove(at: at)
+        let space = self.spaces[at]
+        self.spaces.removeAll { $0.parent == space.parent }
+        return space
     }
 
     package static func isName(_ name: String, of kind: SpaceKind) -> Bool {

@@ -108,7 +108,7 @@ package struct Overview: Encodable, Sendable {
 extension Overview.Node {
     fileprivate init(_ info: NodeInfo, seenBy own: NodeReport, report: NodeReport?) {
         let isUp = own.status.peers?.first { $0.id == info.id }?.up ?? true
-        let leads = own.spaces.filter { $0.leader == info.id }.map(\.name)
+        let leads = own.spaces.flatMap(\.parts).filter { $0.leader == info.id }.map(\.name)
         self.init(
             id: info.id, state: isUp || info.state == "joining" ? info.state : "down", address: info.peer, leads: leads)
         self.zone = info.zone

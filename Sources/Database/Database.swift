@@ -136,7 +136,7 @@ package final class Database: @unchecked Sendable {
         self.views.observe(self.query, nil)
         self.monitor.locked {
             self.end = self.end ?? reason
-            if reason == .dropped {
+            if reason == .dropped || reason == .moved {
                 // Idle sessions may have this object for days.
                 (self.published, self.lineage) = (DatabaseState(), self.lineage + 1)
                 self.discard(.refused(reason))
@@ -279,7 +279,8 @@ extension Database {
                 if let end = self.end { throw end }
                 self.monitor.wait(for: round.came)
             }
-            guard let view = round.view else { throw self.end ?? .unreachable }
+            // The node may have a copy again, whose states this object is not shown.
+            guard let view = round.view, self.end != .moved else { throw self.end ?? .unreachable }
             guard view.state.pages.differing == nil else { throw .damaged }
             return view
         }

@@ -21,6 +21,8 @@ package enum DatabaseError: Error, Equatable {
     case stopped
     /// The space is gone.
     case dropped
+    /// Nothing took effect: this node has given up its copy.
+    case moved
     /// This node's copy differs from what was written.
     case damaged
     /// A page is bad on this node's disk, and was not repaired in time.

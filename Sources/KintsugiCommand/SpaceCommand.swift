@@ -30,6 +30,7 @@ struct SpaceCommand: ParsableCommand {
             abstract: "Create a space, and wait until it serves.",
             discussion: """
                   kintsugi space create sessions --dir /tmp/k
+                  kintsugi space create profiles --shards 6 --dir /tmp/k
                   kintsugi space create shop --kind postgres --dir /tmp/k
                   kintsugi space create carts --strategy in-sync --copies 2 --dir /tmp/k
                   kintsugi space create clicks --strategy primary-backup \\
@@ -50,9 +51,14 @@ struct SpaceCommand: ParsableCommand {
         var strategy = "consensus"
         @Option(
             help:
-                "Number of replicas of a cache, of PostgreSQL or of a bucket's contents; all nodes serve it. Default: 3, or all nodes for a bucket or if there are fewer."
+                "Number of replicas; all nodes serve the space. Default: 3, or all nodes for a bucket or an embedded database, or if there are fewer."
         )
         var copies: Int?
+        @Option(
+            help:
+                "Divide a cache into 1 to 64 shards, which spread over the nodes. A command's keys must then share a hash slot."
+        )
+        var shards: Int?
         @Option(help: "Writes stop below this many replicas. The default depends on the strategy.") var minCopies: Int?
         @Option(
             help: ArgumentHelp(
@@ -79,6 +85,7 @@ struct SpaceCommand: ParsableCommand {
                 strategy: self.strategy, copies: self.copies, minCopies: self.minCopies,
                 maxLag: try self.maxLag.map(SpaceCommand.maxLag), maxMemory: self.limits.quota,
                 maxMemoryPolicy: self.limits.maxmemoryPolicy)
+            settings.shards = self.shards
             self.postgres.add(to: &settings)
             var view = try self.target.view()
             let (json, node) = try view.askOne(.space(.create(name: self.name, kind: self.kind, settings: settings)))
@@ -130,8 +137,10 @@ struct SpaceCommand: ParsableCommand {
 
         @Argument(help: "The space's name.") var name: String
         @Option(help: "consensus, in-sync or primary-backup.") var strategy: String?
-        @Option(help: "Number of replicas of a cache or of PostgreSQL. Waits until the new ones are in sync.")
+        @Option(help: "Number of replicas. Waits until the new ones are in sync.")
         var copies: Int?
+        /// The node refuses it, and says what to do instead.
+        @Option(help: .private) var shards: Int?
         @Flag(help: "Proceed even if fault tolerance drops.") var force = false
         @Option(help: "Writes stop below this many replicas.") var minCopies: Int?
         @Option(
@@ -151,6 +160,7 @@ struct SpaceCommand: ParsableCommand {
                 strategy: self.strategy, copies: self.copies, minCopies: self.minCopies,
                 maxLag: try self.maxLag.map(SpaceCommand.maxLag), maxMemory: self.limits.quota,
                 maxMemoryPolicy: self.limits.maxmemoryPolicy)
+            settings.shards = self.shards
             self.postgres.add(to: &settings)
             guard settings != SpaceSettings() else {
                 throw CommandFailure.usage(
@@ -263,7 +273,8 @@ struct SpaceCommand: ParsableCommand {
                 + (space.number.map { "\($0)" } ?? "-").padded(to: 8) + space.strategy.padded(to: 16)
                 + "\(space.copies)".padded(to: 8) + (space.leader.map { "\($0)" } ?? "-").padded(to: 6)
                 + (space.keys.map { "\($0)" } ?? "-").leftPadded(to: 12) + "\(space.bytes)".leftPadded(to: 14)
-                + "\(space.survives)".leftPadded(to: 10) + "  \(space.place)\(space.limits)\(space.postgresProblems)"
+                + "\(space.survives)".leftPadded(to: 10)
+                + "  \(space.place)\(space.shards.map { "; shards: \($0.count)" } ?? "")\(space.limits)\(space.postgresProblems)"
         }
         return ([heading] + rows + [spaces.zoneTolerance].compactMap { $0 }).joined(separator: "\n")
     }
@@ -274,16 +285,21 @@ extension SpaceCommand {
         try ask(.list, target).spaces.first { $0.name == name }
     }
 
+    /// A space without shards, or one shard.
+    static func group(named name: String, _ target: Target) throws -> SpaceInfo? {
+        try ask(.list, target).spaces.flatMap(\.parts).first { $0.name == name }
+    }
+
     /// The space of this name; a new cache where there is none. Whose wish made it is of no matter:
     ///
     /// 1. Node 1 passes the wish on, and dies. Node 2 knows no such space.
     /// 2. The first wish takes effect, and the second is refused.
-    static func space(making name: String, _ target: Target) throws -> SpaceInfo {
+    static func space(making name: String, _ settings: SpaceSettings, _ target: Target) throws -> SpaceInfo {
         var failures: [CommandFailure] = []
         while true {
             if let space = try Self.space(named: name, target) { return space }
             if let failure = failures.last, failure.code != 75 || failures.count == 3 { throw failure }
-            do { _ = try ask(.create(name: name, kind: nil, settings: SpaceSettings()), target) } catch let failure
+            do { _ = try ask(.create(name: name, kind: nil, settings: settings), target) } catch let failure
                 as CommandFailure
             {
                 failures.append(failure)
@@ -298,7 +314,7 @@ extension SpaceInfo {
         return (self.maxmemory.map { "; quota \($0), used \(self.maxmemory_used ?? 0)" } ?? "") + (policy ?? "")
     }
 
-    fileprivate var place: String {
+    var place: String {
         func text(_ nodes: [Int]) -> String { nodes.map { "\($0)" }.joined(separator: ", ") }
         let now = (self.nodes.count == 1 ? "node " : "nodes ") + text(self.nodes)
         guard self.settled == false, let wanted else { return now }

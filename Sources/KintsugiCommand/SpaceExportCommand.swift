@@ -50,19 +50,24 @@ extension SpaceCommand {
                 defer { progress.end() }
                 var bytes = 0
                 do throws(any Error) {
-                    let client = try addresses.connect(to: address, number: space.number ?? 0)
-                    try client.copyOut { piece in
+                    func write(_ piece: ArraySlice<UInt8>) throws {
                         guard piece.withUnsafeBytes({ fwrite($0.baseAddress, $0.count, 1, out) }) == 1 else {
                             throw Self.failure(part)
                         }
                         bytes += piece.count
                         progress.show(bytes)
                     }
+                    if space.shards == nil {
+                        try addresses.connect(to: address, number: space.number ?? 0).copyOut(write)
+                    } else {
+                        try addresses.copyShards(of: SpaceCommand.cache(named: self.name, self.target), write)
+                    }
                     guard fflush(out) == 0, fsync(fileno(out)) == 0 else { throw Self.failure(part) }
                     return
                 } catch let error as ClientError {
                     if error.description.hasPrefix("NOPERM") { throw CommandFailure(refusal: error.description) }
-                    reasons.append("node \(node): \(error.description)")
+                    let reason = (space.shards == nil ? "node \(node): " : "") + error.description
+                    if !reasons.contains(reason) { reasons.append(reason) }
                 }
             }
             throw CommandFailure(

@@ -20,6 +20,7 @@ extension SpaceCommand {
         @Argument(help: "The space.") var name: String
         @Argument(help: "The file.") var file: String
         @Flag(help: "Delete the space's keys first.") var replace = false
+        @Option(help: "Create the space with this many shards.") var shards: Int?
         @OptionGroup var target: Target
 
         /// Of a command that a node takes, with its head.
@@ -30,6 +31,11 @@ extension SpaceCommand {
             let contents = try file.contents { try Self.check($0) }
             let space = try self.space(for: contents)
             try SpaceCommand.mustBeCache(space)
+            guard self.shards == nil || self.shards == space.shards?.count else {
+                throw CommandFailure(
+                    code: 1,
+                    message: "\(self.name) exists with another number of shards: drop it first, or name a new space.")
+            }
             // The space `default` has 16 databases, any other one.
             let number = space.number == 0 ? nil : space.number
             if let highest = contents.databases.max(), highest > (number == nil ? 15 : 0) {
@@ -47,13 +53,15 @@ extension SpaceCommand {
         /// A new space gets the number that it had under this name, because applications select it by that.
         private func space(for contents: CacheFile.Contents) throws -> SpaceInfo {
             let former = contents.space.flatMap { $0.name == self.name ? $0.number : nil }
+            var settings = SpaceSettings()
+            settings.shards = self.shards
             if let former, try SpaceCommand.space(named: self.name, self.target) == nil {
-                var settings = SpaceSettings()
+                var settings = settings
                 settings.number = former
                 // Refused if the number is taken, or the nodes are of an earlier release.
                 _ = try? self.target.ask(.space(.create(name: self.name, kind: nil, settings: settings)))
             }
-            let space = try SpaceCommand.space(making: self.name, self.target)
+            let space = try SpaceCommand.space(making: self.name, settings, self.target)
             if let former, let number = space.number, number != former {
                 note(
                     "Warning: \(self.name) had the number \(former), and has \(number) here. Change its clients' URLs.")

@@ -21,7 +21,7 @@ extension SpaceCommand {
                 replica of this space is deleted.
                 """)
 
-        @Argument(help: "The space's name.") var name: String
+        @Argument(help: "The name of a space, or of a shard as `space show` has it.") var name: String
         @Option(help: "The node whose replica is promoted.") var from: Int
         @Flag(help: "Accept the loss of writes that only the lost replicas had.") var acceptLoss = false
         @Flag(help: "Confirm that the unreachable nodes are stopped.") var stopped = false
@@ -92,7 +92,7 @@ extension SpaceCommand {
         /// 1. Nodes 1 and 2 of five are cut off, with two of the three copies. They go on.
         /// 2. On the other side the space goes on with node 3's copy: there are two histories, and one is given up.
         private func refuseBesideMajority(_ compared: [Int], _ view: ClusterView) throws {
-            guard let space = try SpaceCommand.space(named: self.name, self.target),
+            guard let space = try SpaceCommand.group(named: self.name, self.target),
                 space.strategy == Strategy.consensus.name
             else { return }
             let silent = space.nodes.filter { !compared.contains($0) && !view.hasEnded($0) }

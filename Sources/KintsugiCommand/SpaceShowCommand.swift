@@ -5,7 +5,7 @@ import Terminal
 extension SpaceCommand {
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show a space's replicas, their zones, and the failures that it survives.",
+            abstract: "Show a space's shards, its replicas, their zones, and the failures that it survives.",
             discussion: "  kintsugi space show sessions --dir /tmp/k")
 
         @Argument(help: "The space's name.") var name: String
@@ -17,7 +17,10 @@ extension SpaceCommand {
         }
 
         func run() throws {
-            guard let space = try SpaceCommand.space(named: self.name, self.target) else {
+            guard
+                let space = try SpaceCommand.space(named: self.name, self.target)
+                    ?? SpaceCommand.group(named: self.name, self.target)
+            else {
                 throw CommandFailure(code: 1, message: "There is no space '\(self.name)': see `kintsugi space list`.")
             }
             let nodes = try decoded(NodeList.self, self.target.ask(.node(.list)).text).nodes
@@ -25,13 +28,28 @@ extension SpaceCommand {
             guard !self.target.json else { return print(encoded(Output(space: space, nodes: nodes))) }
             let keys = space.keys.map { "\($0) keys, " } ?? ""
             print("\(space.name): \(space.kind), \(space.strategy), \(keys)\(size(space.bytes))")
+            if let shards = space.shards { print(Self.table(shards)) }
             print("node  state       role      zone")
             for node in nodes {
                 let isLeaving = space.wanted?.contains(node.id) == false
-                let role = node.id == space.leader ? "leader" : isLeaving ? "leaving" : "replica"
+                let role = space.parts.map(\.leader).contains(node.id) ? "leader" : isLeaving ? "leaving" : "replica"
                 print("\(node.id)".padded(to: 6) + node.state.padded(to: 12) + role.padded(to: 10) + (node.zone ?? "-"))
             }
             print(space.survival)
+        }
+
+        private static func table(_ shards: [SpaceInfo]) -> String {
+            let width = max(5, shards.map(\.name.utf8.count).max() ?? 0) + 2
+            func line(_ name: String, _ slots: String, _ leader: String, _ keys: String, _ place: String) -> String {
+                "\(name.padded(to: width))\(slots.padded(to: 13))\(leader.padded(to: 6))\(keys.leftPadded(to: 12))  \(place)\n"
+            }
+            func text(_ number: Int?) -> String { number.map { "\($0)" } ?? "-" }
+            let rows = shards.map {
+                line(
+                    $0.name, "\(text($0.slots?.first))-\(text($0.slots?.last))", text($0.leader), text($0.keys),
+                    $0.place)
+            }
+            return line("shard", "slots", "leader", "keys", "on") + rows.joined()
         }
     }
 }

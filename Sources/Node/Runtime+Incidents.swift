@@ -3,6 +3,7 @@ import Journal
 import Logging
 import NodeCore
 import Replication
+import Telemetry
 
 /// What the log has said about the ledger's latest incidents.
 struct LedgerLog {
@@ -57,6 +58,7 @@ extension Runtime {
         self.isCheckingDirectory = false
         self.begin()
         self.core.checkedFreeSpace(isExhausted: isFull)
+        self.core.freeDisk = self.configuration.monitor?.disk?.free ?? .max
         self.scheduleTurn()
     }
 

@@ -96,16 +96,24 @@ extension Runtime: SpaceDirectory {
         do { try self.core.place(&wish) } catch { return answer(.failure(error)) }
         self.change(.create(wish)) { outcome in
             guard case .success(let space) = outcome else { return answer(outcome) }
-            // The turn that applied its creation has opened the group. Any reply of it shows that somebody leads, and that
-            // a majority says so.
-            self.read([], in: space.group.id) { reply in
-                switch reply {
-                case .reply: answer(outcome)
-                case .refused, .notDone, .unknown:
-                    answer(
-                        .failure(
-                            SpaceRefusal(.notInTime, "the space '\(space.name)' was created, but has no leader yet")))
-                }
+            self.awaitLeaders(of: self.core.parts(of: space)[...], until: .now() + .seconds(5)) { areLed in
+                let late = SpaceRefusal(.notInTime, "the space '\(space.name)' was created, but has no leader yet")
+                answer(areLed ? outcome : .failure(late))
+            }
+        }
+    }
+
+    private func awaitLeaders(of parts: ArraySlice<Space>, until end: NIODeadline, _ answer: @escaping (Bool) -> Void) {
+        guard let part = parts.first else { return answer(true) }
+        // The turn that applied its creation has opened the group. Any reply of it shows that somebody leads, and that a majority
+        // says so.
+        self.read([], in: part.group.id) { reply in
+            if case .reply = reply { return self.awaitLeaders(of: parts.dropFirst(), until: end, answer) }
+            // A database cannot be read without a copy, but its leader announces itself.
+            guard part.kind == .database, part.placement != nil, .now() < end else { return answer(false) }
+            guard self.core.status(of: part).leader == nil else { return answer(true) }
+            self.loop.assumeIsolated().scheduleTask(in: .milliseconds(20)) {
+                self.awaitLeaders(of: parts, until: end, answer)
             }
         }
     }

@@ -67,6 +67,8 @@ package struct ServiceContext: Sendable {
 /// A service that is ready for one start of the node.
 package struct OpenService: Sendable {
     var makeMachine: @Sendable (GroupID) -> any StateMachine
+    /// Of the service for caches: a shard with these slots.
+    package var makeShard: (@Sendable (Range<Int>) -> any StateMachine)?
     var contents: (any ContentStore)?
     var attach: @Sendable (ServiceHost) -> (any RunningService)?
 

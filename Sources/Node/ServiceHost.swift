@@ -29,15 +29,6 @@ package struct ServiceHost {
     /// Takes back the client's queued request. False if it has already left the queue.
     package func withdraw(_ client: ClientID) -> Bool { self.node.core.withdraw(client) }
 
-    /// Replies when `replicas` other nodes hold the client's writes, or at the timeout.
-    package func wait(
-        replicas: Int, timeoutMilliseconds: UInt64, from client: ClientID, in space: GroupID
-    ) throws(Refusal) {
-        self.node.begin()
-        self.node.scheduleTurn()
-        try self.node.core.wait(replicas: replicas, timeoutMilliseconds: timeoutMilliseconds, from: client, in: space)
-    }
-
     /// The client's outstanding replies are not wanted. Its writes still take effect.
     package func closed(_ client: ClientID) {
         self.node.begin()

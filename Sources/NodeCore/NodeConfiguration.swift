@@ -101,6 +101,10 @@ package struct NodeConfiguration: Sendable {
 
     /// Makes the empty state of a space's group.
     package var makeMachine: @Sendable (SpaceKind, GroupID) -> any StateMachine
+    /// The same for a cache's shard, with its slots.
+    package var makeShard: (@Sendable (Range<Int>) -> any StateMachine)?
+    /// False where `default` is a library user's state machine, which stays on every node.
+    package var mayPlaceDefault = false
 
     package init(
         cluster: ClusterID, me: MemberID, history: RunHistory, founders: [MemberID], seed: UInt64,

@@ -52,12 +52,12 @@ extension NodeCore {
     }
 
     package var peerStatus: [PeerStatus] {
-        let group = self.wake(.default)!
+        let led = self.wake(.default).flatMap { $0.isLeader ? $0 : nil }
         return self.peers.map { peer in
             PeerStatus(
                 node: peer.member.node, isUp: peer.isConnected && !peer.isSuspected, run: peer.run,
                 version: peer.version,
-                matchIndex: group.isLeader ? group.replica.matchIndex(of: peer.member) : 0)
+                matchIndex: led?.replica.matchIndex(of: peer.member) ?? 0)
         }
     }
 
@@ -123,6 +123,11 @@ extension NodeCore {
 extension NodeCore {
     /// All spaces, as far as this node's copy of the catalog has them.
     package var spaces: [Space] { self.catalog.spaces.spaces }
+
+    package func space(of group: GroupID) -> Space? { self.catalog.spaces[group] }
+
+    /// Its shards, or the space alone.
+    package func parts(of space: Space) -> [Space] { self.catalog.spaces.parts(of: space) }
 
     /// The catalog says that a group is gone. That it lacks one says nothing.
     package func hasDropped(_ group: GroupID) -> Bool { self.catalog.spaces.hasDropped(group) }

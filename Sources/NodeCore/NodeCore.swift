@@ -44,6 +44,13 @@ package final class NodeCore {
     /// What `groups` and `guests` follow.
     var followed = CatalogSeen()
     var hasPlacedSpaces = false
+    /// Kept here, because a shard's state may be made anew while the catalog's is.
+    var slots: [GroupID: Range<Int>] = [:]
+    /// How many SQL sessions read this node's copy of each database (`NodeCore+SQLSessions`).
+    var sqlSessions: [GroupID: Int] = [:]
+    /// Set by the shell, for this node's `Layout.Site`.
+    package var relayAddress: (host: String, port: UInt16) = ("", 0)
+    package var freeDisk = Int.max
     var catalogQuestion = CatalogQuestion.none
     var placementsSeen: PlacementsSeen?
     /// Messages for groups that this node's copy of the catalog does not have yet; oldest first.
@@ -136,9 +143,12 @@ package final class NodeCore {
             // Whether its files went is not known.
             self.effects.obsoleteSnapshots.append((group.group, below: .max, keeping: []))
         }
-        for id in [GroupID.system, GroupID.default] {
-            self.open(
-                id, .cache, id == .default ? configuration.strategy : .consensus, founders: configuration.founders)
+        self.open(.system, .cache, .consensus, founders: configuration.founders)
+        // A catalog without a snapshot begins with `default` on every node. Any other has to be read first.
+        if !configuration.mayPlaceDefault
+            || recovered[.system]?.snapshot == nil && recovered[.default]?.isDropped != true
+        {
+            self.open(.default, .cache, configuration.strategy, founders: configuration.founders)
         }
         self.meet(self.wake(.system)!.replica.membership)
         self.resumeRollback()

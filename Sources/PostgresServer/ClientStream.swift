@@ -8,6 +8,8 @@ import TLS
 final class ClientStream: @unchecked Sendable {
     // @unchecked: all but `isOpen` is for the client's thread alone.
     private let socket: Int32
+    /// Set if the other end is a node that relays a client.
+    let relayed: RelayedLogin?
     /// While it is, others may shut the connection down: afterwards the socket's number is another one's.
     private let isOpen = Mutex(true)
     private let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 16 << 10, alignment: 1)
@@ -18,7 +20,8 @@ final class ClientStream: @unchecked Sendable {
     private static let farewellSeconds = 1
 
     /// - Parameter socket: connected. `close` closes it.
-    init(socket: Int32) {
+    init(socket: Int32, relayed: RelayedLogin? = nil) {
+        self.relayed = relayed
         self.socket = socket
         setsockopt(socket, Int32(IPPROTO_TCP), TCP_NODELAY, 1 as Int32)
         setsockopt(socket, SOL_SOCKET, SO_KEEPALIVE, 1 as Int32)
@@ -31,6 +34,7 @@ final class ClientStream: @unchecked Sendable {
 
     /// Empty if the client is gone.
     var remoteHost: String {
+        if let relayed { return relayed.clientHost }
         var (address, length) = (sockaddr_storage(), socklen_t(MemoryLayout<sockaddr_storage>.size))
         var host = [CChar](repeating: 0, count: 128)
         withUnsafeMutableBytes(of: &address) { bytes in
@@ -228,10 +232,10 @@ final class ClientStream: @unchecked Sendable {
         }
     }
 
-    /// For a router, which reads and writes the socket from here on. `close` still closes it.
+    /// For a router, which reads and writes the socket from here on. `close` still closes it. Until the router
+    /// uses it, it can be taken back.
     func lend() -> RoutedClient.Connection {
-        defer { self.received = 0..<0 }
-        return (self.socket, self.encryption.withLock { $0 }, Array(self.buffer[self.received]))
+        (self.socket, self.encryption.withLock { $0 }, Array(self.buffer[self.received]))
     }
 
     /// Ends the connection from another thread: its own finds it closed.

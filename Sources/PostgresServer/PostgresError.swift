@@ -92,6 +92,9 @@ struct PostgresError: Error {
                 hint: "Take advisory locks before the first write.")
         case .cancelled: self.init("57014", "canceling statement due to user request")
         case .stopped: self.init("57P01", "terminating connection due to administrator command")
+        case .moved:
+            self.init(
+                "57P01", "terminating connection because the database moves to other nodes", hint: "Connect again.")
         case .dropped: self.init("57P01", "terminating connection: the database was dropped")
         case .denied: self.init("42501", "permission denied: this user may only read this database")
         case .readOnly:

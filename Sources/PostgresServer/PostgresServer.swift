@@ -58,6 +58,8 @@ package final class PostgresServer: Sendable {
         var stream: ClientStream
         let activity = Activity()
         let idleness = Idleness()
+        /// Idle, and without a transaction or a lock.
+        let rest = Idleness()
         let login = SessionLogin()
 
         /// Only administrators see and end the sessions of other users. Nil is the user `default`.
@@ -92,9 +94,16 @@ package final class PostgresServer: Sendable {
         }
     }
 
-    private func accept(_ socket: Int32, from listener: ClientListener) {
+    /// Takes a session that another node relays.
+    func adopt(_ socket: Int32, _ login: RelayedLogin) {
+        guard let listener = self.state.withLock({ $0.listener }) else { return _ = close(socket) }
+        self.accept(socket, from: listener, relayed: login)
+    }
+
+    private func accept(_ socket: Int32, from listener: ClientListener, relayed: RelayedLogin? = nil) {
         let client = Client(
-            key: .random(in: .min ... .max), cancellation: Cancellation(), stream: ClientStream(socket: socket))
+            key: .random(in: .min ... .max), cancellation: Cancellation(),
+            stream: ClientStream(socket: socket, relayed: relayed))
         let id: Int32? = self.state.withLock { state in
             guard state.clients.count < self.options.maxClients, !state.isStopped else { return nil }
             state.lastID = state.lastID == .max ? 1 : state.lastID + 1
@@ -151,6 +160,20 @@ package final class PostgresServer: Sendable {
         }
     }
 
+    /// This node's copy is to go. Unless it `isGone`, each session ends only when it rests.
+    func endSessions(in database: Database, isGone: Bool) {
+        self.loop.execute {
+            for client in self.state.withLock({ Array($0.clients.values) })
+            where client.cancellation.noteMove(of: database) {
+                func end() {
+                    client.cancellation.cancel(.gone)
+                    client.stream.endInput()
+                }
+                if isGone { end() } else { client.rest.ifIdle(in: { _ in true }, end) }
+            }
+        }
+    }
+
     /// The clients, as JSON.
     func sessions(visibleTo account: Account?) -> String {
         let clients = self.state.withLock { $0.clients }.filter { $0.value.isVisible(to: account) }
@@ -180,10 +203,20 @@ final class Cancellation: Sendable {
     }
 
     private let reason = Atomic<Int>(0)
+    private let moving = Atomic(false)
     /// It may wait for a turn there.
     private let database = Mutex<Database?>(nil)
 
     func watch(_ database: Database) { self.database.withLock { $0 = database } }
+
+    /// False if the session is in another database.
+    func noteMove(of database: Database) -> Bool {
+        guard self.database.withLock({ $0 === database }) else { return false }
+        self.moving.store(true, ordering: .relaxed)
+        return true
+    }
+
+    var isMoving: Bool { self.moving.load(ordering: .relaxed) }
 
     func cancel(_ reason: Reason) {
         self.reason.max(reason.rawValue, ordering: .relaxed)

@@ -24,8 +24,9 @@ package struct PostgresService: Service {
         let pages = PageCache(bytes: configuration.maxMemory / 4)
         return OpenService(
             makeMachine: { _ in DatabaseMachine(Self.views, cache: pages) },
-            attach: { _ in
+            attach: { host in
                 let spaces = PostgresSpaces(
+                    host,
                     loop: context.loop, serverLoop: context.serverLoop, views: Self.views, node: identity.node,
                     instance: identity.run, password: configuration.password,
                     authenticator: configuration.authenticator, tls: configuration.tls,
@@ -43,7 +44,7 @@ private final class RunningDatabases: RunningService {
 
     var servers: [any SpaceServer] { [self.spaces] }
 
-    func handle(_ event: ServiceEvent) { if case .accountsChanged = event { self.spaces.followAccounts() } }
+    func handle(_ event: ServiceEvent) { self.spaces.handle(event) }
 
     func describe(_ command: [UInt8]) -> [[String]] { PostgresSpaces.transactions(in: command) }
 

@@ -1,3 +1,4 @@
+import Database
 import Synchronization
 
 /// The databases that a node cannot serve because it is cut off, by name.
@@ -46,6 +47,7 @@ extension PostgresSession {
                 "57P01", "terminating connection because it may have missed notifications",
                 hint: "Connect again, repeat LISTEN, and read what may have changed.")
         }
+        if self.cancellation.isMoving, self.cancellation.isGone { return PostgresError(DatabaseError.moved) }
         return self.server.cannotServe(self.facts.database) ? Self.cutOff("57P01") : nil
     }
 

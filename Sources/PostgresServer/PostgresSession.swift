@@ -14,6 +14,10 @@ final class PostgresSession {
     let cancellation: Cancellation
     let activity: Activity
     let idleness: Idleness
+    let rest: Idleness
+    /// Set if the client is connected to another node.
+    let relayed: RelayedLogin?
+    var releaseCopy: (() -> Void)?
     let login: SessionLogin
     let id: Int32
     let key: Int32
@@ -124,6 +128,8 @@ final class PostgresSession {
         self.cancellation = client.cancellation
         self.activity = client.activity
         self.idleness = client.idleness
+        self.rest = client.rest
+        self.relayed = client.stream.relayed
         self.login = client.login
         self.id = id
         self.key = client.key
@@ -176,12 +182,13 @@ final class PostgresSession {
         self.sql?.abandon()
         self.unlockAll(isEnd: true)
         try? self.unlisten(nil)
+        self.releaseCopy?()
     }
 
     /// - Throws: what ends the connection: a pool opens another one then, which may find a new database of that name.
     func tell(_ error: any Error) throws {
         self.request?.hasFailed = true
-        if error as? DatabaseError == .dropped || error is LocksLost { throw PostgresError(error) }
+        if [.dropped, .moved].contains(error as? DatabaseError) || error is LocksLost { throw PostgresError(error) }
         if let lost = error as? TemporaryTablesLost {
             var error = PostgresError(lost.reason)
             error.hint = "The session ends, as its temporary tables cannot be restored. Reconnect."
@@ -200,8 +207,14 @@ final class PostgresSession {
     // MARK: Messages
 
     func read() throws -> ClientMessage {
-        if self.isBetweenQueries { try self.beginIdleness() }
-        defer { self.idleness.end() }
+        if self.isBetweenQueries {
+            try self.beginIdleness()
+            try self.beginRest()
+        }
+        defer {
+            self.idleness.end()
+            self.rest.end()
+        }
         try self.endIdleness()
         if self.block == .idle {
             if let mailbox { mailbox.whileSilent(self.awaitClient) } else { self.awaitClient() }
@@ -326,7 +339,7 @@ final class PostgresSession {
     private func startUp() throws -> Bool {
         self.stream.allowance = .init(
             end: .after(milliseconds: self.server.options.loginMilliseconds), bytes: Self.maxLoginBytes)
-        let tls = self.server.options.tls
+        let tls = self.relayed == nil ? self.server.options.tls : nil
         // `sslnegotiation=direct`: without being asked, and by name.
         if let tls, try self.stream.peek() == ServerTLS.firstByte, try self.encrypt(tls) != "postgresql" {
             throw ProtocolViolation(message: "TLS without a request needs the application protocol \"postgresql\"")
@@ -397,17 +410,17 @@ final class PostgresSession {
                 for name in unknown { buffer.string(name) }
             }
         }
-        try self.authenticate()
+        if let relayed { try self.logIn(relayed) } else { try self.authenticate() }
         self.stream.allowance = nil
         let name = parameters["database"] ?? user
         if try self.route(to: name, parameters) { return }
-        let found: Database?
-        do { found = try self.server.databases.database(named: name) } catch { throw PostgresError(error) }
+        let found = try self.find(name, parameters)
+        if case .relayed = found { return }
         // This node may have heard of the space only just now.
-        if found == nil, try self.route(to: name, parameters) { return }
+        if case .missing = found, try self.route(to: name, parameters) { return }
         // libpq tries its next host only for a 57P03 before this message. HAProxy's check names no database, and reads only this.
         self.out.message("R") { $0.int32(0) }
-        guard let database = found else {
+        guard case .local(let database) = found else {
             throw PostgresError(
                 "3D000", "database \"\(name)\" does not exist",
                 hint:

@@ -2,6 +2,7 @@ package import Authentication
 import Database
 package import Logging
 package import NIOCore
+package import Node
 package import Pages
 package import Replication
 package import TLS
@@ -10,6 +11,7 @@ package import Telemetry
 /// PostgreSQL's port of a node: a client names a space of kind `database`, and is served from it. Called on the core loop.
 package final class PostgresSpaces: SpaceServer {
     package let name = "postgres"
+    private let node: ServiceHost
     private let loop: any EventLoop
     private let serverLoop: any EventLoop
     private let views: DatabaseViews
@@ -20,7 +22,10 @@ package final class PostgresSpaces: SpaceServer {
     private let monitor: NodeMonitor?
     private let logger: Logger
     var router: (any SessionRouter)?
+    private var relayPort = RelayPort.closed
     private var running: (server: PostgresServer, databases: SpaceDatabases)?
+
+    private enum RelayPort { case closed, open, refused }
 
     /// - Parameters:
     ///   - serverLoop: has the sockets.
@@ -28,11 +33,13 @@ package final class PostgresSpaces: SpaceServer {
     ///   - instance: tells this process from the node's earlier ones.
     ///   - maxMemory: the node's, in bytes.
     package init(
-        loop: any EventLoop, serverLoop: any EventLoop, views: DatabaseViews, node: NodeID, instance: UInt64,
+        _ host: ServiceHost, loop: any EventLoop, serverLoop: any EventLoop, views: DatabaseViews, node: NodeID,
+        instance: UInt64,
         password: String?, authenticator: Authenticator, tls: ServerTLS?, maxMemory: Int, monitor: NodeMonitor? = nil,
         logger: Logger
     ) {
         SQLiteConnection.limitMemory(to: max(maxMemory / 2, 256 << 20))
+        self.node = host
         self.loop = loop
         self.serverLoop = serverLoop
         self.views = views
@@ -48,7 +55,7 @@ package final class PostgresSpaces: SpaceServer {
         _ gateway: any SpaceGateway, _ spaces: any SpaceDirectory, host: String, port: Int,
         _ done: @escaping (Result<Int, any Error>) -> Void
     ) {
-        let databases = SpaceDatabases(gateway, spaces, loop: self.loop, views: self.views, me: self.me)
+        let databases = SpaceDatabases(gateway, spaces, self.node, loop: self.loop, views: self.views, me: self.me)
         var options = PostgresServer.Options(host: host, port: port, password: self.password)
         options.authenticator = self.authenticator
         options.router = self.router
@@ -67,8 +74,42 @@ package final class PostgresSpaces: SpaceServer {
     }
 
     package func misses(_ node: NodeID) { self.running?.databases.misses(node) }
-    func followAccounts() { self.running?.server.followAccounts() }
-    package func spacesChanged() { self.running?.databases.followCatalog() }
+    func handle(_ event: ServiceEvent) {
+        guard let running else { return }
+        switch event {
+        case .accountsChanged: running.server.followAccounts()
+        case .tick, .stateReplaced: running.databases.followCopies(leaving: running.server.endSessions)
+        case .second:
+            running.databases.countSilence()
+            self.takeRelayedSessions()
+        default: break
+        }
+    }
+
+    /// The port opens with the first database that is not on all nodes.
+    private func takeRelayedSessions() {
+        guard self.relayPort != .open, self.node.hasPlacedDatabases, let server = self.running?.server,
+            let tunnel = self.router?.tunnel
+        else { return }
+        self.serverLoop.submit { try tunnel.listen { server.adopt($0, $1) } }.hop(to: self.loop).assumeIsolated()
+            .whenComplete { outcome in
+                switch outcome {
+                case .success(let address):
+                    self.node.announceRelay(host: address.host, port: address.port)
+                    self.relayPort = .open
+                case .failure(let error):
+                    if self.relayPort == .closed {
+                        self.logger.error(
+                            "other nodes cannot relay SQL sessions to this one", metadata: ["reason": "\(error)"])
+                    }
+                    self.relayPort = .refused
+                }
+            }
+    }
+    package func spacesChanged() {
+        self.running?.databases.followCatalog()
+        self.takeRelayedSessions()
+    }
 
     package func outageChanged(_ outage: Outage) {
         guard let running = self.running else { return }

@@ -3,6 +3,9 @@ package import TLS
 
 /// Takes over the sessions of databases that another server runs, after TLS and the login. Called on clients' threads.
 package protocol SessionRouter: Sendable {
+    /// It shares the router's port. Nil before the node has started.
+    var tunnel: (any SessionTunnel)? { get }
+
     func routes(_ database: String) -> Bool
     /// Begins with `AuthenticationOk` or an error, and returns when the session has ended.
     func relay(_ client: RoutedClient)
@@ -27,16 +30,19 @@ extension PostgresSession {
     /// Returns false at once if the database is not the router's.
     func route(to name: String, _ parameters: [String: String]) throws -> Bool {
         guard let router = self.server.options.router, router.routes(name) else { return false }
+        router.relay(try self.handOver(to: name, parameters))
+        return true
+    }
+
+    func handOver(to name: String, _ parameters: [String: String]) throws -> RoutedClient {
         let account = self.login.value?.account
         guard account?.has(.read, in: name) ?? true else {
             throw PostgresError("42501", "permission denied for database \"\(name)\"")
         }
         try self.flush()
-        router.relay(
-            RoutedClient(
-                connection: self.stream.lend(), database: name, parameters: parameters,
-                mayWrite: account?.has(.write, in: name) ?? true, isAdministrator: self.isAdministrator,
-                isWelcome: { !self.cancellation.isGone && (try? self.checkLogin()) != nil }))
-        return true
+        return RoutedClient(
+            connection: self.stream.lend(), database: name, parameters: parameters,
+            mayWrite: account?.has(.write, in: name) ?? true, isAdministrator: self.isAdministrator,
+            isWelcome: { !self.cancellation.isGone && (try? self.checkLogin()) != nil })
     }
 }

@@ -1,5 +1,7 @@
 import Database
 import NIOCore
+import Node
+import NodeCore
 import Pages
 import Replication
 import Synchronization
@@ -9,20 +11,28 @@ final class SpaceDatabases: DatabaseDirectory {
     private let loop: any EventLoop
     private let gateway: NIOLoopBound<any SpaceGateway>
     private let spaces: NIOLoopBound<any SpaceDirectory>
+    private let node: NIOLoopBound<ServiceHost>
     private let views: DatabaseViews
     private let me: Lane.Writer
     private let opened = Mutex<[GroupID: Database]>([:])
+    /// How many copies this node has given up. A later `Database` counts its locks and commits anew, so it is another writer.
+    private let moves = Atomic<UInt64>(0)
+    /// For how many seconds each peer has been down.
+    private let silence = Mutex<[NodeID: Int]>([:])
+    private static let maxSilence = 3
     /// `postgres`: there for clients that connect before they know where to.
     private let lobby: Database
 
     /// On the core loop.
     init(
-        _ gateway: any SpaceGateway, _ spaces: any SpaceDirectory, loop: any EventLoop, views: DatabaseViews,
+        _ gateway: any SpaceGateway, _ spaces: any SpaceDirectory, _ node: ServiceHost, loop: any EventLoop,
+        views: DatabaseViews,
         me: Lane.Writer
     ) {
         self.loop = loop
         self.gateway = NIOLoopBound(gateway, eventLoop: loop)
         self.spaces = NIOLoopBound(spaces, eventLoop: loop)
+        self.node = NIOLoopBound(node, eventLoop: loop)
         self.views = views
         self.me = me
         self.lobby = Database(views, log: NoLog(), me: me)
@@ -56,12 +66,59 @@ final class SpaceDatabases: DatabaseDirectory {
 
     func database(named name: String) throws(DatabaseError) -> Database? {
         guard let group = try self.group(of: name) else { return name == "postgres" ? self.lobby : nil }
+        return self.open(group)
+    }
+
+    func place(ofSessionIn name: String) throws(DatabaseError) -> SessionPlace? {
+        guard let group = try self.group(of: name) else { return name == "postgres" ? .here(self.lobby, end: {}) : nil }
+        let found = self.onLoop { () -> (isHere: Bool, holder: DatabaseHolder?) in
+            let host = self.node.value.sqlHost(of: group)
+            guard host == self.me.node else { return (false, host.flatMap(self.holder)) }
+            self.node.value.beginSQLSession(in: group)
+            return (true, nil)
+        }
+        guard found?.isHere == true else { return .elsewhere(found?.holder) }
+        return .here(self.open(group)) { self.loop.execute { self.node.value.endSQLSession(in: group) } }
+    }
+
+    private func holder(at host: NodeID) -> DatabaseHolder? {
+        self.node.value.relayAddress(of: host).map { address in
+            DatabaseHolder(address: address) { self.silence.withLock { $0[host] ?? 0 } < Self.maxSilence }
+        }
+    }
+
+    /// On the core loop, once a second.
+    func countSilence() {
+        let down = self.node.value.peers.filter { !$0.isUp }.map(\.node)
+        self.silence.withLock { seconds in
+            seconds = Dictionary(uniqueKeysWithValues: down.map { ($0, seconds[$0, default: 0] + 1) })
+        }
+    }
+
+    /// On the core loop. Closes the databases that this node no longer answers from a copy.
+    ///
+    /// - Parameter leaving: called for those, and for those whose copies take no new sessions.
+    func followCopies(leaving: (Database, _ isGone: Bool) -> Void) {
+        for (group, database) in self.opened.withLock({ $0 }) where self.node.value.sqlHost(of: group) != self.me.node {
+            let isGone = !self.node.value.hasCopy(of: group)
+            if isGone {
+                self.moves.add(1, ordering: .relaxed)
+                self.opened.withLock { $0[group] = nil }
+                database.finish(.moved)
+            }
+            leaving(database, isGone)
+        }
+    }
+
+    private func open(_ group: GroupID) -> Database {
         defer { _ = self.onLoop { self.followCatalog() } }
         return self.opened.withLock { opened in
             if let database = opened[group] { return database }
             let database = Database(
                 self.views,
-                log: GroupLog(loop: self.loop, gateway: self.gateway, spaces: self.spaces, group: group), me: self.me)
+                log: GroupLog(loop: self.loop, gateway: self.gateway, spaces: self.spaces, group: group),
+                me: Lane.Writer(
+                    node: self.me.node, instance: self.me.instance ^ self.moves.load(ordering: .relaxed) << 40))
             opened[group] = database
             return database
         }

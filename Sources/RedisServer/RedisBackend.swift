@@ -2,6 +2,7 @@ package import AdminAPI
 package import Cache
 package import NodeCore
 package import Replication
+package import Sharding
 
 /// What the Redis protocol needs of the node behind it. All calls, and all deliveries back, are made on the core loop.
 package protocol RedisBackend: AnyObject {
@@ -22,6 +23,9 @@ package protocol RedisBackend: AnyObject {
     func space(numbered number: UInt32) -> GroupID?
 
     func name(ofSpace space: GroupID) -> String?
+
+    /// Nil unless the cache is sharded. All other calls but `copy` take it as one space.
+    func shards(of space: GroupID) -> ShardMap?
 
     /// The connection is gone: its outstanding replies are not wanted. Submitted writes still take effect.
     func closed(_ connection: ConnectionID)
@@ -141,4 +145,5 @@ package struct RedisNodeDescription: Sendable {
 extension RedisBackend {
     package func describeSpaces() -> [(space: SpaceInfo, expiring: Int)] { [] }
     package func name(ofSpace space: GroupID) -> String? { nil }
+    package func shards(of space: GroupID) -> ShardMap? { nil }
 }

@@ -2,6 +2,7 @@ import Accounts
 import Cache
 import NodeCore
 import Replication
+import Sharding
 
 /// CONFIG.
 extension RedisConnection {
@@ -99,8 +100,8 @@ extension RedisConnection {
                 let isSupported = !setting.needsVersion7 || self.server.backend?.supportsVersion7 == true
                 let isSame = arguments[at + 1].elementsEqual(parameter.value.utf8)
                 guard isSupported || isSame else { return refuse("not all nodes are upgraded yet") }
-                // This node's copy may be behind, and a lost change of policy would cost keys.
-                if !isSame || setting == .policy && isSupported && self.executing == nil {
+                // This node's copy may be behind, and a lost change of policy would cost keys. Other shards may have another value.
+                if !isSame || (setting == .policy || self.shards != nil) && isSupported && self.executing == nil {
                     settings += [Array(name.utf8), Array(arguments[at + 1])]
                 }
             } else if name.hasPrefix("slowlog-") {

@@ -123,6 +123,7 @@ extension RedisConnection {
         let bytes = command.count
         let asked = if case .trial = purpose { self.onTrial } else { command }
         asked.withUnsafeBytes { self.timed.append($0, to: self.space, arrival: self.lastCommandAt) }
+        self.isChangingRouting = false
         self.burst = self.owed.isEmpty ? 1 : self.burst + 1
         self.noteAsked(1, bytes: bytes)
         self.owed.append(

@@ -4,6 +4,7 @@ import Listening
 import Logging
 import NIOCore
 import Replication
+import Sharding
 
 /// One client's connection: bytes to commands, commands to the node or to local answers, replies back in the order of
 /// the requests.
@@ -108,13 +109,23 @@ final class RedisConnection: ChannelInboundHandler {
     var noEvict = false
     /// That SELECT named: its group.
     var space = GroupID.default {
-        didSet { self.user = self.user.map { self.server.user($0.login, in: self.space) } }
+        didSet {
+            self.user = self.user.map { self.server.user($0.login, in: self.space) }
+            guard self.space != oldValue else { return }
+            let shards = self.server.backend?.shards(of: self.space)
+            if shards != nil || self.shards != nil { self.isChangingRouting = true }
+            self.shards = shards
+        }
     }
+    /// Of `space`, if it is sharded.
+    private(set) var shards: ShardMap?
+    /// It has entered or left a sharded cache. The core does not order requests across that, so the next waits for all replies.
+    var isChangingRouting = false
     /// Of its last request to the node; and when it is closed at the latest, as the node cannot serve that space.
     var usedSpace: GroupID?
     var turnedAwayBy: NIODeadline?
     /// What REPLCONF has said of a copy.
-    var copying = (takesMark: false, isFileOnly: false)
+    var copying = (takesMark: false, isFileOnly: false, shard: Int64?.none)
     /// What it listens to; with what it has asked for and not yet got.
     var subscriptions: Set<Subscription> = []
     /// Those that hold, as Redis counts them: shard channels, and all others.
@@ -394,7 +405,8 @@ final class RedisConnection: ChannelInboundHandler {
     /// read, and both sides would wait for ever.
     private var shouldPause: Bool {
         self.isBlocked || self.owed.count >= self.window || self.owedBytes > Self.maxOwedBytes
-            || self.asksTooMuch || self.unsent > self.server.options.outputLimit / 2
+            || self.isChangingRouting && !self.owed.isEmpty || self.asksTooMuch
+            || self.unsent > self.server.options.outputLimit / 2
     }
 
     /// One client may have as much under way as is left for all, so that several that send without end come to the same share

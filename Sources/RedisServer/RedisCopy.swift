@@ -1,6 +1,8 @@
 import Cache
 import Listening
 import NIOCore
+import Replication
+import Sharding
 
 /// A space on its way to a client as one file of Redis's. Nobody knows before how long it will be: a mark says what ends it.
 /// Redis sends a replica its data so, and `redis-cli --rdb` takes it.
@@ -57,6 +59,7 @@ extension RedisConnection {
     func copyOptions(_ arguments: RedisArguments) {
         for at in stride(from: 1, to: arguments.count - 1, by: 2) {
             if arguments.isWord(at, "capa"), arguments.isWord(at + 1, "eof") { self.copying.takesMark = true }
+            if arguments.isWord(at, "shard") { self.copying.shard = integer(arguments[at + 1]) }
             if arguments.isWord(at, "rdb-only") { self.copying.isFileOnly = !arguments.isWord(at + 1, "0") }
         }
         self.answer { $0.ok() }
@@ -69,8 +72,15 @@ extension RedisConnection {
         guard self.executing == nil, self.owed.isEmpty, let backend = self.server.backend, let context else {
             return self.fail("ERR SYNC has to come alone")
         }
+        var group = self.space
+        if let shards = self.shards?.shards {
+            guard let shard = self.copying.shard, shard >= 1, shard <= shards.count else {
+                return self.fail("ERR this cache has \(shards.count) shards: use `kintsugi space export`")
+            }
+            group = shards[Int(shard) - 1].group
+        }
         self.flush()
         self.isClosing = true
-        backend.copy(self.space, to: RedisCopy(context.channel))
+        backend.copy(group, to: RedisCopy(context.channel))
     }
 }

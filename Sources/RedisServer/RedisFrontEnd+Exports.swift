@@ -58,7 +58,7 @@ extension RedisFrontEnd {
         self.copies[number] = thread
         let bound = NIOLoopBound(self, eventLoop: self.context.loop)
         let (loop, logger) = (self.context.loop, self.context.logger)
-        let origin = (name: self.node.name(of: space), number: Int(self.node.number(of: space) ?? 0))
+        let origin = self.node.number(of: space).map { (name: self.node.name(of: space), number: Int($0)) }
         self.node.linkSnapshot(of: space, at: index, as: "copy-\(number)") { path in
             thread.start(name: "copy") {
                 do {
@@ -79,8 +79,10 @@ extension RedisFrontEnd {
         }
     }
 
-    private static func send(_ path: String, of space: (name: String, number: Int), to copy: RedisCopy) throws {
+    /// - Parameter space: nil for a shard after the first.
+    private static func send(_ path: String, of space: (name: String, number: Int)?, to copy: RedisCopy) throws {
         var writer = RedisFileWriter(space: space)
+        writer.omitsFunctions = space == nil
         var sessions = SessionTable.Blocks()
         var bytes: [UInt8] = []
         try copy.begin()

@@ -7,6 +7,7 @@ import Node
 import NodeCore
 import Platform
 import Replication
+import Sharding
 import Telemetry
 
 /// Connects a `RedisServer` to its node. Everything happens on the core loop.
@@ -17,6 +18,9 @@ final class RedisFrontEnd {
     let name: String
     let clusterID: String
     private let discoveryPorts: [RedisPort]
+    lazy var router = ShardRouter(delegate: self)
+    /// Of the sharded caches, by the group of each shard.
+    var maps: [GroupID: ShardMap] = [:]
     /// Exports under way, each on a thread of its own.
     var copies: [UInt64: JoinableThread] = [:]
     var lastCopy: UInt64 = 0
@@ -75,6 +79,7 @@ extension RedisFrontEnd: RunningService {
     func handle(_ event: ServiceEvent) {
         switch event {
         case .beganServing:
+            self.followShards()
             self.node.spaces.forEach(self.measure)
             self.server.askPostponed()
         case .tick:
@@ -83,10 +88,12 @@ extension RedisFrontEnd: RunningService {
         case .second: self.forgetDepartedSubscribers()
         case .accountsChanged: self.server.followAccounts()
         case .spaceOpened(let group): self.measure(group)
-        case .spaceDropped(let group): self.server.spaceDropped(group)
+        case .spaceDropped(let group):
+            self.maps[group] = nil
+            self.server.spaceDropped(group)
         case .stateReplaced(let group, let hasSkipped):
             self.measure(group)
-            self.server.stateReplaced(in: group, hasSkipped: hasSkipped)
+            self.server.stateReplaced(in: self.space(of: group), hasSkipped: hasSkipped)
         }
     }
 
@@ -126,7 +133,12 @@ extension RedisFrontEnd: SpaceServer {
     }
 
     func stop() { self.server.stop() }
-    func outageChanged(_ outage: Outage) { self.server.outage = outage }
+    func outageChanged(_ outage: Outage) {
+        self.server.outage = outage
+        self.server.outage.spaces.formUnion(outage.spaces.map(self.space(of:)))
+    }
+
+    func spacesChanged() { self.followShards() }
 }
 
 extension RedisFrontEnd: CoreLoopClients {
@@ -134,7 +146,12 @@ extension RedisFrontEnd: CoreLoopClients {
         self.server.repliesAt = .now()
         defer { self.server.repliesAt = nil }
         for reply in replies {
-            self.deliver(UnsafeRawBufferPointer(rebasing: bytes[reply.offset..<reply.offset + reply.count]), reply)
+            let bytes = UnsafeRawBufferPointer(rebasing: bytes[reply.offset..<reply.offset + reply.count])
+            if let client = ShardRouter.client(behind: reply.client) {
+                self.deliver(bytes, ofShard: reply, to: client)
+            } else {
+                self.answer(reply.client, reply.outcome, bytes)
+            }
         }
     }
 
@@ -143,19 +160,19 @@ extension RedisFrontEnd: CoreLoopClients {
     func drained(within limit: TimeAmount) -> EventLoopFuture<Void> { self.server.ended(within: limit) }
 
     /// Hands a reply to its client, in words where no state machine gave any.
-    private func deliver(_ bytes: UnsafeRawBufferPointer, _ reply: Reply) {
+    func answer(_ client: ClientID, _ outcome: Reply.Outcome, _ bytes: UnsafeRawBufferPointer) {
         let text: StaticString
-        switch reply.outcome {
+        switch outcome {
         case .notice(let group):
-            if let notice = Notice(bytes) { self.server.notice(notice, of: reply.client, in: group) }
+            if let notice = Notice(bytes) { self.server.notice(notice, of: client, in: self.space(of: group)) }
             return
-        case .answered: return self.server.deliver(bytes, to: reply.client)
-        case .admitted: return self.server.leftQueue(reply.client, refusal: nil)
-        case .refused(let refusal): return self.server.leftQueue(reply.client, refusal: refusal)
+        case .answered: return self.server.deliver(bytes, to: client)
+        case .admitted: return self.server.leftQueue(client, refusal: nil)
+        case .refused(let refusal): return self.server.leftQueue(client, refusal: refusal)
         case .copies(let count):
-            var reply = (buffer: ReplyBuffer(), client: reply.client)
-            reply.buffer.integer(Int64(count))
-            return reply.buffer.bytes.withUnsafeBytes { self.server.deliver($0, to: reply.client) }
+            var reply = ReplyBuffer()
+            reply.integer(Int64(count))
+            return reply.bytes.withUnsafeBytes { self.server.deliver($0, to: client) }
         case .notWritten: text = "-NOQUORUM nothing was written: no leader could be reached in time\r\n"
         case .unknown:
             text = "-UNKNOWN the write may or may not take effect: its outcome did not arrive in time\r\n"
@@ -165,6 +182,6 @@ extension RedisFrontEnd: CoreLoopClients {
         case .notRead:
             text = "-NOQUORUM nothing was written: no majority of the nodes answered this read in time\r\n"
         }
-        text.withUTF8Buffer { self.server.deliver(UnsafeRawBufferPointer($0), to: reply.client) }
+        text.withUTF8Buffer { self.server.deliver(UnsafeRawBufferPointer($0), to: client) }
     }
 }

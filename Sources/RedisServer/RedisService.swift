@@ -25,12 +25,18 @@ package struct RedisService: Service {
 
     package func open(_ context: ServiceContext) -> OpenService {
         let hashKey = HashKey(context.directory.identity.cluster)
-        return OpenService(
+        var service = OpenService(
             makeMachine: { group in
                 let cache = CacheMachine(shardCount: group == .default ? 4096 : 256, hashKey: hashKey)
                 cache.notifies = true
                 return cache
             },
             attach: { RedisFrontEnd($0, context, service: self) })
+        service.makeShard = { slots in
+            let shard = CacheMachine(shardCount: 256, hashKey: hashKey, slots: slots)
+            shard.notifies = true
+            return shard
+        }
+        return service
     }
 }

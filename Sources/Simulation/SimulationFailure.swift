@@ -89,6 +89,8 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case wireRoundTrip
     /// After the healing, balancing comes to rest with the copies spread over zones and nodes.
     case balanced
+    /// No shard serves a slot of another.
+    case oneShardASlot
     /// The run comes to an end.
     case terminates
 }

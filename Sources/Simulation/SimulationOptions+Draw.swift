@@ -20,12 +20,13 @@ extension SimulationOptions {
     package func drawing(_ drawn: [Drawn] = Drawn.allCases) -> SimulationOptions {
         var random = Random(seed: self.seed ^ 0x6361_6d70_6169_676e)
         func pick<Element>(_ choices: [Element]) -> Element { choices[Int(random.below(UInt64(choices.count)))] }
-        let others = Workload.allCases.filter { ![.database, .files, .zoned].contains($0) }
+        let others = Workload.allCases.filter { ![.database, .files, .zoned, .sharded, .moving].contains($0) }
         var workload = pick(pick([others, [.database], [.files]]))
         let strategy = pick(Array(Strategy.allCases))
         let faults = pick(Self.campaignFaults)
-        let nodes = pick(workload == .placed ? [4, 5] : [3, 3, 3, 5])
-        if workload == .placed { workload = pick([.placed, .zoned]) }
+        var nodes = pick(workload == .placed ? [4, 5] : [3, 3, 3, 5])
+        if workload == .placed { workload = pick([.placed, .zoned, .sharded]) }
+        if workload == .database, pick([true, false, false, false]) { (workload, nodes) = (.moving, pick([4, 5])) }
 
         var options = self
         if drawn.contains(.nodes) { options.nodes = nodes }

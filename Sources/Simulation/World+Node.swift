@@ -112,6 +112,7 @@ extension World {
         configuration.maxLastBytes = SimulatedJournal.segmentBytes / 16
         self.limitMemory(&configuration, of: node)
         self.configureBalance(&configuration)
+        self.configureShards(&configuration)
         if self.applications != nil { configuration.maxKeptReplyBytes = 400 }
         if self.options.bug != .keepsAllOfTheLog { configuration.maxLogBytes = self.maxLogBytes }
         // In part of the runs so little work in a turn that entries are applied in parts.
@@ -124,7 +125,10 @@ extension World {
         configuration.snapshotBlockBytes = 1 << 10
         var detector = FailureDetector.Options()
         detector.sickAfter = self.sickAfter
-        let groups = Dictionary(uniqueKeysWithValues: found.groups.map { ($0.group, $0) })
+        var groups = Dictionary(uniqueKeysWithValues: found.groups.map { ($0.group, $0) })
+        if self.options.bug == .dropsUnknownShards, groups[.system]?.snapshot == nil {
+            for shard in PlacedLoad.groups.dropFirst() { groups[shard] = nil }
+        }
         node.core = NodeCore(
             configuration, recovered: groups, detector: FailureDetector(detector),
             now: node.instant(at: self.now))
@@ -338,8 +342,9 @@ extension World {
         self.flush(node)
         if core.effects.hasNewRegister { self.keepRegister(of: node) }
         self.noteSkips(core.effects.events, node)
-        for reply in core.effects.replies where reply.client < NodeChanges.firstClient && reply.outcome != .admitted {
+        for reply in core.effects.replies where reply.client < NodeChanges.firstClient {
             let bytes = core.effects.replyBytes[reply.offset..<reply.offset + reply.count]
+            if try self.takeForShards(reply, bytes, node) || reply.outcome == .admitted { continue }
             if try self.takePlaced(reply, bytes, node) || self.takeForDatabase(reply, bytes, node) { continue }
             if try self.takeForFiles(reply, bytes, node) || self.takeForEvicting(reply, bytes, node) { continue }
             if case .notice = reply.outcome {

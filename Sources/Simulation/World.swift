@@ -152,7 +152,7 @@ package final class World {
 
     package init(_ options: SimulationOptions) {
         self.options = options
-        self.database = options.workload == .database ? DatabaseLoad() : nil
+        self.database = [.database, .moving].contains(options.workload) ? DatabaseLoad() : nil
         self.files = options.workload == .files ? FilesLoad() : nil
         self.evicting = options.workload == .evicting ? EvictingLoad(seed: options.seed) : nil
         var random = Random(seed: options.seed ^ options.noise &* 0x9e37_79b9_7f4a_7c15)

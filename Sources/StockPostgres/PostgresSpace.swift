@@ -85,7 +85,8 @@ final class PostgresSpace: Sendable {
     func connect(_ purpose: TunnelRequest.Purpose, _ record: FailoverRecord) throws -> Wire {
         guard record.primary != self.node.me || purpose == .archive else { return try self.directory.connect() }
         let request = TunnelRequest(space: self.group.rawValue, term: record.term, node: self.node.me, purpose: purpose)
-        return try self.node.port.dial(record.nodes[record.primary] ?? CopyReport(), request) { self.isIn(record.term) }
+        let primary = record.nodes[record.primary] ?? CopyReport()
+        return try self.node.port.dial((primary.host, primary.port), request) { self.isIn(record.term) }
     }
 
     /// The other end of `connect`.

@@ -20,11 +20,13 @@ final class Router: SessionRouter {
 
     /// For how long a new client waits for a primary.
     private static let timeout = Nanoseconds.seconds(30)
-    private static let cancelRequestCode: Int32 = 80_877_102
 
     let spaces = Mutex<[GroupID: PostgresSpace]>([:])
     /// By their `BackendKeyData`.
     private let sessions = Mutex<[[UInt8]: PostgresSpace]>([:])
+
+    let databases = Mutex<DatabaseTunnel?>(nil)
+    var tunnel: (any SessionTunnel)? { self.databases.withLock { $0 } }
 
     func routes(_ database: String) -> Bool { self.space(named: database) != nil }
 
@@ -34,11 +36,10 @@ final class Router: SessionRouter {
 
     func cancel(process: Int32, key: Int32) {
         let key = Message.bytes(process) + Message.bytes(key)
+        self.databases.withLock { $0 }?.cancel(key)
         guard let space = self.sessions.withLock({ $0[key] }), let wire = try? space.connect(.direct, space.record)
         else { return }
-        try? wire.send(Message.packet(Message.bytes(Self.cancelRequestCode) + key))
-        // The client takes the end of its connection to mean that the request has arrived.
-        _ = try? wire.read(1, within(.seconds(3)))
+        wire.requestCancel(of: key)
     }
 
     func relay(_ client: RoutedClient) {
@@ -66,19 +67,12 @@ final class Router: SessionRouter {
         defer { self.sessions.withLock { $0[key] = nil } }
 
         let conversation = self.converse(client, wire, backend, space)
-        guard conversation.isBetweenReplies, !conversation.endsWithError else { return nil }
         let reason =
             space.shared.value.isDropped
             ? "the database was dropped"
             : client.isWelcome()
                 ? "the primary has changed or cannot commit" : "the user's rights have changed or cannot be confirmed"
-        return conversation.isIdle
-            ? .fatal(
-                "57P01", "terminating connection because \(reason)",
-                hint: "An open transaction is rolled back. Connect again.")
-            : .fatal(
-                "08007", "the outcome of the request is unknown, because \(reason)",
-                hint: "Connect again, and check whether it has committed.")
+        return conversation.farewell(because: reason)
     }
 
     private func relayArchive(_ client: RoutedClient, _ wire: Wire) -> Message? {
@@ -148,15 +142,10 @@ final class Router: SessionRouter {
         let gate = space.gate(of: record.term)
         guard record.primary != space.node.me || gate != nil else { return nil }
         var backend = Backend(wire: try space.connect(.session, record), record: record, gate: gate, greeting: [])
-        var parameters = client.parameters.filter { !$0.key.utf8.starts(with: "_pq_.".utf8) }
+        var parameters = client.parameters
         (parameters["user"], parameters["database"]) = (client.mayWrite ? Role.owner : Role.reader, space.name)
-        try backend.wire.write(Message.startup(parameters), keepWaiting)
-        while true {
-            let message = try backend.wire.readMessage(keepWaiting)
-            backend.greeting.append(message)
-            guard message.kind == "Z" || message.kind == "E" else { continue }
-            try gate?.hold()
-            return backend
-        }
+        backend.greeting = try backend.wire.startSession(parameters, keepWaiting)
+        try gate?.hold()
+        return backend
     }
 }

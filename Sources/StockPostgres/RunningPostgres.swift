@@ -160,6 +160,7 @@ final class RunningPostgres {
     func stop() {
         self.isStopped = true
         self.node.service.withLock { $0 = nil }
+        self.router.databases.withLock { $0 = nil }
         for space in self.spaces.values {
             space.shared.change { $0.isEnded = true }
             space.attention.raise()

@@ -35,9 +35,13 @@ package struct StockPostgresService: Service {
         let port = TunnelPort(
             host: self.address?.host ?? configuration.peerHost, ports: self.address.map { [$0.port] } ?? usual + [0],
             keys: context.peerKeys, encryption: configuration.peerEncryption
-        ) { request in self.sessions.spaces.withLock { $0[GroupID(rawValue: request.space)] }?.admit(request) }
+        ) { request in
+            if let login = request.login { return self.sessions.databases.withLock { $0 }?.admit(login) }
+            return self.sessions.spaces.withLock { $0[GroupID(rawValue: request.space)] }?.admit(request)
+        }
         let ownHost = self.address.flatMap { ["0.0.0.0", "::"].contains($0.host) ? nil : $0.host }
         let node = NodeLink(context, port, advertisedHost: ownHost ?? context.advertisedHost, programs: self.programs)
+        self.sessions.databases.withLock { $0 = DatabaseTunnel(node) }
         let stored = Files.list(node.directory).compactMap { UInt32($0) }.map { GroupID(space: $0, shard: 0) }
         return OpenService(
             makeMachine: { group in FailoverMachine { node.onCoreLoop { $0.spaces[group].map($0.refresh) } } },

@@ -4,7 +4,6 @@ import Digests
 import Glibc
 import Listening
 import NIOCore
-import PostgresFailover
 import PostgresServer
 import Replication
 import Synchronization
@@ -28,6 +27,8 @@ struct TunnelRequest: Codable {
     var node: Int
     var purpose: Purpose
     var encrypts = false
+    /// Set for a session of an embedded database, which names no space or term.
+    var login: RelayedLogin?
 }
 
 /// PostgreSQL listens only on a Unix socket. Other nodes reach it through this port, with the cluster's key. The wire format page
@@ -73,7 +74,9 @@ final class TunnelPort: Sendable {
 
     func close() { self.listener.withLock { $0.take() }?.stop() }
 
-    func dial(_ peer: CopyReport, _ request: TunnelRequest, while isWanted: @escaping KeepWaiting) throws -> Wire {
+    func dial(_ peer: (host: String, port: Int), _ request: TunnelRequest, while isWanted: @escaping KeepWaiting) throws
+        -> Wire
+    {
         guard (1...65535).contains(peer.port) else { throw Failure("the primary has no port for its peers") }
         let keepWaiting = within(Self.handshakeTimeout, while: isWanted)
         let address =

@@ -2,12 +2,13 @@ import Glibc
 import NIOCore
 import Platform
 import PostgresServer
+import Replication
 import TLS
 
 /// A connected socket, possibly encrypted, for one thread at a time. Only the calls that take a `KeepWaiting` block.
 final class Wire {
     private static let bufferBytes = 128 << 10
-    private static let streamType = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
+    static let streamType = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
 
     let socket: Int32
     private var ownsSocket = true
@@ -120,6 +121,14 @@ final class Wire {
             try self.wait(for: POLLOUT, keepWaiting)
             try self.flush()
         }
+    }
+
+    /// Before closing. Unread bytes would reset the connection, and the other end could lose what it was told last.
+    func linger() {
+        let keepWaiting = within(.seconds(1))
+        try? self.write([], keepWaiting)
+        shutdown(self.socket, Int32(SHUT_WR))
+        while (try? self.read(1, keepWaiting)) != nil { self.unread = [] }
     }
 
     func encrypt(_ tls: TLSConnection, _ keepWaiting: KeepWaiting) throws {

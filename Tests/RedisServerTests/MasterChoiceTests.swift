@@ -1,3 +1,4 @@
+import Cache
 import NodeCore
 import Replication
 import Testing

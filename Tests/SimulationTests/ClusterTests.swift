@@ -164,6 +164,10 @@ import Testing
     private static func invariants(of bug: PlantedBug) -> [SimulationInvariant] {
         switch bug {
         case .balancesForEver: [.balanced]
+        case .servesByCatalog: [.oneShardASlot]
+        case .readsWithoutCopy: [.linearizability]
+        case .dropsUnknownShards:
+            [.leaderCompleteness, .committedEntriesStay, .noAcknowledgedWriteLost, .oneLeaderATerm, .liveness]
         case .evictsLocally: [.equalStates]
         case .evictsChangedKeys: [.evictionsFollowPolicy]
         case .evictsByAmounts, .outrunsEviction: [.cachesStayNearLimit]

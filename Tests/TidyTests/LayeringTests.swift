@@ -17,6 +17,7 @@ import Testing
         "Formats": ["CKintsugi"],
         "Linearizability": [],
         "NodeCore": [],
+        "Sharding": [],
         "PageStore": ["Synchronization"],
         "Pages": ["CKintsugi", "Glibc", "Synchronization"],
         "PostgresFailover": [],

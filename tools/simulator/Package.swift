@@ -40,7 +40,8 @@ let package = Package(
         layer("SQLText", []),
         layer("Database", ["Pages", "CSQLite", "SQLText"]),
         layer("Files", ["Formats"]),
-        layer("Simulation", ["NodeCore", "Cache", "Linearizability", "Database", "Files"]),
+        layer("Sharding", ["Cache", "NodeCore"]),
+        layer("Simulation", ["NodeCore", "Cache", "Sharding", "Linearizability", "Database", "Files"]),
         .executableTarget(name: "seeds", dependencies: ["Simulation"], path: "Seeds"),
         // The example needs a whole node, and is tested with that. The tests' own code takes longer to optimise than to run.
         .testTarget(

@@ -24,6 +24,7 @@ struct CacheContents: SpaceContents {
         }
         let client = try self.addresses.connect(to: node.redis, number: self.number)
         try writer.write(record: AdminJSON.encode(self.settings(at: node, client)))
+        if let space, space.shards != nil { return try self.addresses.copyShards(of: space) { try writer.write($0) } }
         try client.copyOut { try writer.write($0) }
     }
 

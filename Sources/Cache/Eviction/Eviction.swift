@@ -61,7 +61,7 @@ extension CacheMachine: EvictingState {
         if self.hasVictims || policy != .noEviction && self.isFreeing {
             pinned = policy.allows(hasExpiry: false) ? 0 : self.contentBytes - self.expiringBytes
         }
-        return MemoryUse(used: used, pinned: pinned, quota: self.eviction.quota, policy: policy)
+        return MemoryUse(used: used, pinned: pinned, quota: self.ownQuota, policy: policy)
     }
 
     package var isFreeing: Bool { self.nodes.hasDropped }

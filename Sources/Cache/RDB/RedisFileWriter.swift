@@ -53,6 +53,8 @@ package struct RedisFileWriter {
     }
 
     private let space: (name: String, number: Int)?
+    /// For the later shards of a cache: Redis refuses a file that has a library twice.
+    package var omitsFunctions = false
 
     /// - Parameter space: is noted in the file, so that an import can give the cache its number again.
     package init(space: (name: String, number: Int)? = nil) { self.space = space }
@@ -178,7 +180,7 @@ package struct RedisFileWriter {
         switch self.areas[0] {
         case .other: return true
         case .definitions:
-            if let code = CacheMachine.libraryCode(key, content) {
+            if !self.omitsFunctions, let code = CacheMachine.libraryCode(key, content) {
                 self.dump.put(Mark.function)
                 self.dump.put(string: code)
             }

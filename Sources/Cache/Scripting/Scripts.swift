@@ -26,6 +26,7 @@ final class ScriptRun {
     let pointer: OpaquePointer
     fileprivate let mayWrite: Bool
     fileprivate let callerRules: CommandRules?
+    fileprivate let slot: Int?
     fileprivate(set) var hasWritten = false
     /// Where the whole command's reply begins.
     fileprivate let start: Int
@@ -52,6 +53,7 @@ final class ScriptRun {
         self.kind = kind
         self.mayWrite = mayWrite
         self.callerRules = if case .library = kind { nil } else { machine.callerRules }
+        self.slot = machine.declaredSlot
         self.start = machine.long.start
         self.database = machine.database
         let rules = machine.isBeforeVersion7 ? KINTSUGI_SCRIPT_SEALED : KINTSUGI_SCRIPT_PORTABLE
@@ -259,13 +261,16 @@ extension CacheMachine {
             run.reply.error(refusal)
             return nil
         }
+        guard command.withUnsafeBytes({ self.allows($0, inScriptOf: run.slot) }) else {
+            run.reply.error(Self.outsideSlot)
+            return nil
+        }
         return command
     }
 
     private static func refusal(of command: UnsafeRawBufferPointer, by rules: CommandRules) -> String? {
-        var reader = CommandReader(command)!
-        var arguments: [UnsafeRawBufferPointer] = []
-        while let argument = reader.next() { arguments.append(argument) }
+        let reader = CommandReader(command)!
+        let arguments = reader.remainingArguments
         let denied: String
         switch rules.denial(of: reader.id!, count: arguments.count, { arguments[$0] }) {
         case nil: return nil

@@ -1,13 +1,14 @@
 package import Replication
 
-/// Chooses the next copy to move. A move lowers its group's crowding in zones, or keeps that and lowers the sum of the squares of
-/// the nodes' numbers of copies. Neither can fall for ever, so balancing ends.
+/// Chooses the next copy to move. A move lowers one of three figures, and raises none before it: its group's crowding in zones,
+/// the sum of the squares of the nodes' shards of its space, and that of all their copies. So balancing ends.
 package struct CopyPlanner: Sendable {
     package struct Node: Sendable {
         package var id: NodeID
         package var zone: Zone
         /// Bytes that it may still be given; nil if it takes no copy.
         package var room: Int?
+        package var diskRoom = Int.max
 
         package init(_ id: NodeID, zone: Zone, room: Int?) {
             self.id = id
@@ -19,7 +20,11 @@ package struct CopyPlanner: Sendable {
     package struct Group: Sendable {
         package var id: GroupID
         package var wanted: [NodeID]
+        /// In memory.
         package var bytes: Int
+        package var diskBytes = 0
+        /// Shared by the shards of a cache.
+        package var parent: GroupID
         package var leader: NodeID?
         /// An operator chose its leader, whose copy therefore moves only to a better zone.
         package var isHeld = false
@@ -28,6 +33,7 @@ package struct CopyPlanner: Sendable {
 
         package init(_ id: GroupID, wanted: [NodeID], bytes: Int, leader: NodeID?) {
             self.id = id
+            self.parent = id
             self.wanted = wanted
             self.bytes = bytes
             self.leader = leader
@@ -55,24 +61,35 @@ package struct CopyPlanner: Sendable {
     /// - Parameter leastGap: how many more copies the giver must have than the taker.
     package func nextMove(leastGap: Int = 2) -> Move? {
         var load: [NodeID: Int] = [:]
-        for group in self.groups { for node in group.wanted { load[node, default: 0] += 1 } }
+        var shards: [GroupID: [NodeID: Int]] = [:]
+        for group in self.groups {
+            for node in group.wanted {
+                load[node, default: 0] += 1
+                shards[group.parent, default: [:]][node, default: 0] += 1
+            }
+        }
         let present = Set(self.nodes.map(\.id))
         let movable = self.groups.filter { $0.leader != nil && present.isSuperset(of: $0.wanted) }
         let busy = Set(movable.flatMap(\.moving))
-        var best: (move: Move?, rank: (Int, Int, Int, Int, Int))?
+        var best: (move: Move?, rank: (Int, Int, Int, Int, Int, Int))?
         for group in movable {
-            let takers = self.nodes.filter { !group.wanted.contains($0.id) && $0.room ?? -1 >= group.bytes }
+            let takers = self.nodes.filter {
+                !group.wanted.contains($0.id) && $0.room ?? -1 >= group.bytes && $0.diskRoom >= group.diskBytes
+            }
             guard !takers.isEmpty else { continue }
             let givers = self.nodes.filter { group.wanted.contains($0.id) }
+            let own = shards[group.parent] ?? [:]
             for giver in givers {
                 let others = givers.filter { $0.id != giver.id }.map(\.zone)
                 let (crowding, leads) = (giver.zone.crowding(beside: others), giver.id == group.leader)
                 for taker in takers {
                     let relief = crowding - taker.zone.crowding(beside: others)
                     let gap = load[giver.id, default: 0] - load[taker.id, default: 0]
-                    guard relief > 0 || relief == 0 && gap >= leastGap && !(leads && group.isHeld) else { continue }
+                    let ownGap = own[giver.id, default: 0] - own[taker.id, default: 0]
+                    let isMoreEven = ownGap > 1 || ownGap == 1 && gap >= leastGap
+                    guard relief > 0 || relief == 0 && isMoreEven && !(leads && group.isHeld) else { continue }
                     let isFree = group.moving.isEmpty && !busy.contains(giver.id) && !busy.contains(taker.id)
-                    let rank = (relief, gap, isFree ? 1 : 0, leads ? 0 : 1, -group.bytes)
+                    let rank = (relief, ownGap, gap, isFree ? 1 : 0, leads ? 0 : 1, -group.bytes - group.diskBytes)
                     if let best, best.rank >= rank { continue }
                     best = (isFree ? Move(group: group.id, from: giver.id, to: taker.id) : nil, rank)
                 }

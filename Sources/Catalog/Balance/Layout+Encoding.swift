@@ -39,7 +39,7 @@ extension Dictionary where Key: LayoutField & Comparable, Value: LayoutField {
     }
 }
 
-/// A record: zone, u64 memory, u8 impeded, distances.
+/// A record: zone, u64 memory, u8 impeded, distances, u64 free disk, relay host, u16 relay port.
 extension Layout.Site: LayoutField {
     func encode(into out: inout FieldWriter) {
         out.record { out in
@@ -47,6 +47,9 @@ extension Layout.Site: LayoutField {
             out.put(UInt64(self.maxMemory))
             out.put(UInt8(self.isImpeded ? 1 : 0))
             self.distances.encode(into: &out)
+            out.put(UInt64(self.freeDisk))
+            out.put(self.relayHost)
+            out.put(self.relayPort)
         }
     }
 
@@ -57,6 +60,8 @@ extension Layout.Site: LayoutField {
         else { return nil }
         var site = Self(zone: zone, maxMemory: Int(clamping: memory))
         (site.isImpeded, site.distances) = (isImpeded != 0, distances)
+        site.freeDisk = Int(clamping: record.take(UInt64.self) ?? .max)
+        (site.relayHost, site.relayPort) = (record.text() ?? "", record.take(UInt16.self) ?? 0)
         return site
     }
 }

@@ -11,7 +11,7 @@ extension AdminService {
             let current = BackupStatus(version: record.version, json: record.status)
             switch request {
             case .spaces:
-                let definitions = self.core.spaces.map(self.definition)
+                let definitions = self.core.spaces.filter { !$0.isHidden }.map(self.definition)
                 if let unknown = definitions.first(where: { $0.settings.strategy == nil }) {
                     return completion(.failure(.timedOut("'\(unknown.name)' is still being created or loaded")))
                 }
@@ -51,6 +51,7 @@ extension AdminService {
         var settings = SpaceSettings(strategy: space.strategy.name, maxMemory: space.quota)
         settings.number = space.number.map { Int($0) }
         settings.copies = space.placement == nil ? self.spread(of: space)?.copies : Int(space.copies)
+        if space.shard != nil { settings.shards = self.core.parts(of: space).count }
         if space.minCopies > 0 { settings.minCopies = Int(space.minCopies) }
         if space.strategy == .primaryBackup {
             let lag = space.maxLag

@@ -21,13 +21,16 @@ extension AdminService {
         let peers = self.core.peerStatus
         let up = peers.filter(\.isUp).map(\.node)
         let spaces = self.core.spaces.count { $0.placement == nil }
+        let voters = self.core.nodes.map(\.node)
         let rows = self.core.roles.map { node, votes, follows, leads in
             let isUp = node.node == self.node.identity.node || up.contains(node.node)
             let state =
                 switch node.part {
                 case .leaving: "draining"
                 case .drained where votes > 0: "draining"
-                case .member where votes == 0, .spare where follows < spaces: "joining"
+                case .member where votes == 0 && (spaces > 0 || !voters.contains(node.node)),
+                    .spare where follows < spaces:
+                    "joining"
                 case _ where !isUp: "down"
                 case _ where !self.core.hasContents(node.node): "recovering"
                 case .drained: "drained"
@@ -43,7 +46,9 @@ extension AdminService {
                 id: node.node.number, state: state, peer: peer, redis: self.redisAddress(of: node.node), spaces: votes,
                 leads: leads, version: Int(version), zone: zone == .unnamed ? nil : zone.description)
         }
-        return NodeList(nodes: rows, version: Int(self.core.agreedVersion))
+        var list = NodeList(nodes: rows, version: Int(self.core.agreedVersion))
+        list.voters = voters.count
+        return list
     }
 
     // MARK: Adding

@@ -54,6 +54,9 @@ extension AdminService {
     private func replay(_ id: String, isDryRun: Bool, _ completion: @escaping AdminCompletion) throws(AdminError) {
         let item = try self.item(id)
         let service = try self.service(for: item)
+        if self.core.space(of: item.group)?.kind == .database, !self.core.answersFromCopy(item.group) {
+            throw AdminError(.elsewhere, "only a node with a copy of the database can replay these writes")
+        }
         if item.isReplayed, !isDryRun { throw .refused("the writes of \(id) were replayed already") }
         self.readEntries(of: item, orFail: completion) { entries in
             // Numbers of items recur in a cluster that imports the database.

@@ -36,12 +36,17 @@ extension AdminService {
             return completion(.failure(unconfirmed))
         }
         let policy = settings.maxMemoryPolicy.flatMap(EvictionPolicy.init)
-        self.node.write(cache.command(settingQuota: settings.maxMemory, policy: policy), to: space.group.id) { answer in
-            guard case .reply(let reply) = answer, reply.first == UInt8(ascii: "+") else {
-                return completion(.failure(unconfirmed))
+        let command = cache.command(settingQuota: settings.maxMemory, policy: policy)
+        func send(to parts: ArraySlice<Space>) {
+            guard let part = parts.first else { return completion(.success(space)) }
+            self.node.write(command, to: part.group.id) { answer in
+                guard case .reply(let reply) = answer, reply.first == UInt8(ascii: "+") else {
+                    return completion(.failure(unconfirmed))
+                }
+                send(to: parts.dropFirst())
             }
-            completion(.success(space))
         }
+        send(to: self.core.parts(of: space)[...])
     }
 }
 

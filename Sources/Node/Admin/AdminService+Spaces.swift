@@ -14,6 +14,9 @@ extension AdminService {
                 if case .success = outcome { self.setLimits(settings, of: space, reply) } else { reply(outcome) }
             }
         }
+        if case .create(_, let kind?, let settings) = request, kind != "cache", settings.shards != nil {
+            return completion(.failure(.refused("only caches have shards")))
+        }
         if self.handleSupervised(request, completion) { return }
         switch request {
         case .list: self.list(completion)
@@ -25,6 +28,13 @@ extension AdminService {
             guard var change = SpaceTable.Change(name, settings) else {
                 return completion(.failure(SpaceRequest.usage))
             }
+            guard settings.shards == nil else {
+                return completion(
+                    .failure(
+                        .refused(
+                            "the number of shards is fixed: change it with `space export` and `space import --shards`"))
+                )
+            }
             let kind = self.core.spaces.first { $0.name == name }?.kind ?? .cache
             if self.spreads(settings, kind) { change.copies = nil }
             if let refusal = self.core.refusal(of: change) ?? self.refusal(ofLimits: settings, for: kind)
@@ -32,7 +42,7 @@ extension AdminService {
             {
                 return completion(.failure(.refused(refusal)))
             }
-            self.node.change(.alter(change)) { setLimits(settings, after: $0) }
+            self.node.change(self.core.command(for: change)) { setLimits(settings, after: $0) }
         case .create(let name, let kind, let settings):
             guard let chosen = SpaceTable.Change(name, settings),
                 let kind = SpaceKind.allCases.first(where: { "\($0)" == kind ?? "cache" })
@@ -47,6 +57,7 @@ extension AdminService {
             wish.minCopies = chosen.minCopies ?? wish.minCopies
             wish.maxLag = chosen.maxLag ?? wish.maxLag
             wish.number = settings.number.map { UInt32(clamping: $0) }
+            wish.shards = settings.shards.map { UInt16(clamping: $0) }
             func create() { self.node.create(wish) { setLimits(settings, after: $0) } }
             if wish.number == nil, !self.spreads(settings, kind) {
                 create()
@@ -74,7 +85,10 @@ extension AdminService {
 
     private func infos(_ spaces: [Space]) -> [SpaceInfo] {
         let zones = self.core.zones
-        return spaces.map { self.info($0, zones: zones) }
+        return spaces.filter { !$0.isHidden }.map { space in
+            let shards = space.shard == nil ? [] : self.core.parts(of: space)
+            return SpaceInfo(shards: shards.map { self.info($0, zones: zones) }) ?? self.info(space, zones: zones)
+        }
     }
 
     private func info(_ space: Space, zones: [(name: String, nodes: [NodeID])]) -> SpaceInfo {
@@ -116,6 +130,7 @@ extension AdminService {
         let cache = space.kind == .cache ? self.core.memoryUse(of: space.group.id) : nil
         (info.maxmemory, info.maxmemory_policy) = (cache?.quota ?? space.quota, cache?.policy.rawValue)
         if info.maxmemory != nil { info.maxmemory_used = self.core.quotaUsed(by: space.group.id) }
+        info.slots = space.shard.map { [$0.slots.lowerBound, $0.slots.upperBound - 1] }
         if space.kind == .postgres { self.node.supervisor?.amend(&info, of: space.group.id) }
         if let spread { self.amend(&info, by: spread) }
         let critical = zones.filter { zone in

@@ -102,22 +102,25 @@ extension NodeCore {
         var groups: [CopyPlanner.Group] = []
         for space in self.spaces {
             let status = self.status(of: space)
-            let bytes = min(max(0, status.size?.bytes ?? 0), MemoryLevel.unlimited / SpaceTable.maxSpaces)
+            let size = Footprint(of: space.kind, status.size)
             for node in present where space.placement.map({ $0.wants(node) || $0.holders.contains(node) }) ?? true {
-                used[node, default: 0] += bytes
+                used[node, default: 0] += size.memory
             }
             guard let placement = space.placement else { continue }
             let isSound = status.size != nil && !status.members.voters.contains { self.isAway($0) }
             var group = CopyPlanner.Group(
-                space.group.id, wanted: placement.wanted, bytes: bytes, leader: isSound ? status.leader : nil)
+                space.group.id, wanted: placement.wanted, bytes: size.memory, leader: isSound ? status.leader : nil)
             (group.moving, group.isHeld) = (placement.unsettled, layout.holds[space.group.id] != nil)
+            (group.parent, group.diskBytes) = (space.parent, size.disk)
             groups.append(group)
         }
         let nodes = present.compactMap { node -> CopyPlanner.Node? in
             guard let site = layout.sites[node] else { return nil }
             // A quarter stays free, so that a move does not bring the node to refuse writes or to evict.
             let room = site.maxMemory / 4 * 3 - used[node, default: 0]
-            return CopyPlanner.Node(node, zone: site.zone, room: site.isImpeded ? nil : room)
+            var taker = CopyPlanner.Node(node, zone: site.zone, room: site.isImpeded ? nil : room)
+            taker.diskRoom = site.freeDisk
+            return taker
         }
         return CopyPlanner(nodes: nodes, groups: groups).nextMove(leastGap: rules.leastGap)
     }
@@ -138,9 +141,14 @@ extension NodeCore {
         func plan(_ ids: [GroupID]) -> [GroupID: NodeID] {
             LeaderPlanner.plan(ids.compactMap(group), after: layout.preferred)
         }
-        // Leading the system group is little work, so it is planned apart: only its distance matters.
-        let spaces = self.spaces.filter { $0.kind != .postgres }.map(\.group.id)
-        return plan(spaces).merging(plan([.system])) { first, _ in first }
+        // Leading the system group is little work, so it is planned apart: only its distance matters. So is a cache with a shard
+        // for each node, or an idle space could take a shard's place.
+        var (apart, together) = ([[GroupID.system]], [GroupID]())
+        for space in self.spaces where space.kind != .postgres && !space.isHidden {
+            let ids = self.parts(of: space).map(\.group.id)
+            if ids.count >= max(2, fit.count) { apart.append(ids) } else { together += ids }
+        }
+        return apart.reduce(plan(together)) { $0.merging(plan($1)) { first, _ in first } }
     }
 
     /// Not those that only wait for an absent node, as an in-sync space does for a copy that has left its set.

@@ -19,16 +19,22 @@ extension NodeCore {
         Zone.domains(of: self.nodes.map(\.node), by: self.layout.zone)
     }
 
-    /// A new zone is reported at once, and all else at the end of a window.
+    /// A new zone or relay address is reported at once, and all else at the end of a window.
     func considerSite(by rules: BalanceRules) {
         let me = self.configuration.me.node
         let reported = self.layout.sites[me]
         let isWindowOver = self.now - self.balancer.reportedAt >= rules.window
-        guard isWindowOver || self.layout.zone(of: me) != self.configuration.zone, self.system.origin.isEmpty,
+        let hasNewAddress = (reported?.relayHost ?? "", reported?.relayPort ?? 0) != self.relayAddress
+        guard isWindowOver || hasNewAddress || self.layout.zone(of: me) != self.configuration.zone,
+            self.system.origin.isEmpty,
             self.system.servedBy != nil, self.catalog.register[me] != nil
         else { return }
         var site = Layout.Site(zone: self.configuration.zone, maxMemory: self.memoryLimit)
         site.isImpeded = !self.disk.isWell || self.lacksFreeSpace || self.clockAhead != nil
+        (site.relayHost, site.relayPort) = self.relayAddress
+        // Three significant bits, so that it seldom changes.
+        let noise = max(0, Int.bitWidth - self.freeDisk.leadingZeroBitCount - 3)
+        site.freeDisk = (self.freeDisk >> noise) << noise
         for node in self.peerNodes {
             site.distances[node] = self.balancer.survey.distance(to: node, reported: reported?.distances[node])
         }

@@ -16,6 +16,7 @@ final class Group: Entrance {
     private(set) var placement: SpacePlacement?
     /// What each turn asks of the placement: nothing is to move; this copy is to go.
     private(set) var (isPlacementSettled, isLeaving) = (true, false)
+    var drainingSince: Instant?
     var sessions = SessionTable()
     var appliedIndex: LogIndex = 0
     var appliedTime = WallTime(nanoseconds: 0)
@@ -125,6 +126,16 @@ final class Group: Entrance {
         self.isLeaving = placement.isLeaving(self.origin.node)
         self.isDue = true
     }
+
+    /// A space that was on all nodes is placed. This node's clients stay with its copy.
+    func beginHosting() {
+        let host = Host()
+        (host.isBesideGuest, host.backlog) = (false, Backlog(after: self.appliedIndex + (self.isMidEntry ? 1 : 0)))
+        self.host = host
+    }
+
+    /// This copy is to go, and takes no new SQL sessions.
+    var isDraining: Bool { self.isLeaving && !self.isLeader }
 
     override var copy: Group? { self }
     /// Whether this node's clients are answered from it.

@@ -4,7 +4,7 @@ import Formats
 import PageStore
 import Replication
 
-/// Groups come and go as the catalog has it. Those of the system and of `default` are there from the beginning.
+/// Groups come and go as the catalog has it. The system group is there from the beginning.
 ///
 /// What a journal has of other groups waits until this node's copy of the catalog shows them: only that says what they hold
 /// and who their first members were. A group goes when the catalog *says* that it is dropped, never because an old copy of
@@ -51,12 +51,13 @@ extension NodeCore {
         }
         self.hasPlacedSpaces = false
         for space in catalog.spaces.spaces {
+            self.slots[space.group.id] = space.shard?.slots
             if let placement = space.placement {
                 self.hasPlacedSpaces = true
                 self.departures.mayRetire = true
                 self.controller.requestReview()
                 self.follow(placement, of: space)
-            } else if self.wake(space.group.id) == nil, !(self.recovered[space.group.id]?.isDropped ?? false) {
+            } else if self.entrance(space.group.id) == nil, !(self.recovered[space.group.id]?.isDropped ?? false) {
                 self.open(space)
             }
             self.groups[space.group.id]?.quota = space.quota
@@ -66,7 +67,8 @@ extension NodeCore {
     func open(_ space: Space) {
         // While it changes the space has the next one already.
         let strategy = self.catalog.records[space.group.id]?.strategy ?? space.strategy
-        self.open(space.group.id, space.kind, strategy, founders: space.group.members, placement: space.placement)
+        let founders = space.group.id == .default ? self.configuration.founders : space.group.members
+        self.open(space.group.id, space.kind, strategy, founders: founders, placement: space.placement)
         self.welcome(self.wake(space.group.id)!)
     }
 
@@ -112,7 +114,7 @@ extension NodeCore {
         group.namedMembers.formUnion(group.replica.membership(at: group.replica.log.baseIndex).all)
         group.persistedIndex = group.replica.lastIndex
         // Of what the journal held before, nothing is a new group's.
-        let isNew = recovered == nil && id > .default
+        let isNew = recovered == nil && (id > .default || placement != nil)
         group.checkpoint.open(now: self.now, journalBytes: isNew ? self.journalBytes : 0)
         self.beginHoleRepair(of: group)
         group.confirmedAt = self.now
@@ -127,7 +129,8 @@ extension NodeCore {
     }
 
     func emptyMachine(_ kind: SpaceKind?, _ id: GroupID) -> any StateMachine {
-        kind.map { self.configuration.makeMachine($0, id) }
+        if let slots = self.slots[id], let shard = self.configuration.makeShard?(slots) { return shard }
+        return kind.map { self.configuration.makeMachine($0, id) }
             ?? CatalogMachine(
                 hashKey: HashKey(self.configuration.cluster), strategy: self.configuration.strategy,
                 maxLag: self.configuration.maxLag, founders: self.configuration.founders)
@@ -157,12 +160,9 @@ extension NodeCore {
             group.replica.doubt(
                 peer.member.node, isMute: peer.isMute, isDeaf: peer.isDeaf, now: self.now, into: &group.effects)
         }
-        // Somebody has to be the first to stand, and nobody need wait for that: who makes the space, where it has a copy.
-        var first = self.wake(.system)!.replica.leader?.node
-        if let wanted = group.placement?.wanted, !wanted.contains(where: { $0 == first }) {
-            first = wanted.first(where: self.isUp)
+        if self.firstCandidate(of: group) == self.configuration.me.node {
+            group.replica.standAtOnce(now: self.now, into: &group.effects)
         }
-        if first == self.configuration.me.node { group.replica.standAtOnce(now: self.now, into: &group.effects) }
         let messages = self.early
         self.early.removeAll()
         for message in messages {
@@ -174,6 +174,18 @@ extension NodeCore {
         }
         self.effects.events.append(.groupOpened(group.id))
         self.effects.wantsTurn = true
+    }
+
+    /// Who stands without waiting: the node that made the space, if it has a copy. Shards on the same nodes take turns.
+    private func firstCandidate(of group: Group) -> NodeID? {
+        let maker = self.wake(.system)!.replica.leader?.node
+        guard let wanted = group.placement?.wanted else { return maker }
+        let up = wanted.filter(self.isUp)
+        guard let space = self.catalog.spaces[group.id], space.shard != nil, !up.isEmpty else {
+            return wanted.first { $0 == maker } ?? up.first
+        }
+        let earlier = self.parts(of: space).count { $0.group.id < group.id && $0.placement?.wanted == wanted }
+        return up[earlier % up.count]
     }
 
     /// The others may have a group a moment before this node's catalog does: whoever stands there waits for this node's vote.
@@ -223,6 +235,7 @@ extension NodeCore {
         }
         self.waits.removeAll(in: group.id)
         self.controller.groupDropped(group.id)
+        self.slots[group.id] = nil
         self.effects.events.append(.groupClosed(group.id))
     }
 

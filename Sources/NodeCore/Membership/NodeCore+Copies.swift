@@ -14,14 +14,15 @@ extension NodeCore {
     func copiesChange(by record: GroupRecord, of id: GroupID) -> GroupRecord.Change? {
         let placement = self.catalog.spaces[id]?.placement
         guard placement != nil || self.register.version > 0, self.register.version == self.catalog.register.version,
-            let change = self.copiesWish(by: record, placement)
+            let change = self.copiesWish(by: record, of: id, placement)
         else { return nil }
         // What would come to nothing is not proposed.
         var next = record
         return next.apply(change, madeOf: record.version) ? change : nil
     }
 
-    private func copiesWish(by record: GroupRecord, _ placement: SpacePlacement?) -> GroupRecord.Change? {
+    private func copiesWish(by record: GroupRecord, of id: GroupID, _ placement: SpacePlacement?) -> GroupRecord.Change?
+    {
         let roster: any Roster = placement ?? self.register
         for node in self.register.nodes
         where roster.admits(node.node) && !record.copies.contains(where: { $0.node == node.node }) {
@@ -35,7 +36,8 @@ extension NodeCore {
         where !roster.wants(copy.node) && copy != record.primary?.member {
             let isLeaving = roster.isLeaving(copy.node)
             guard record.counting.contains(copy) else {
-                if isLeaving, placement == nil ? self.mayBeLetGo(copy) : !self.mayHaveTail(copy, by: record) {
+                let isFree = placement.map { !self.mayHaveTail(copy, by: record) && self.hasDrained(copy, of: id, $0) }
+                if isLeaving, isFree ?? self.mayBeLetGo(copy) {
                     return .exclude(copy)
                 }
                 continue

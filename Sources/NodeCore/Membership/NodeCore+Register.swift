@@ -94,8 +94,9 @@ extension NodeCore {
             self.change(
                 group, voters: remaining, learners: membership.learners + [member],
                 .votingChanged(group.id, member, votes: false))
-        } else if let member = membership.learners.first(where: {
-            roster.isLeaving($0.node) && (group.placement != nil || self.mayBeLetGo($0))
+        } else if let member = membership.learners.first(where: { member in
+            roster.isLeaving(member.node)
+                && group.placement.map { self.hasDrained(member, of: group.id, $0) } ?? self.mayBeLetGo(member)
         }) {
             self.change(
                 group, voters: membership.voters, learners: membership.learners.filter { $0 != member },

@@ -84,7 +84,16 @@ extension NodeCore {
     func mayChangeMembers(of group: Group) -> Bool {
         group.isLeader && group.replica.hasCommittedInTerm && !group.replica.isMembershipChanging
             && !group.replica.isTransferring && !self.isStopping && !group.replica.strategy.isAppointed
-            && self.roster(of: group).version >= group.replica.membership.registerVersion
+            && self.roster(of: group).version >= group.replica.membership.registerVersion && self.knowsRoster(of: group)
+    }
+
+    /// A register that a peer has told of may be newer than a placement:
+    ///
+    /// 1. A space on all nodes is placed, and then node 6 is added. The group's leader has heard only of the second.
+    /// 2. It would make node 6 a voter, which finds that it is no holder, and deletes what it has acknowledged.
+    private func knowsRoster(of group: Group) -> Bool {
+        group.id == .system || group.placement != nil
+            || self.catalog.register.version >= self.register.version && self.catalog.spaces[group.id]?.placement == nil
     }
 
     func mayJoin(_ peer: Peer) -> Bool {

@@ -18,6 +18,8 @@ final class Guest: Entrance {
     /// Up to here all that concerns this node has been heard.
     var heard = LogPosition()
     var size: StateSize?
+    /// The catalog has the space placed from this entry on, if not earlier.
+    var catalogIndex: LogIndex = 0
     /// When it last asked who leads, or whether anything is missing.
     var askedAt: Instant?
     /// What this node's clients wait for, and what the host knows of it.
@@ -87,6 +89,7 @@ extension NodeCore {
         }
         guest.unservedSince = guest.servedBy == nil ? guest.unservedSince ?? self.now : nil
         self.giveTurns(in: guest)
+        if guest.paged != nil { self.refuseReads(ofPagesAt: guest) }
         if guest.servedBy != nil {
             self.tellWatched(guest)
             self.sendReads(guest)
@@ -116,7 +119,7 @@ extension NodeCore {
         guard guest.askedAt.map({ self.now - $0 >= Self.pauseBetweenQuestions }) ?? true else { return }
         if let host = guest.host {
             if guest.isWaiting { guest.channel?.owesWord = true }
-            guard self.offerCopy(of: guest, to: host) || guest.isWaiting else { return }
+            guard self.offerCopy(of: guest, to: host) || self.offerToLeave(guest) || guest.isWaiting else { return }
         } else {
             for node in guest.placement.holders where node != self.configuration.me.node {
                 self.send(.seek, of: guest.id, to: node)
@@ -210,7 +213,9 @@ extension NodeCore {
             {
                 self.endVisit(of: visitor, to: group)
             }
-        case .ready(let version): self.acceptCopy(of: id, at: member.node, madeOf: version)
+        case .ready(let version):
+            self.entrance(id)?.drained[member.node] = version
+            self.acceptCopy(of: id, at: member.node, madeOf: version)
         case .standing(let term, let end): self.hear(Standing(member, term: term, end: end), of: id)
         case .isFull(let isFull): self.peers[at].isFull = isFull
         case .memory(let ceiling, let unpinned):

@@ -1,5 +1,6 @@
 import DequeModule
 import Formats
+import PageStore
 import Replication
 
 /// What a copy of a placed space has for nodes without one.
@@ -79,7 +80,7 @@ extension NodeCore {
             return
         }
         report.summary = visitor.state?.summary ?? []
-        report.size = StateSize(keys: visitor.state?.count ?? 0, bytes: group.machine.usedMemory)
+        report.size = StateSize(keys: visitor.state?.count ?? 0, bytes: group.paged?.size ?? group.machine.usedMemory)
         visitor.told = (report.stream.run, end, self.now)
         visitor.channel.send(.report(report))
     }

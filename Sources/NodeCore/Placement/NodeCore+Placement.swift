@@ -42,15 +42,16 @@ extension NodeCore {
         }
         if self.guests[id]?.placement != placement { self.guest(id)?.placement = placement }
         let isHolder = placement.holders.contains(self.configuration.me.node)
-        if let group = self.groups[id] {
+        if self.isHeir(of: space) {
+            // It is made the holder first.
+            return
+        } else if let group = self.groups[id] {
+            if group.placement == nil { group.beginHosting() }
             group.follow(placement)
             guard !isHolder else { return }
             if self.guests[id] == nil { self.becomeGuest(of: group, placement) }
             self.close(group)
             self.effects.events.append(.copyDeleted(id))
-        } else if self.isHeir(of: space) {
-            // It is made the holder first.
-            return
         } else if isHolder {
             self.open(space)
         } else if self.recovered[id]?.isDropped == false {
@@ -66,10 +67,20 @@ extension NodeCore {
     func offerCopy(of guest: Guest, to host: NodeID) -> Bool {
         let me = self.configuration.me.node
         guard guest.placement.wants(me), !guest.placement.holders.contains(me), self.followed.isCurrent,
-            !self.journal.hasPendingMark(of: guest.id)
+            !self.journal.hasPendingMark(of: guest.id), self.startsWithPlacement(of: guest)
         else { return false }
         self.send(.ready(version: guest.placement.version), of: guest.id, to: host)
         return true
+    }
+
+    /// Whether each later start reads a catalog in which the space is placed. If not, it asks for a snapshot of one:
+    ///
+    /// 1. A space on all nodes is placed. Node 4 deletes its copy, and is later given a new, empty one.
+    /// 2. It restarts with an older catalog, opens that copy without a floor, and votes for a log that lacks what it once had.
+    private func startsWithPlacement(of guest: Guest) -> Bool {
+        guard guest.placement.wasEverywhere else { return true }
+        if case .ready = self.snapshot(of: .system, holding: guest.catalogIndex) { return true }
+        return false
     }
 
     // MARK: Who answers this node's clients
@@ -102,7 +113,8 @@ extension NodeCore {
     /// At the end of a group's part in a turn. A copy that is to go gives its clients to a guest while it is still sent the log.
     func considerGuest(of group: Group, _ host: Host) {
         guard !host.isBesideGuest else { return _ = self.guest(group.id) }
-        guard group.isLeaving, let placement = group.placement, !group.isLeader, !group.isMidEntry,
+        group.drainingSince = group.isDraining ? group.drainingSince ?? self.now : nil
+        guard group.isDraining, let placement = group.placement, !self.awaitsSQLSessions(of: group), !group.isMidEntry,
             !group.origin.hasAttachedReads
         else { return }
         self.becomeGuest(of: group, placement)
@@ -120,6 +132,7 @@ extension NodeCore {
 
     private func addGuest(of id: GroupID, _ kind: SpaceKind?, _ placement: SpacePlacement) -> Guest {
         let guest = Guest(id: id, placement: placement, machine: self.emptyMachine(kind, id), origin: self.noStream)
+        guest.catalogIndex = self.system.appliedIndex
         self.guests.insert(guest, at: self.guests.place(of: id))
         self.effects.wantsTurn = true
         return guest
@@ -129,7 +142,7 @@ extension NodeCore {
 
     func acceptCopy(of id: GroupID, at node: NodeID, madeOf version: UInt64) {
         guard let group = self.wake(id), let placement = group.placement, group.isLeader,
-            placement.version == version, group.replica.term >= placement.floor.term
+            placement.version == version, placement.wants(node), group.replica.term >= placement.floor.term
         else { return }
         self.tell(.take(node), of: group, placement)
     }
@@ -210,13 +223,15 @@ extension NodeCore {
         var changes: [PlacementChange] = []
         /// A node that gets a copy for which it has no room, as no other has any; and the bytes of all its copies then.
         package var overfilled: (node: NodeID, bytes: Int)?
+        /// The same for a node whose disk lacks the room.
+        var overfilledDisk: NodeID?
     }
 
     /// Also of spaces and nodes as a command would have them. A node that has not reported its `max-memory` is taken to have
     /// this one's. O(spaces x nodes).
     package func moves(of spaces: [Space], by register: NodeRegister) -> Moves {
         let (nodes, layout) = (self.candidates(in: register), self.layout)
-        let sizes = spaces.map { self.status(of: $0).size?.bytes ?? 0 }
+        let sizes = spaces.map { Footprint(of: $0.kind, self.status(of: $0).size) }
         var loads: [NodeID: (copies: Int, bytes: Int)] = [:]
         func add(_ copies: Int, of bytes: Int, to nodes: [NodeID]) {
             for node in nodes {
@@ -224,17 +239,20 @@ extension NodeCore {
                 loads[node] = (load.copies + copies, load.bytes &+ copies &* bytes)
             }
         }
-        for (space, bytes) in zip(spaces, sizes) { add(1, of: bytes, to: space.placement?.wanted ?? nodes) }
+        for (space, size) in zip(spaces, sizes) { add(1, of: size.memory, to: space.placement?.wanted ?? nodes) }
         var moves = Moves()
-        for (space, bytes) in zip(spaces, sizes) {
+        for (space, size) in zip(spaces, sizes) {
             guard var placement = space.placement else { continue }
+            let bytes = size.memory
             add(-1, of: bytes, to: placement.wanted)
             defer { add(1, of: bytes, to: placement.wanted) }
             func total(at node: NodeID) -> Int { (loads[node]?.bytes ?? 0) &+ bytes }
+            func fitsDisk(of node: NodeID) -> Bool { size.disk <= layout.sites[node]?.freeDisk ?? .max }
             let candidates = nodes.map {
                 SpacePlacement.Candidate(
                     $0, isUp: self.isUp($0), load: loads[$0]?.copies ?? 0,
-                    hasRoom: total(at: $0) < layout.sites[$0]?.maxMemory ?? self.configuration.maxMemory,
+                    hasRoom: fitsDisk(of: $0)
+                        && total(at: $0) < layout.sites[$0]?.maxMemory ?? self.configuration.maxMemory,
                     zone: layout.zone(of: $0))
             }
             let change =
@@ -247,6 +265,7 @@ extension NodeCore {
             for candidate in candidates
             where !candidate.hasRoom && placement.wants(candidate.node) && !placement.holders.contains(candidate.node) {
                 moves.overfilled = (candidate.node, total(at: candidate.node))
+                if !fitsDisk(of: candidate.node) { moves.overfilledDisk = candidate.node }
             }
         }
         return moves
@@ -254,9 +273,10 @@ extension NodeCore {
 
     /// `kintsugi recover` has made a cluster of this disk, with a copy of the space on it.
     private func isHeir(of space: Space) -> Bool {
-        let me = self.configuration.me
-        return self.isAlone && space.placement?.members.all.contains(me) == false
-            && self.recovered[space.group.id]?.isDropped == false
+        let id = space.group.id
+        guard self.isAlone, space.placement?.members.all.contains(self.configuration.me) == false else { return false }
+        // It is open if the catalog began with it on all nodes. `default` cannot be dropped, and starts empty without a copy.
+        return self.groups[id].map { $0.placement == nil } ?? (self.recovered[id]?.isDropped == false || id == .default)
     }
 
     /// Whether some placed or supervised space has a copy at a node still: the cluster does not let go of it.

@@ -99,7 +99,10 @@ extension NodeCore {
     }
 
     private func overfilling(by moves: Moves) -> String? {
-        moves.overfilled.map { node, bytes in
+        if let node = moves.overfilledDisk {
+            return "the disk of node \(node) has no room for the copies that it would get"
+        }
+        return moves.overfilled.map { node, bytes in
             "node \(node) would hold \(bytes / 1_000_000) MB, past its max-memory, and writes would stop in all its spaces"
         }
     }
@@ -113,14 +116,17 @@ extension NodeCore {
         if let refusal = self.refusal(ofCopies: wish.copies == 0 ? nodes : Int(wish.copies), under: wish.strategy) {
             throw SpaceRefusal(.refused, refusal)
         }
-        wish.isPlaced = wish.kind == .cache && self.mayPlaceSpaces
+        guard wish.shards == nil || self.agreedVersion >= 7 else {
+            throw SpaceRefusal(.refused, "shards need all nodes to be upgraded: see `kintsugi node list`")
+        }
+        wish.isPlaced =
+            wish.kind == .cache
+            ? self.mayPlaceSpaces : wish.kind == .database && wish.copies > 0 && self.agreedVersion >= 7
         if wish.copies == 0 { wish.copies = wish.isPlaced ? max(3, wish.minCopies) : UInt8(nodes) }
         guard wish.isPlaced || wish.copies == nodes else {
             throw SpaceRefusal(
                 .refused,
-                wish.kind == .cache || wish.kind == .files
-                    ? "until all nodes have been there with this program a space is on every node: see `kintsugi node list`"
-                    : "databases are on every node so far: copies can only be \(nodes)")
+                "until all nodes have been there with this program a space is on every node: see `kintsugi node list`")
         }
         guard wish.isPlaced else { return }
         // Those that are away only where there are no others.
@@ -143,9 +149,34 @@ extension NodeCore {
     package func refusal(of change: SpaceTable.Change) -> String? {
         guard let space = self.spaces.first(where: { $0.name == change.name }) else { return nil }
         if change.copies != nil, space.placement == nil {
-            return
-                "'\(space.name)' is on every node, and stays so: a cache's keys get into a new one by `space export` and `import`"
+            guard self.agreedVersion >= 7 else {
+                return "'\(space.name)' is on every node until all nodes are upgraded: see `kintsugi node list`"
+            }
+            guard space.group.id != .default || self.configuration.mayPlaceDefault else {
+                return "this program's state machine is on every node"
+            }
         }
+        return self.parts(of: space).compactMap { self.refusal(of: change, to: $0) }.first
+            ?? self.lackOfRoom(for: change, to: space)
+    }
+
+    private func lackOfRoom(for change: SpaceTable.Change, to space: Space) -> String? {
+        guard let copies = change.copies, copies > space.copies else { return nil }
+        var spaces = self.spaces
+        for at in spaces.indices where spaces[at].parent == space.parent { spaces[at].copies = copies }
+        return self.overfilling(by: self.moves(of: spaces, by: self.register)).map { "\($0): add a node first" }
+    }
+
+    /// The command that makes a change. With a number of copies, it places a space that is on all nodes.
+    package func command(for change: SpaceTable.Change) -> CatalogCommand {
+        var change = change
+        if let space = self.catalog.spaces[change.name], space.placement == nil, self.agreedVersion >= 7 {
+            change.voters = self.status(of: space).members.voters
+        }
+        return .alter(change)
+    }
+
+    private func refusal(of change: SpaceTable.Change, to space: Space) -> String? {
         let isOther = change.strategy.map { $0 != self.status(of: space).strategy } ?? false
         let copies = change.copies.map(Int.init) ?? space.placement?.wanted.count ?? self.nodes.count
         if isOther || change.copies != nil,
@@ -155,13 +186,6 @@ extension NodeCore {
         }
         if change.copies != nil, self.status(of: space).leader == nil {
             return "nobody within reach leads '\(space.name)', so no copy can be made: see `kintsugi status`"
-        }
-        if let copies = change.copies, copies > space.copies {
-            var spaces = self.spaces
-            spaces[spaces.firstIndex(of: space)!].copies = copies
-            if let overfilling = self.overfilling(by: self.moves(of: spaces, by: self.register)) {
-                return "\(overfilling): add a node first"
-            }
         }
         guard isOther else { return nil }
         return self.missingCopy(of: space.group.id).map {

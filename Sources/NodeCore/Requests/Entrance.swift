@@ -47,6 +47,8 @@ class Entrance {
     final var bound = LogBound()
     /// Since when fewer copies are there than writes need.
     final var shortSince: Instant?
+    /// Of a database: the version of its placement at which each node has said that it has no SQL sessions.
+    final var drained: [NodeID: UInt64] = [:]
 
     init(id: GroupID, machine: any StateMachine, origin: OriginStream) {
         self.id = id

@@ -7,13 +7,19 @@ extension NodeCore {
     package func wait(
         replicas: Int, timeoutMilliseconds: UInt64, from client: ClientID, in group: GroupID = .default
     ) throws(Refusal) {
-        var request: [UInt8] = []
-        request.append(littleEndian: UInt64(max(0, replicas)))
-        request.append(littleEndian: timeoutMilliseconds)
-        let outcome = request.withUnsafeBytes { bytes in
+        let outcome = Self.waitRequest(replicas: replicas, timeoutMilliseconds: timeoutMilliseconds).withUnsafeBytes {
+            bytes in
             Result { () throws(Refusal) in try self.submit(.wait, command: bytes, from: client, to: group) }
         }
         _ = try outcome.get()
+    }
+
+    /// The command of a request of the kind `wait`.
+    package static func waitRequest(replicas: Int, timeoutMilliseconds: UInt64) -> [UInt8] {
+        var request: [UInt8] = []
+        request.append(littleEndian: UInt64(max(0, replicas)))
+        request.append(littleEndian: timeoutMilliseconds)
+        return request
     }
 
     func startWait(_ request: UnsafeRawBufferPointer, from client: ClientID) {

@@ -25,20 +25,3 @@ struct Redirection {
         return refusal
     }
 }
-
-enum HashSlot {
-    static let count = 16384
-
-    /// CRC16/XMODEM of the key, or of its first `{tag}` if that is not empty.
-    static func of(_ key: some Collection<UInt8>) -> Int {
-        let rest = key.drop { $0 != UInt8(ascii: "{") }.dropFirst()
-        let tag = rest[..<(rest.firstIndex(of: UInt8(ascii: "}")) ?? rest.startIndex)]
-        var crc: UInt16 = 0
-        for byte in tag.isEmpty ? key[...] : tag {
-            var mixed = crc >> 8 ^ UInt16(byte)
-            mixed ^= mixed >> 4
-            crc = crc << 8 ^ mixed << 12 ^ mixed << 5 ^ mixed
-        }
-        return Int(crc) % self.count
-    }
-}

@@ -2,6 +2,7 @@ import Cache
 import DequeModule
 import NodeCore
 import Replication
+import Sharding
 
 /// What the Cluster port does differently from the plain one.
 extension RedisConnection {
@@ -40,7 +41,8 @@ extension RedisConnection {
                 self.usedSpace = self.space
                 return Self.clusterDown
             }
-            let master = self.server.discovery.redirect(for: self.space, now: self.lastCommandAt)
+            let group = self.shards.map { $0.shards[$0.position(of: HashSlot.of(key))].group } ?? self.space
+            let master = self.server.discovery.redirect(for: group, now: self.lastCommandAt)
             return master.map { "MOVED \(HashSlot.of(key)) \($0.host):\($0.port)" }
         }
     }
@@ -118,11 +120,15 @@ extension RedisConnection {
 
     private var slotMap: SlotMap? {
         let discovery = self.server.discovery
-        guard let topology = discovery.source?.topology(of: self.space),
-            let master = discovery.endpoint(of: discovery.choice(for: self.space).master, .cluster),
-            master.node != topology.me || self.server.backend?.hasServed == true
-        else { return nil }
-        return SlotMap(topology, master: master) { discovery.endpoint(of: $0, .cluster) }
+        var shards: [SlotMap.Shard] = []
+        for shard in (self.shards ?? ShardMap(unsharded: self.space)).shards {
+            guard let topology = discovery.source?.topology(of: shard.group),
+                let master = discovery.endpoint(of: discovery.choice(for: shard.group).master, .cluster),
+                master.node != topology.me || self.server.backend?.hasServed == true
+            else { return nil }
+            shards.append(SlotMap.Shard(slots: shard.slots, master: master, topology: topology))
+        }
+        return SlotMap(shards) { discovery.endpoint(of: $0, .cluster) }
     }
 
     func cluster(_ arguments: RedisArguments) {
@@ -144,10 +150,10 @@ extension RedisConnection {
         case (.shards, let map?): self.answer { map.writeShards(to: &$0, hasTLS: self.server.options.tls != nil) }
         case (.nodes, let map?): self.answer { $0.verbatim(lines: map.nodeLines, ending: "\n") }
         case (.replicas, let map?), (.slaves, let map?):
-            guard arguments[2].elementsEqual(map.master.id.utf8) else {
+            guard let lines = map.replicaLines(ofMaster: arguments.text(2)) else {
                 return self.fail("ERR The specified node is not a master")
             }
-            self.answer { $0.texts(Array(map.nodeLines.dropFirst())) }
+            self.answer { $0.texts(lines) }
         }
     }
 }

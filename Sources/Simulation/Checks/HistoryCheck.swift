@@ -164,7 +164,7 @@ extension World {
         var finals: [[UInt8]?] = []
         for key in Clients.keys {
             let command = CommandCoding.encode(.get, [key.name])
-            let reply = command.withUnsafeBytes { self.present[0].core!.localRead($0) }
+            let reply = command.withUnsafeBytes { self.holders(of: .default)[0].core!.localRead($0) }
             guard case .value(let value)? = Clients.outcome(.get, reply[...], .answered) else {
                 throw Violation(
                     .repliesInOrder, "a read at the end is answered with \(reply.count) bytes of no known form")

@@ -62,8 +62,12 @@ extension World {
     /// The first groups, and those of the spaces that the newest catalog has: a disk that was lost may be made good in `default`
     /// long before it is in a space that was made later.
     var livingGroups: [GroupID] {
-        Self.groups + self.newestSpaces.filter { $0.placement == nil && $0.group.id != .default }.map(\.group.id)
+        self.firstGroupsOfAll
+            + self.newestSpaces.filter { $0.placement == nil && $0.group.id != .default }.map(\.group.id)
     }
+
+    /// The system group, and `default` unless that is placed.
+    var firstGroupsOfAll: [GroupID] { self.newestSpaces.first?.placement == nil ? Self.groups : [.system] }
 
     private var newestSpaces: [Space] {
         self.nodes.compactMap(\.core).max { $0.inspect(.system)?.applied ?? 0 < $1.inspect(.system)?.applied ?? 0 }?

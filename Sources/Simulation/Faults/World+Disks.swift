@@ -112,7 +112,7 @@ extension World {
     var hasAllVoters: Bool {
         let members = self.voting.map(\.member)
         return self.present.allSatisfy { $0.core?.lostDisksOpen == 0 }
-            && Self.groups.allSatisfy { group in
+            && self.firstGroupsOfAll.allSatisfy { group in
                 self.present.allSatisfy { $0.core.map { self.counts(members, in: group, by: $0) } ?? false }
             }
     }

@@ -7,7 +7,7 @@ import Replication
 /// Bound: where a lost disk counts, a member without a vote counts too. It may lose its disk as well, but not before.
 extension World {
     func injectMembershipChange(_ draw: inout Random) {
-        let group = Self.groups[Int(draw.below(2))]
+        let group = Self.groups[Int(draw.below(self.placesDefault ? 1 : 2))]
         let node = self.anyNode(&draw)
         if self.demoted.contains(where: { $0.group == group }) { return self.restoreVotes(in: group) }
         guard self.isMinorityDamaged(with: node), !node.isDamaged, !self.hasRot(node),

@@ -32,6 +32,8 @@ extension World {
         let bit = draw.next()
         guard node.isRunning, !node.isPaused, self.isMinorityDamaged(with: node) else { return }
         let group: GroupID = kind == 4 ? .system : .default
+        // A wrong leader would also answer the clients of nodes without a copy.
+        guard group == .system || !self.placesDefault else { return }
         let list = Clients.keys[Int(bit >> 32 & 1)].name
         self.begin(node)
         let core = node.core!
@@ -40,7 +42,7 @@ extension World {
             switch kind {
             // Lists and counters: what is wrong in them stays so, whatever clients write after it.
             case 0:
-                core.inspect(.default)!.hasState
+                core.inspect(.default)?.hasState == true
                     && list.withUnsafeBytes {
                         (core.machine(of: .default) as? CacheMachine)?.rot($0, bit: bit) ?? false
                     }

@@ -75,6 +75,9 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case restoresAnyLog = "restores-any-log"
     case fixesTimeouts = "fixes-timeouts"
     case balancesForEver = "balances-for-ever"
+    case dropsUnknownShards = "drops-unknown-shards"
+    case servesByCatalog = "serves-by-catalog"
+    case readsWithoutCopy = "reads-without-copy"
 
     var concernsSpaces: Bool { self == .forgetsDrops || self == .retiresByInference }
 
@@ -157,6 +160,9 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .restoresAnyLog: "After a majority's disks went back, they vote by their own, older logs."
         case .fixesTimeouts: "Timeouts do not follow the round trips."
         case .balancesForEver: "A copy moves to a node that has only one fewer."
+        case .dropsUnknownShards: "A node that starts with an old catalog deletes the shards that this lacks."
+        case .servesByCatalog: "A shard serves whatever a node's map sends to it."
+        case .readsWithoutCopy: "A node that has given up its copy of a database takes its last pages for current."
         case .sealsHalves: "An entry is made in the middle of a transaction."
         case .takesSilenceForNo: "A commit whose answer is lost counts as one that never was."
         case .breaksInvariant: "After a restart an invariant of the code itself breaks: the process dies of it."
@@ -186,6 +192,8 @@ package enum PlantedBug: String, Sendable, CaseIterable {
             return .files
         }
         if self == .balancesForEver { return .zoned }
+        if self == .dropsUnknownShards || self == .servesByCatalog { return .sharded }
+        if self == .readsWithoutCopy { return .moving }
         if self == .followsOneClock { return .locks }
         if self == .confirmsByApplied { return .writes }
         if [.keepsConnections, .answersBeforePredecessors, .sealsHalves, .takesSilenceForNo, .namesUnsyncedPages]

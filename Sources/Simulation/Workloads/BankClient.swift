@@ -40,7 +40,7 @@ struct BankClient {
     private mutating func run() {
         let threads = self.process.threads
         var demanded: [Kind] = [.read, .write]
-        while !threads.isDead, let next = demanded.last {
+        while !threads.isDead, !self.process.isEnding, let next = demanded.last {
             threads.sleep(self.random.below(self.random.chance(1, in: 4) ? .milliseconds(200) : .milliseconds(20)))
             let isHealed = self.process.world.phase != .faults
             let drawn =

@@ -3,6 +3,7 @@ import Replication
 /// What clients ask, and how often.
 package enum Workload: String, Sendable, CaseIterable {
     case mixed, reads, writes, hot, pipelined, quiet, locks, applications, placed, database, files, evicting, zoned
+    case sharded, moving
 
     package var explanation: String {
         switch self {
@@ -15,6 +16,9 @@ package enum Workload: String, Sendable, CaseIterable {
         case .applications: "beside `mixed`: jobs and workers that wait, messages, scripts, values of many elements"
         case .placed: "beside `quiet`: spaces on some of the nodes, used through all, whose copies come and go"
         case .zoned: "like `placed`, on nodes in zones that fail together, while leaders and copies are balanced"
+        case .sharded:
+            "like `zoned`, with the shards of one cache behind each connection; `default` is placed in half of the runs"
+        case .moving: "like `database`, while the database leaves nodes and returns to them"
         case .database: "beside `quiet`: transactions of SQL at every node, on threads whose order is drawn"
         case .files: "beside `quiet`: objects of chunks at every node, and mounts that retry at other nodes"
         case .evicting: "beside `quiet`: a cache that is always full, under changing policies and quotas"
@@ -22,14 +26,16 @@ package enum Workload: String, Sendable, CaseIterable {
         }
     }
 
-    var placesSpaces: Bool { self == .placed || self == .zoned }
+    var placesSpaces: Bool { [.placed, .zoned, .sharded, .moving].contains(self) }
 
     /// Writes among a hundred requests.
     var writes: UInt64 {
         switch self {
         case .reads: 10
         case .writes: 90
-        case .mixed, .hot, .pipelined, .quiet, .locks, .applications, .placed, .zoned, .database, .files, .evicting: 60
+        case .mixed, .hot, .pipelined, .quiet, .locks, .applications, .placed, .zoned, .sharded, .moving, .database,
+            .files, .evicting:
+            60
         }
     }
 
@@ -38,7 +44,8 @@ package enum Workload: String, Sendable, CaseIterable {
         switch self {
         case .hot: 2...3
         case .locks: 5...5
-        case .mixed, .reads, .writes, .pipelined, .quiet, .applications, .placed, .zoned, .database, .files, .evicting:
+        case .mixed, .reads, .writes, .pipelined, .quiet, .applications, .placed, .zoned, .sharded, .moving, .database,
+            .files, .evicting:
             0...Clients.keys.count - 1
         }
     }
@@ -53,7 +60,7 @@ package enum Workload: String, Sendable, CaseIterable {
     /// what they ask together stays the same.
     func meanPause(nodes: Int) -> Nanoseconds {
         let pause: Nanoseconds =
-            [.quiet, .placed, .zoned, .database, .files, .evicting].contains(self)
+            [.quiet, .placed, .zoned, .sharded, .moving, .database, .files, .evicting].contains(self)
             ? .milliseconds(600) : .milliseconds(60)
         return nodes > 3 ? pause * 2 : pause
     }

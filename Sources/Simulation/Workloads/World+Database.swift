@@ -31,6 +31,10 @@ final class DatabaseProcess: DatabaseLog, @unchecked Sendable {
     fileprivate var questions: [ClientID: @Sendable (SpaceAnswer) -> Void] = [:]
     /// Clients that are not done: after the healing each has to write and to read.
     var clients = 0
+    /// The copy moves away, so its clients end after their transactions.
+    fileprivate(set) var isEnding = false
+    /// The core waits for its clients. Otherwise they outlast the copy, as a long transaction does.
+    fileprivate var keepsCopy = false
 
     fileprivate init(_ world: World, on node: SimulatedNode, _ group: GroupID) {
         self.world = world
@@ -87,17 +91,25 @@ extension World {
     private func openDatabase() {
         guard self.phase != .done, let load = self.database else { return }
         self.after(.milliseconds(20)) { $0.openDatabase() }
+        if self.placed != nil, let group = load.group { self.moveDatabase(group, load) }
         for node in self.present where load.processes[node.index] == nil {
             guard node.isRunning, !node.isPaused, !node.isStopping, let core = node.core else { continue }
             load.group = load.group ?? core.spaces.first { $0.name == DatabaseLoad.name }?.group.id
             if let group = load.group {
+                guard self.placed == nil || core.sqlHost(of: group) == node.member.node else { continue }
                 let process = DatabaseProcess(self, on: node, group)
+                process.keepsCopy = self.placed != nil && self.random.chance(1, in: 2)
+                if process.keepsCopy { core.beginSQLSession(in: group) }
                 load.processes[node.index] = process
                 self.followStrategy(at: node)
                 for _ in 0..<(self.options.seed % 2 == 0 || node.index > 0 ? 2 : 5) { BankClient.start(in: process) }
             } else if core.nodes.count == self.voting.count, core.inspect(.system)?.role == .leader {
                 var wish = SpaceTable.Wish(name: DatabaseLoad.name, kind: .database, members: core.nodes)
                 (wish.strategy, wish.maxLag) = (self.options.strategy, Self.maxLag)
+                // In the other runs it begins on all nodes.
+                if var draw = self.placed?.random, self.options.seed % 3 == 0 {
+                    (wish.isPlaced, wish.copies) = (true, self.drawCopies(&draw))
+                }
                 self.begin(node)
                 load.lastClient += 1
                 CatalogCommand.create(wish).encoded().withUnsafeBytes {
@@ -108,12 +120,40 @@ extension World {
         }
     }
 
+    /// The workload `moving`: asks for other numbers of copies, and ends the sessions at those that go.
+    private func moveDatabase(_ group: GroupID, _ load: DatabaseLoad) {
+        var draw = Random(seed: self.placed!.random.next())
+        for node in self.present where node.isRunning && !node.isPaused && !node.isStopping {
+            guard let core = node.core else { continue }
+            if self.phase == .faults, draw.chance(1, in: 80), let space = core.space(of: group) {
+                self.begin(node)
+                self.wishCopies(of: space, core, &draw)
+                self.scheduleTurn(node)
+            }
+            guard let process = load.processes[node.index],
+                core.sqlHost(of: group) != node.member.node || process.isEnding
+            else { continue }
+            if process.keepsCopy { process.isEnding = true }
+            // Now and then late: the core alone has to keep them from reading old pages.
+            if !core.answersFromCopy(group), draw.chance(1, in: 4) {
+                process.isEnding = true
+                process.database.finish(.moved)
+            }
+            guard process.clients == 0 else { continue }
+            if process.keepsCopy { core.endSQLSession(in: group) }
+            self.endDatabase(at: node)
+        }
+    }
+
     /// Whether the reply was for the database's side of the node.
     func takeForDatabase(_ reply: Reply, _ bytes: ArraySlice<UInt8>, _ node: SimulatedNode) -> Bool {
         guard let load = self.database, DatabaseLoad.clients.contains(reply.client) else { return false }
         node.core!.closed(reply.client)
         var answer = SpaceAnswer(reply.outcome, bytes)
         if self.options.bug == .takesSilenceForNo, case .unknown = answer { answer = .notDone }
+        if self.options.bug == .readsWithoutCopy, reply.outcome == .notRead, !node.core!.answersFromCopy(load.group!) {
+            answer = .reply([])
+        }
         load.processes[node.index]?.questions.removeValue(forKey: reply.client)?(answer)
         return true
     }
@@ -127,14 +167,19 @@ extension World {
 
     /// Each node's clients have written and read since the healing, and have ended.
     var isDatabaseServed: Bool {
-        self.database.map { load in self.present.allSatisfy { load.processes[$0.index]?.clients == 0 } } ?? true
+        guard let load = self.database else { return true }
+        return self.present.allSatisfy { node in
+            load.processes[node.index].map { $0.clients == 0 && !$0.isEnding }
+                ?? (load.group.flatMap { node.core?.answersFromCopy($0) } == false)
+        }
     }
 
     func checkDatabase() throws {
         guard let load = self.database, let group = load.group else { return }
-        let states = self.present.map { ($0.core!.machine(of: group) as! DatabaseMachine).state }
+        let holders = self.holders(of: group)
+        let states = holders.map { ($0.core!.inspectMachine(group) as! DatabaseMachine).state }
         let pages = states[0].pages
-        for (node, state) in zip(self.present, states) {
+        for (node, state) in zip(holders, states) {
             let numbers = stride(from: 1, through: max(pages.count, state.pages.count), by: 1)
             let other =
                 state.pages.differing

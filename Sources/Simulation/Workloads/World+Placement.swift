@@ -39,11 +39,15 @@ struct PlacedLoad {
     var lastNumber: UInt32 = 0
     var spaces: [GroupID: Space] = [:]
     var connections: [ClientID: Connection] = [:]
+    /// By node, in the workload `sharded`.
+    var routed: [Int: RoutedConnection] = [:]
 
     /// They are the first that are made.
     static let groups = (2...4).map { GroupID(space: $0, shard: 0) }
     static let clients: Range<ClientID> = (1 << 60)..<(1 << 61)
-    static let key = Array("numbers".utf8)
+
+    /// If the groups are shards, each key is in its group's slots.
+    static func key(of group: GroupID) -> [UInt8] { Array(["b", "c", "a"][Self.groups.firstIndex(of: group)!].utf8) }
 
     static func client(at node: SimulatedNode, of group: GroupID) -> ClientID {
         Self.clients.lowerBound + ClientID(node.life) << 16 + ClientID(node.index) << 8 + group.rawValue >> 32
@@ -61,7 +65,7 @@ extension World {
     func beginPlacement() {
         guard self.options.workload.placesSpaces else { return }
         self.placed = PlacedLoad(random: Random(seed: self.options.seed ^ 0x706c_6163_6564))
-        self.after(.milliseconds(200)) { $0.placedAct() }
+        if self.database == nil { self.after(.milliseconds(200)) { $0.placedAct() } }
     }
 
     private func placedAct() {
@@ -83,18 +87,24 @@ extension World {
         if space == nil || draw.chance(1, in: self.isZoned ? 250 : 25) {
             return self.wishCopies(of: space, core, &draw)
         }
+        if self.placesDefault, draw.chance(1, in: 50) { return self.wishCopies(of: core.spaces[0], core, &draw) }
+        if self.isSharded, draw.chance(1, in: 5) { self.askAcrossShards(at: node, &draw) }
         for _ in 0...draw.below(4) where connection.owed.count < 8 {
             self.ask([.append, .append, .length, .publish][Int(draw.below(4))], of: group, at: node)
         }
     }
 
-    /// - Parameter space: nil: the next one is made.
-    private func wishCopies(of space: Space?, _ core: NodeCore, _ draw: inout Random) {
+    func drawCopies(_ draw: inout Random) -> UInt8 {
         let least = self.maxDamagedOfPlaced > 0 ? 3 : self.options.strategy.isAppointed ? 2 : 1
-        let copies = UInt8(least) + UInt8(draw.below(UInt64(max(1, self.options.nodes + 1 - least))))
+        return UInt8(least) + UInt8(draw.below(UInt64(max(1, self.options.nodes + 1 - least))))
+    }
+
+    /// - Parameter space: nil: the next one is made.
+    func wishCopies(of space: Space?, _ core: NodeCore, _ draw: inout Random) {
+        let copies = self.drawCopies(&draw)
         let command: CatalogCommand
         if let space {
-            command = .alter(SpaceTable.Change(name: space.name, copies: copies))
+            command = core.command(for: SpaceTable.Change(name: core.space(of: space.parent)!.name, copies: copies))
         } else {
             guard core.mayPlaceSpaces, core.nodes == self.voting.map(\.member) else { return }
             var wish = SpaceTable.Wish(name: "placed-\(core.spaces.count)", kind: .cache, members: core.nodes)
@@ -103,6 +113,7 @@ extension World {
             )
             // As if the other nodes had joined later.
             if self.isZoned { wish.members = Array(wish.members.prefix(Int(copies))) }
+            if self.isSharded { wish.shards = UInt16(PlacedLoad.groups.count) }
             command = .create(wish)
         }
         // The catalog says what became of it.
@@ -117,14 +128,18 @@ extension World {
         let bytes = withUnsafeBytes(of: number) { Array($0) }
         let command =
             switch kind {
-            case .append: CommandCoding.encode(.append, [PlacedLoad.key, bytes])
-            case .length: CommandCoding.encode(.strlen, [PlacedLoad.key])
-            case .publish: CommandCoding.encode(.publish, [PlacedLoad.key, bytes])
+            case .append: CommandCoding.encode(.append, [PlacedLoad.key(of: group), bytes])
+            case .length: CommandCoding.encode(.strlen, [PlacedLoad.key(of: group)])
+            case .publish: CommandCoding.encode(.spublish, [PlacedLoad.key(of: group), bytes])
             }
         let client = PlacedLoad.client(at: node, of: group)
         do {
-            try command.withUnsafeBytes {
-                _ = try node.core!.submit(kind == .length ? .read : .write, command: $0, from: client, to: group)
+            if self.isSharded {
+                try self.routed(at: node).submit(kind == .length ? .read : .write, command, for: .placed(client))
+            } else {
+                try command.withUnsafeBytes {
+                    _ = try node.core!.submit(kind == .length ? .read : .write, command: $0, from: client, to: group)
+                }
             }
             let request = PlacedLoad.Request(
                 kind: kind, number: number, least: self.placed!.spaces[group]?.longest ?? 0)
@@ -146,19 +161,26 @@ extension World {
             return true
         }
         guard PlacedLoad.clients.contains(reply.client) else { return false }
-        guard var connection = self.placed!.connections[reply.client] else { return true }
-        defer { self.placed!.connections[reply.client] = connection }
-        let group = GroupID(space: UInt32(reply.client & 0xff), shard: 0)
+        try self.placedAnswered(reply.client, reply.outcome, bytes, node)
+        return true
+    }
+
+    func placedAnswered(_ client: ClientID, _ outcome: Reply.Outcome, _ bytes: ArraySlice<UInt8>, _ node: SimulatedNode)
+        throws
+    {
+        guard var connection = self.placed!.connections[client] else { return }
+        defer { self.placed!.connections[client] = connection }
+        let group = GroupID(space: UInt32(client & 0xff), shard: 0)
         guard !connection.owed.isEmpty else {
             throw Violation(.repliesInOrder, "node \(node.number) answers what nobody has asked of \(group)")
         }
         let request = connection.owed.removeFirst()
-        if reply.outcome == .notWritten { self.placed!.spaces[group, default: .init()].refused.insert(request.number) }
-        guard reply.outcome == .answered else { return true }
+        if outcome == .notWritten { self.placed!.spaces[group, default: .init()].refused.insert(request.number) }
+        guard outcome == .answered else { return }
         if node.core!.inspect(group) == nil { self.counts.answeredWithoutCopy += 1 }
         if request.kind != .length { connection.listens = true }
         if self.phase != .faults { connection.isServedSinceHealing = true }
-        guard request.kind != .publish else { return true }
+        guard request.kind != .publish else { return }
         let length = Int(Clients.number(bytes.dropFirst().dropLast(2)) ?? 0)
         let least = max(request.least, connection.lastLength) + (request.kind == .append ? 4 : 0)
         guard length >= least || self.mayLoseTails else {
@@ -169,7 +191,6 @@ extension World {
         let longest = max(length, self.placed!.spaces[group]?.longest ?? 0)
         self.placed!.spaces[group, default: .init()].longest = longest
         if request.kind == .append { self.placed!.spaces[group]!.acknowledged[request.number] = length }
-        return true
     }
 
     /// All hear one order, with nothing left out unless they are told so, and nothing twice.
@@ -197,13 +218,15 @@ extension World {
 
     // MARK: The end
 
+    func holders(of group: GroupID) -> [SimulatedNode] { self.present.filter { $0.core?.inspect(group) != nil } }
+
     /// Each space is on as many nodes as it is to be, abreast, and on no others; and every node has served it.
     var arePlacementsSettled: Bool {
         guard let load = self.placed, let spaces = self.present[0].core?.spaces else { return true }
         return spaces.allSatisfy { space in
             guard let placement = space.placement else { return true }
             let id = space.group.id
-            let holders = self.present.filter { $0.core?.inspect(id) != nil }
+            let holders = self.holders(of: id)
             let views = holders.map { $0.core!.inspect(id)! }
             return placement.wanted.count == min(Int(space.copies), self.voting.count)
                 && holders.map(\.member.node) == (placement.wanted + placement.resting).sorted()
@@ -212,6 +235,8 @@ extension World {
                 }
                 && views.allSatisfy { $0.last == views[0].last && $0.applied == $0.last && $0.hasState }
                 && self.present.allSatisfy {
+                    // These have clients of their own.
+                    if id == .default || space.kind == .database { return true }
                     let connection = load.connections[PlacedLoad.client(at: $0, of: id)]
                     return connection?.isServedSinceHealing == true && connection?.owed.isEmpty == true
                 }
@@ -226,7 +251,9 @@ extension World {
             guard cores.allSatisfy({ $0.stateDigest(group) == core.stateDigest(group) }) else {
                 throw Violation(.equalStates, "group \(group) differs at the end")
             }
-            let reply = CommandCoding.encode(.get, [PlacedLoad.key]).withUnsafeBytes { core.localRead($0, in: group) }
+            let reply = CommandCoding.encode(.get, [PlacedLoad.key(of: group)]).withUnsafeBytes {
+                core.localRead($0, in: group)
+            }
             var ends: [UInt32: Int] = [:]
             for (at, number) in PlacedLoad.numbers(in: reply.drop { $0 != 0x0a }.dropFirst().dropLast(2)).enumerated() {
                 guard ends.updateValue(4 * at + 4, forKey: number) == nil, !space.refused.contains(number) else {

@@ -113,7 +113,7 @@ extension World {
 
     /// The groups that all nodes are to have in the end: nil while a node has others.
     var groupsOfAll: [GroupID]? {
-        guard self.placed == nil else { return Self.groups }
+        guard self.placed == nil else { return self.firstGroupsOfAll }
         let groups = self.present.map { $0.core?.groupStatus.map(\.id) ?? [] }
         guard let spaces = self.present[0].core?.spaces, groups.allSatisfy({ $0 == groups[0] }),
             groups[0].count == spaces.count + 1

@@ -4,7 +4,7 @@ import Replication
 
 /// The workload `zoned`: the spaces of `PlacedLoad` begin on the first nodes, and balancing spreads them while faults happen.
 extension World {
-    var isZoned: Bool { self.options.workload == .zoned }
+    var isZoned: Bool { self.options.workload == .zoned || self.isSharded }
 
     /// One of up to three zones, with two racks each.
     private func position(of node: NodeID) -> (zone: UInt64, rack: UInt64) {
@@ -36,7 +36,8 @@ extension World {
     /// has two more than itself.
     func checkSpread() throws {
         guard self.isZoned, let core = self.present[0].core else { return }
-        let placements = core.spaces.compactMap { $0.placement?.wanted }
+        // A cache's shards are spread before all copies are.
+        let placements = core.spaces.filter { !self.isSharded || $0.shard != nil }.compactMap { $0.placement?.wanted }
         func load(_ node: NodeID) -> Int { placements.count { $0.contains(node) } }
         let healthy = self.voting.map(\.member.node).filter { core.layout.sites[$0]?.isImpeded == false }
         for holders in placements {

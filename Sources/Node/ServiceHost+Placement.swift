@@ -1,0 +1,29 @@
+package import Catalog
+import NodeCore
+package import Replication
+
+extension ServiceHost {
+    /// The shards of each sharded cache, in the order of their slots.
+    package var shardedCaches: [[Space]] {
+        self.node.core.spaces.filter { $0.shard != nil && !$0.isHidden }.map(self.node.core.parts)
+    }
+
+    package func isSharded(_ space: GroupID) -> Bool { self.node.core.space(of: space)?.shard != nil }
+
+    // MARK: Databases on some nodes (`NodeCore+SQLSessions`)
+
+    package var hasPlacedDatabases: Bool {
+        self.node.core.spaces.contains { $0.kind == .database && $0.placement != nil }
+    }
+
+    package func sqlHost(of space: GroupID) -> NodeID? { self.node.core.sqlHost(of: space) }
+    package func beginSQLSession(in space: GroupID) { self.node.core.beginSQLSession(in: space) }
+    package func endSQLSession(in space: GroupID) { self.node.core.endSQLSession(in: space) }
+
+    /// Tells the other nodes where this one takes the sessions that they relay.
+    package func announceRelay(host: String, port: Int) { self.node.core.relayAddress = (host, UInt16(port)) }
+
+    package func relayAddress(of node: NodeID) -> (host: String, port: Int)? {
+        self.node.core.layout.sites[node].flatMap { $0.relayPort == 0 ? nil : ($0.relayHost, Int($0.relayPort)) }
+    }
+}
