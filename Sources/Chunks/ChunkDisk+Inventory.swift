@@ -6,6 +6,7 @@ package import Replication
 import Synchronization
 
 extension ChunkDisk: ChunkInventory {
+    package var freeBytes: Int? { self.room }
     package var megabytes: UInt32 { UInt32(clamping: (Files.space(around: self.directory)?.total ?? 0) >> 20) }
 
     package func stored(in group: GroupID) -> [ChunkName]? {

@@ -83,7 +83,7 @@ package struct Overview: Encodable, Sendable {
             Space(
                 name: space.name, kind: space.kind, strategy: space.strategy, nodes: space.nodes, leader: space.leader,
                 keys: space.keys, bytes: space.bytes,
-                failures_tolerated: unserved.contains(space.name) ? -1 : space.survives,
+                failures_tolerated: space.parts.contains { unserved.contains($0.name) } ? -1 : space.survives,
                 critical_zones: space.critical_zones)
         }
     }

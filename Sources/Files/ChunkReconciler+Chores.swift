@@ -19,8 +19,10 @@ extension ChunkReconciler {
         {
             steps.append(.claim)
         }
-        let site = placement.spread.map { _ in ChunkSite(zone: view.zone, megabytes: disk.megabytes) }
-        if let site, placement.spread?.sites[self.me.node]?.isClose(to: site) != true {
+        let reported = placement.spread?.sites[self.me.node]
+        var site = placement.spread.map { _ in ChunkSite(zone: view.zone, megabytes: disk.megabytes) }
+        site?.maxSlots = self.maxSlots ?? reported?.maxSlots ?? SlotTable.count
+        if let site, reported?.isClose(to: site) != true {
             // Before `whole`, so that no move is done that was planned without this node's zone.
             steps.append(.send(.locate(self.me.node, site)))
         } else if self.recovery == nil, self.recovered.placement == placement.version, placement.next.contains(self.me),

@@ -6,6 +6,8 @@ package protocol ChunkInventory {
     var changes: UInt64 { get }
     /// The size of the disk; 0 if it is unknown.
     var megabytes: UInt32 { get }
+    /// The bytes that chunks may still take; nil if that is unknown.
+    var freeBytes: Int? { get }
     /// All chunks, including damaged ones, in order. Nil while the disk is being scanned.
     func stored(in group: GroupID) -> [ChunkName]?
     /// Those of the chunks that have no good copy here.
@@ -74,6 +76,8 @@ package struct ChunkReconciler: Sendable {
         var after: UInt64 = 0
         var missing: [Chunk] = []
         var surplus: [ChunkName] = []
+        /// Of all named chunks, and of those among them that are not here.
+        var bytes = (named: 0, elsewhere: 0)
     }
 
     private static let pageChunks: UInt32 = 2000
@@ -111,6 +115,8 @@ package struct ChunkReconciler: Sendable {
     private var surplus: ArraySlice<ChunkName> = []
     private var hadSurplus = false
     private var plannedFor: UInt64 = 0
+    /// For this node's `ChunkSite`, by the last comparison.
+    private(set) var maxSlots: Int?
     /// No node had them. They are lost if a later comparison finds them still named; otherwise they were deleted meanwhile.
     private var unfound: Set<ChunkName> = []
     private var lost: Set<ChunkName> = []
@@ -213,7 +219,9 @@ package struct ChunkReconciler: Sendable {
         }
         self.isRecoveryDue = false
         let changes = (state: header.changes, disk: disk.changes)
-        let isUnchanged = self.compared.map { $0 == changes } ?? false
+        // Other files may have gone from a disk that lacked room.
+        let lacksRoom = header.placement.isSpread && self.maxSlots != SlotTable.count
+        let isUnchanged = self.compared.map { $0 == changes && !lacksRoom } ?? false
         guard !isUnchanged || self.recovery != nil || self.missed.count > self.lost.count || self.hadSurplus else {
             return
         }
@@ -256,15 +264,31 @@ package struct ChunkReconciler: Sendable {
         let stored = comparison.stored.prefix { $0.rawValue <= page.through }
         comparison.stored.removeFirst(stored.count)
         self.garbage = page.compare(with: Array(stored)).garbage
-        comparison.missing += disk.lacking(page.named, in: self.group).filter {
-            placement.keeps($0.name, at: self.me.node)
-        }
+        let lacking = disk.lacking(page.named, in: self.group)
+        comparison.missing += lacking.filter { placement.keeps($0.name, at: self.me.node) }
+        for chunk in page.named { comparison.bytes.named += Int(chunk.length) }
+        for chunk in lacking { comparison.bytes.elsewhere += Int(chunk.length) }
         if placement.isSpread, placement.next.isEmpty {
             let named = Set(page.named.map(\.name))
             comparison.surplus += stored.filter { named.contains($0) && !placement.keeps($0, at: self.me.node) }
         }
         comparison.after = page.through
-        if page.isLast { self.finish(comparison) } else { self.comparison = comparison }
+        guard page.isLast else { return self.comparison = comparison }
+        let maxSlots = Self.maxSlots(for: comparison.bytes, free: disk.freeBytes)
+        defer { self.maxSlots = maxSlots }
+        if let site = placement.spread?.sites[self.me.node], !placement.next.isEmpty, maxSlots != self.maxSlots,
+            !site.isClose(toMaxSlots: maxSlots)
+        {
+            // The move is planned anew before anything is fetched for it.
+            return self.wake()
+        }
+        self.finish(comparison)
+    }
+
+    /// A quarter of the free space is left for new chunks.
+    private static func maxSlots(for bytes: (named: Int, elsewhere: Int), free: Int?) -> Int {
+        guard let room = free.map({ max(0, $0) / 4 * 3 }), room < bytes.elsewhere else { return SlotTable.count }
+        return (bytes.named - bytes.elsewhere + room) * SlotTable.count / bytes.named
     }
 
     private mutating func finish(_ comparison: Comparison) {

@@ -26,6 +26,7 @@ extension [UInt8] {
         self.append(littleEndian: node.rawValue)
         self.append(string: Array(site.zone.description.utf8))
         self.append(littleEndian: site.megabytes)
+        self.append(littleEndian: UInt16(site.maxSlots))
     }
 
     mutating func append(spread: Placement.Spread?) {
@@ -46,7 +47,9 @@ extension ByteReader {
         guard let zone = Zone(String(decoding: try self.string(), as: UTF8.self)) else {
             throw MalformedBytes("no zone")
         }
-        return (node, ChunkSite(zone: zone, megabytes: try self.read(UInt32.self)))
+        var site = ChunkSite(zone: zone, megabytes: try self.read(UInt32.self))
+        site.maxSlots = Int(try self.read(UInt16.self))
+        return (node, site)
     }
 
     mutating func spread() throws(MalformedBytes) -> Placement.Spread? {

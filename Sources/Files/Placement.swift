@@ -103,7 +103,12 @@ package struct Placement: Hashable, Sendable {
         self.whole = []
     }
 
+    /// Does nothing if the disks have no room for more copies.
     mutating func setCopies(_ copies: UInt8) {
+        let room = self.wanted.reduce(0) { $0 + (self.spread?.sites[$1.node]?.maxSlots ?? SlotTable.count) }
+        guard copies <= self.wantedCopies || room >= min(Int(copies), self.wanted.count) * SlotTable.count else {
+            return
+        }
         if !self.isSpread { self.spread = Spread(copies: copies, votersVersion: self.version) }
         self.spread!.copies = copies
         self.plan(for: self.wanted)

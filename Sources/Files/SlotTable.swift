@@ -5,6 +5,8 @@ package struct ChunkSite: Equatable, Sendable {
     package var zone: Zone
     /// 0 if it is unknown.
     package var megabytes: UInt32
+    /// How many slots of this space it has room for.
+    package var maxSlots = SlotTable.count
 
     package init(zone: Zone, megabytes: UInt32) {
         self.zone = zone
@@ -14,7 +16,11 @@ package struct ChunkSite: Equatable, Sendable {
     /// Some file systems report a size that drifts. That must not move chunks.
     func isClose(to other: ChunkSite) -> Bool {
         let (low, high) = (min(self.megabytes, other.megabytes), max(self.megabytes, other.megabytes))
-        return self.zone == other.zone && high - low <= high / 8
+        return self.zone == other.zone && high - low <= high / 8 && self.isClose(toMaxSlots: other.maxSlots)
+    }
+
+    func isClose(toMaxSlots count: Int) -> Bool {
+        count == SlotTable.count ? self.maxSlots == count : abs(self.maxSlots - count) <= count / 8
     }
 }
 
@@ -42,12 +48,13 @@ package struct SlotTable: Hashable, Sendable {
 }
 
 extension SlotTable {
-    /// Copies go to different zones first, and to disks in proportion to their sizes second. A copy stays where `old` has it unless
-    /// a move strictly improves that order, so the planning ends.
+    /// Copies go to disks with room first, to different zones second, and in proportion to the disks' sizes third. A copy stays where
+    /// `old` has it unless a move strictly improves that order, so the planning ends.
     package init(copies: Int, on nodes: [NodeID], sites: [NodeID: ChunkSite], from old: SlotTable?) {
         var plan = Plan(nodes.map { sites[$0] })
         var slots = (0..<Self.count).map { slot in (old?[slot] ?? []).compactMap { nodes.firstIndex(of: $0) } }
         for node in slots.joined() { plan.loads[node] += 1 }
+        plan.limits = zip(plan.limits, plan.loads).map(max)
         for slot in slots.indices {
             while slots[slot].count > copies { plan.loads[slots[slot].remove(at: plan.worst(of: slots[slot]))] -= 1 }
             while slots[slot].count < copies, let node = plan.best(beside: slots[slot], for: slot) {
@@ -66,11 +73,12 @@ extension SlotTable {
     /// Nodes are indices here.
     private struct Plan {
         /// What a copy costs at a node.
-        typealias Cost = (crowding: Int, fill: Int)
+        typealias Cost = (overflow: Int, crowding: Int, fill: Int)
 
         private let crowding: [[Int]]
         private let sizes: [Int]
         var loads: [Int]
+        var limits: [Int]
 
         init(_ sites: [ChunkSite?]) {
             let (zones, sizes) = (sites.map { $0?.zone ?? .unnamed }, sites.map { Int($0?.megabytes ?? 0) })
@@ -78,12 +86,14 @@ extension SlotTable {
             self.crowding = zones.map { zone in zones.map { zone.crowding(beside: [$0]) } }
             self.sizes = sizes.map { max($0, smallest) }
             self.loads = sites.map { _ in 0 }
+            self.limits = sites.map { $0?.maxSlots ?? SlotTable.count }
         }
 
         private func cost(of node: Int, beside others: [Int], isNew: Bool) -> Cost {
             let load = self.loads[node] + (isNew ? 1 : 0)
             return (
-                others.reduce(0) { $1 == node ? $0 : $0 + self.crowding[node][$1] }, (load << 48) / self.sizes[node]
+                load > self.limits[node] ? 1 : 0, others.reduce(0) { $1 == node ? $0 : $0 + self.crowding[node][$1] },
+                (load << 48) / self.sizes[node]
             )
         }
 

@@ -10,6 +10,12 @@ extension ServiceHost {
 
     package func isSharded(_ space: GroupID) -> Bool { self.node.core.space(of: space)?.shard != nil }
 
+    /// The nodes' zones, and their free disk space if balancing may move copies to them.
+    package var sites: [NodeID: (zone: Zone, room: Int?)] {
+        let layout = self.node.core.layout
+        return layout.sites.mapValues { ($0.zone, layout.mode == .on && !$0.isImpeded ? $0.freeDisk : nil) }
+    }
+
     // MARK: Databases on some nodes (`NodeCore+SQLSessions`)
 
     package var hasPlacedDatabases: Bool {

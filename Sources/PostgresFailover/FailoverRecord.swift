@@ -88,16 +88,25 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
         self.holders.filter { $0 != self.primary && self.isInService($0) && surroundings.available.contains($0) }
     }
 
-    /// Keeps the copies where they are as far as possible.
+    /// New copies go to other zones. One that exists moves only to a less crowded zone, and not while any is away.
     package func placement(of specification: Specification, in surroundings: Surroundings) -> [Int] {
         let candidates = surroundings.eligible.filter {
             self.holders.contains($0) || self.nodes[$0]?.versions.contains(specification.version) == true
         }
-        func rank(_ node: Int) -> Int {
-            node == self.primary
-                ? 0 : (self.holders.contains(node) ? 1 : 3) + (surroundings.available.contains(node) ? 0 : 1)
+        let bytes = self.nodes[self.primary]?.bytes ?? 0
+        let isWhole = self.holders.allSatisfy(surroundings.available.contains)
+        var (chosen, rest) = ([Int](), candidates)
+        func rank(_ node: Int) -> (Int, Int, Int, Int) {
+            let (isNew, isAway) = (!self.holders.contains(node), !surroundings.available.contains(node))
+            let mayReplace = isWhole && surroundings.room[node] ?? -1 >= 2 * bytes
+            let crowding = surroundings.zone(of: node).crowding(beside: chosen.map(surroundings.zone))
+            return (node == self.primary ? 0 : isNew && !mayReplace ? 2 : 1, isAway ? 1 : 0, crowding, isNew ? 1 : 0)
         }
-        return candidates.sorted { rank($0) < rank($1) }.prefix(specification.copies).sorted()
+        while chosen.count < specification.copies, let best = rest.indices.min(by: { rank(rest[$0]) < rank(rest[$1]) })
+        {
+            chosen.append(rest.remove(at: best))
+        }
+        return chosen.sorted()
     }
 }
 
@@ -126,6 +135,11 @@ package struct Surroundings: Equatable, Sendable {
     package var available: [Int] = []
     /// The nodes that may keep copies, in the order of preference.
     package var eligible: [Int] = []
+    package var zones: [Int: Zone] = [:]
+    /// The free bytes of the available nodes that balancing may move copies to.
+    package var room: [Int: Int] = [:]
+
+    func zone(of node: Int) -> Zone { self.zones[node] ?? .unnamed }
 
     package init(available: [Int] = [], eligible: [Int] = []) {
         self.available = available

@@ -109,6 +109,11 @@ final class RunningPostgres {
                 view.surroundings.eligible.append(number)
             }
         }
+        for (node, site) in self.host.sites {
+            let number = Int(node.rawValue)
+            view.surroundings.zones[number] = site.zone
+            if view.surroundings.available.contains(number) { view.surroundings.room[number] = site.room }
+        }
         // Each space begins at another node.
         let eligible = view.surroundings.eligible
         let first = Int(group.rawValue >> 32 + 1) % max(1, eligible.count)

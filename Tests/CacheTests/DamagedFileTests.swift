@@ -20,6 +20,26 @@ import Testing
         return try machine.wholeCheckpoint().withUnsafeBytes { try writer.take($0) } + writer.end()
     }
 
+    @Test(arguments: [1, 7, 10_000]) func shardsFilesJoinUnlessOneIsDamaged(pieceBytes: Int) throws {
+        let other = CacheMachine.small()
+        other.write(["set", "other", "1"].map(bytes), index: 1)
+        var writer = RedisFileWriter()
+        var files = try [Self.file(), other.wholeCheckpoint().withUnsafeBytes { try writer.take($0) } + writer.end()]
+        func join() throws -> [UInt8] {
+            var (joiner, out) = (RedisFileJoiner(), [UInt8]())
+            for file in files {
+                for at in stride(from: 0, to: file.count, by: pieceBytes) {
+                    out += joiner.take(file[at...].prefix(pieceBytes))
+                }
+                try joiner.endFile()
+            }
+            return out + joiner.trailer
+        }
+        #expect(try Self.load(join()) == 8)
+        files[1][12] ^= 1
+        #expect(throws: RedisFile.Malformed.self) { try join() }
+    }
+
     /// How many keys went in; nil where the file was refused.
     static func load(_ file: [UInt8], into machine: CacheMachine = .small()) -> Int? {
         var index: LogIndex = 0

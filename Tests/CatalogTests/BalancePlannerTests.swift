@@ -39,6 +39,22 @@ import Testing
         #expect(loads.max()! - loads.min()! <= 1)
     }
 
+    @Test func theShardsOfACacheSpreadEvenWhereTheCountsAreEven() {
+        var planner = self.planner("a b c a b c", groups: 8)
+        for at in 0..<4 { planner.groups[at].parent = self.group(0) }
+        for at in 4..<8 { planner.groups[at].wanted = self.nodes(4, 5, 6) }
+        #expect(self.settle(&planner) == 12)
+        for node in planner.nodes { #expect(planner.groups[..<4].count { $0.wanted.contains(node.id) } == 2) }
+    }
+
+    @Test func aMoveNeedsRoomOnTheDisk() {
+        var planner = self.planner("a a b c", groups: 1)
+        (planner.groups[0].diskBytes, planner.nodes[3].diskRoom) = (10, 9)
+        #expect(planner.nextMove() == nil)
+        planner.nodes[3].diskRoom = 10
+        #expect(planner.nextMove()?.to == NodeID(4))
+    }
+
     @Test func zonesComeBeforeCountsAndRacksAfterZones() {
         var planner = self.planner("a/1 a/1 a/1 a/2 b", groups: 6)
         _ = self.settle(&planner)

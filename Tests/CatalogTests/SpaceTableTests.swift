@@ -48,6 +48,28 @@ import Testing
         #expect(throws: CatalogRefusal.self) { try self.ask(.drop(name: name), catalog).get() }
     }
 
+    @Test func shardsAreCreatedChangedAndDroppedTogether() throws {
+        let catalog = self.catalog()
+        var call = Call()
+        _ = CatalogCommand.raise(to: 7).encoded().withUnsafeBytes { catalog.apply($0, &call) }
+        var wish = SpaceTable.Wish(name: "s", kind: .cache, members: self.members)
+        (wish.isPlaced, wish.copies) = (true, 1)
+        for count in [UInt16(0), 65] {
+            wish.shards = count
+            #expect(throws: CatalogRefusal.self) { try self.ask(.create(wish), catalog).get() }
+        }
+        wish.shards = 3
+        let cache = try self.ask(.create(wish), catalog).get()
+        let shards = catalog.spaces.parts(of: cache)
+        #expect(shards.map(\.shard?.slots) == [0..<5461, 5461..<10922, 10922..<16384])
+        #expect(shards.map(\.number) == [16, nil, nil] && shards.flatMap(\.group.members) == self.members)
+        _ = try self.ask(.alter(SpaceTable.Change(name: "s", copies: 2)), catalog).get()
+        #expect(catalog.spaces.parts(of: cache).map(\.copies) == [2, 2, 2])
+        #expect(throws: CatalogRefusal.self) { try self.ask(.drop(name: "s/2"), catalog).get() }
+        _ = try self.ask(.drop(name: "s"), catalog).get()
+        #expect(shards.allSatisfy { catalog.spaces.hasDropped($0.group.id) })
+    }
+
     @Test func aThousandSpacesAndNoMore() throws {
         let catalog = self.catalog()
         for number in 1..<SpaceTable.maxSpaces { _ = try self.create("s\(number)", catalog).get() }

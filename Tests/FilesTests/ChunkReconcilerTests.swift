@@ -19,6 +19,7 @@ private final class Rig: ChunkInventory {
     var disks: [UInt32: Set<UInt32>] = [1: [0, 1, 2, 3], 2: [0, 1, 2, 3], 3: []]
     var room = Int.max
     let megabytes: UInt32 = 1
+    var freeBytes: Int?
     private(set) var transfers = 0
     private(set) var changes: UInt64 = 0
 
@@ -91,6 +92,26 @@ struct ChunkReconcilerTests {
         #expect((waiting.round, waiting.missing, waiting.total, waiting.lost) == (0, 1, 4, 0))
         self.rig.view.reachable.append(member(1))
         #expect(self.rig.run(seconds: 10).round == 1 && self.rig.disks[3] == [0, 1, 2, 3])
+    }
+
+    @Test func noMoveToAFullDiskBeginsUntilItHasRoom() {
+        self.rig.machine.send(.place([member(1), member(2)], version: 2))
+        func finishMove() {
+            for node in UInt32(1)...2 {
+                self.rig.machine.send(.whole(member(node), version: self.rig.machine.placementVersion))
+            }
+        }
+        self.rig.machine.send(.spread(copies: 2), version: 7)
+        finishMove()
+        (self.rig.view.votersVersion, self.rig.view.zone, self.rig.freeBytes) = (9, Zone("new")!, 0)
+        self.rig.run(seconds: 20)
+        finishMove()
+        self.rig.machine.send(.spread(copies: 3), version: 7)
+        #expect(
+            self.rig.transfers == 0 && self.rig.machine.spread?.awaited == [] && self.rig.machine.spread?.copies == 2)
+        self.rig.freeBytes = 100
+        self.rig.run(seconds: 20)
+        #expect(self.rig.disks[3] == [0, 1, 2, 3])
     }
 
     enum Loss: CaseIterable {

@@ -39,6 +39,22 @@ import Testing
         return supervisor.next(self.record, copy, in: self.all, now: self.now)
     }
 
+    @Test func aStandbyMovesToAnotherZoneOnlyWithRoomAndAllCopiesUp() {
+        var view = self.all
+        view.zones = [a: "x", b: "x", c: "y", d: "z"].mapValues { Zone($0)! }
+        func placement(_ record: FailoverRecord) -> [Int] { record.placement(of: self.record.specification!, in: view) }
+
+        var record = self.record
+        var report = CopyReport()
+        report.versions = [15]
+        record.apply(.report(node: d, report: report))
+        #expect(placement(record) == [a, b, c])
+        view.room[d] = 1 << 30
+        #expect(placement(record) == [a, c, d])
+        view.available = [a, b, d]
+        #expect(placement(record) == [a, b, c])
+    }
+
     func fenced(_ timeline: Int, _ lsn: LSN) -> CopyState {
         .fenced(end: WALPosition(timeline: timeline, lsn: lsn), received: 0)
     }

@@ -104,4 +104,14 @@ import Testing
         }
         #expect(moves > 0, "balancing goes on among the faults")
     }
+
+    @Test(arguments: Strategy.allCases, ["sharded", "moving"])
+    func shardsAndDatabasesMoveAmongFaults(strategy: Strategy, workload: String) throws {
+        var deleted = 0
+        for (seed, faults) in zip(1..., ["default", "nodes", "default"]) {
+            let token = "\(seed)+nodes=5+workload=\(workload)+strategy=\(strategy.name)+faults=\(faults)"
+            deleted += try World.run(SimulationOptions(token: token)).copiesDeleted
+        }
+        #expect(deleted > 0)
+    }
 }

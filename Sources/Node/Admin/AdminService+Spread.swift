@@ -31,8 +31,15 @@ extension AdminService {
         guard let files = self.core.machine(of: space.group.id) as? any SpreadContents else {
             return completion(.failure(unconfirmed))
         }
-        self.node.write(files.command(settingCopies: UInt8(clamping: copies)), to: space.group.id) { _ in
-            completion(self.spread(of: space)?.copies == copies ? .success(space) : .failure(unconfirmed))
+        self.node.write(files.command(settingCopies: UInt8(clamping: copies)), to: space.group.id) { answer in
+            guard let current = self.spread(of: space)?.copies else { return completion(.failure(unconfirmed)) }
+            guard case .reply = answer, current < copies else {
+                return completion(current == copies ? .success(space) : .failure(unconfirmed))
+            }
+            completion(
+                .failure(
+                    SpaceRefusal(
+                        .refused, "the disks have no room for \(copies) copies of '\(space.name)': add a node first")))
         }
     }
 

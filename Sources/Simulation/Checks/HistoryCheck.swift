@@ -1,5 +1,6 @@
 import Cache
 import NodeCore
+import Replication
 
 /// Judges what clients saw against what the keys hold in the end, key by key.
 ///

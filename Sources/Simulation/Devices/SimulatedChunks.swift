@@ -24,6 +24,8 @@ final class SimulatedChunks: ChunkInventory {
     // MARK: What the node believes
 
     /// Disks differ.
+    /// A fourth node is given no more slots than it has.
+    var freeBytes: Int? { self.owner.node.rawValue == 4 ? 0 : nil }
     var megabytes: UInt32 { 1000 * (1 + self.owner.node.rawValue % 3) }
 
     func stored(in group: GroupID) -> [ChunkName]? { self.copies.keys.sorted() }
