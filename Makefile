@@ -110,6 +110,7 @@ processes: units $(PYTHON)
 	tools/swift-test.sh --skip-build --filter RedisServerTests
 	tools/swift-test.sh --skip-build --no-parallel --filter KintsugiCommandTests
 	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Quotas
+	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Scale
 	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Backups --ignore Tests/Backups/test_disaster.py
 	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Postgres/test_failover.py
 	@$(MAKE) --no-print-directory console

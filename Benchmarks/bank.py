@@ -188,6 +188,8 @@ def main():
     parser.add_argument("--kills", type=int, default=20)
     parser.add_argument("--clients", type=int, default=1, help="of each kind at each node")
     parser.add_argument("--strategy", default="consensus")
+    parser.add_argument("--nodes", type=int, default=3)
+    parser.add_argument("--copies", help="with fewer than nodes, the other nodes relay their clients")
     options = parser.parse_args()
     appends.try_the_judge()
     program = os.path.abspath(options.kintsugi)
@@ -198,7 +200,7 @@ def main():
             done = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True, timeout=60)
             return json.loads(done.stdout) if done.stdout.strip() else None
 
-        started = kintsugi("cluster", "start", "--nodes", "3")["nodes"]
+        started = kintsugi("cluster", "start", "--nodes", str(options.nodes))["nodes"]
         try:
             return drill(options, kintsugi, {node["id"]: int(node["postgres"].rsplit(":")[-1]) for node in started})
         finally:
@@ -206,7 +208,8 @@ def main():
 
 
 def drill(options, kintsugi, ports):
-    kintsugi("space", "create", "bank", "--kind", "database", "--strategy", options.strategy)
+    copies = ["--copies", options.copies] if options.copies else []
+    kintsugi("space", "create", "bank", "--kind", "database", "--strategy", options.strategy, *copies)
     first = psycopg.connect(f"host=127.0.0.1 port={ports[1]} dbname=bank user=bank", autocommit=True)
     first.execute("create table account(id int primary key, balance int not null check (balance >= 0))")
     first.execute("create table entry(client int, number int, primary key (client, number))")

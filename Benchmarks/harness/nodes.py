@@ -1,4 +1,4 @@
-"""Three nodes on loopback, as child processes. Each can run a different binary, of any release."""
+"""Nodes on loopback, as child processes. Each can run a different binary, of any release."""
 
 import json
 import os
@@ -38,6 +38,7 @@ class Cluster:
         self.flags = flags
         self.folder = folder
         self.base_port = base_port
+        self.founders: Sequence[int] = NODES
         # Ports that are off by default.
         self.listeners: Sequence[str] = ()
         self._login: list[str] = []
@@ -86,7 +87,8 @@ class Cluster:
         seed = self.folder / "cluster.seed"
         if not seed.exists():
             seed.touch(0o600)
-            seed.write_text(self.run("init", "--peers", ",".join(f"{n}={self.address(n, 'peer')}" for n in NODES)))
+            peers = ",".join(f"{node}={self.address(node, 'peer')}" for node in self.founders)
+            seed.write_text(self.run("init", "--peers", peers))
         for node in nodes:
             words = [str(self.binary.absolute()), "serve", "--dir", str(node), "--node", str(node), "--seed", seed.name]
             # An overloaded machine should slow requests down, not fail them.

@@ -166,7 +166,7 @@ enum Setting: String, CaseIterable, Sendable {
         case .postgresBin:
             "The directory of PostgreSQL's programs, for spaces of kind postgres. Default: /usr/lib/postgresql/*/bin, /usr/pgsql-*/bin, then PATH."
         case .postgresPeerListen:
-            "The address for PostgreSQL's traffic between nodes, open once a space of kind postgres exists. Default: peer.listen, port + 700."
+            "The address for PostgreSQL's traffic between nodes, open once a space of kind postgres or a database with --copies exists. Default: peer.listen, port + 700."
         case .filesListen:
             "The address for chunk transfers between nodes. Default: peer.listen, port + 400."
         case .peerAdvertise:

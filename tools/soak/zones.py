@@ -1,6 +1,7 @@
 """Grows a cluster under load from 3 to 9 nodes in three zones, kills a zone, and shrinks it to 5.
 
 Exits 0 if no client got an error, every acknowledged write took effect once, and balancing came to rest after each step.
+The spaces are caches, a sharded cache, and a database and a bucket with three copies each.
 """
 
 import argparse
@@ -10,17 +11,13 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import threading
 import time
 from collections import Counter
 from pathlib import Path
 from typing import Any
 
-import redis
-from redis.backoff import NoBackoff
-from redis.retry import Retry
-
 from cluster import Stuck, run, wait_until
+from counting import Counting, CountingKeys, CountingObjects, CountingRows
 
 STRATEGIES = ("consensus", "in-sync")
 # Clients use these, which are never stopped.
@@ -83,36 +80,6 @@ class ZonedCluster:
             return False
 
 
-class Counting(threading.Thread):
-    """Increments one key, through each lasting node in turn. Every reply must be the next number."""
-
-    def __init__(self, base_port: int, number: int, pause: float) -> None:
-        super().__init__(daemon=True)
-        self.clients = [
-            redis.Redis("127.0.0.1", base_port + node, number, socket_timeout=30, retry=Retry(NoBackoff(), 0))
-            for node in LASTING
-        ]
-        self.pause = pause
-        self.count = 0
-        self.longest_wait = 0.0
-        self.problem: str | None = None
-
-    def run(self) -> None:
-        for client in itertools.cycle(self.clients):
-            began = time.monotonic()
-            reply: object
-            try:
-                reply = client.incr("count")
-            except redis.RedisError as error:
-                reply = error
-            if reply != self.count + 1:
-                self.problem = f"a client got {reply!r} after {self.count}"
-                return
-            self.count += 1
-            self.longest_wait = max(self.longest_wait, time.monotonic() - began)
-            time.sleep(self.pause)
-
-
 def check_writers(writers: list[Counting]) -> None:
     before = {writer: writer.count for writer in writers}
     wait_until("every space serves", lambda: all(each.problem or each.count > before[each] + 1 for each in writers))
@@ -136,7 +103,8 @@ def settle(step: str, cluster: ZonedCluster, writers: list[Counting]) -> None:
     wait_until(f"balancing ends ({step})", cluster.is_settled, 180 + 20 * cluster.patience)
     seconds = time.monotonic() - began
     check_writers(writers)
-    spaces, nodes = cluster.ask("space", "list")["spaces"], sorted(cluster.processes)
+    spaces = [part for space in cluster.ask("space", "list")["spaces"] for part in space.get("shards", [space])]
+    nodes = sorted(cluster.processes)
     check_spread(spaces, nodes)
     print(
         f"{step}: at rest after {seconds:.0f} s;",
@@ -152,9 +120,20 @@ def soak(cluster: ZonedCluster, options: argparse.Namespace) -> None:
     cluster.found()
     for number in range(options.caches):
         cluster.ask("space", "create", f"cache{number}", "--strategy", STRATEGIES[number % len(STRATEGIES)])
-    spaces = cluster.ask("space", "list")["spaces"]
-    writers = [Counting(cluster.base_port, space["number"], len(spaces) / options.rate) for space in spaces]
+    cluster.ask("space", "create", "sharded", "--shards", options.shards)
+    cluster.ask("space", "alter", "default", "--copies", 3)
+    ports = [cluster.base_port + node for node in LASTING]
+    writers: list[Counting] = [
+        CountingKeys(ports, space["number"], 8 * len(space.get("shards", [])) or 1)
+        for space in cluster.ask("space", "list")["spaces"]
+    ]
+    for kind in "database", "files":
+        cluster.ask("space", "create", kind, "--kind", kind, "--copies", 3)
+    rows = CountingRows([port + 200 for port in ports], "database")
+    objects = CountingObjects([port + 300 for port in ports], "files", cluster.ask("files", "env"))
+    writers += [rows, objects]
     for writer in writers:
+        writer.pause = len(writers) / options.rate
         writer.start()
     settle("3 nodes", cluster, writers)
     for nodes in (4, 5, 6), (7, 8, 9):
@@ -163,6 +142,7 @@ def soak(cluster: ZonedCluster, options: argparse.Namespace) -> None:
         settle(f"{nodes[-1]} nodes", cluster, writers)
     cluster.kill(3, 6, 9)
     settle("zone c is down", cluster, writers)
+    objects.check()
     for node in 3, 6, 9:
         cluster.start(node)
     settle("zone c is back", cluster, writers)
@@ -175,14 +155,17 @@ def soak(cluster: ZonedCluster, options: argparse.Namespace) -> None:
     if cluster.count_logged("balancing:") != moves:
         raise Stuck("balancing began again")
     check_writers(writers)
-    print(f"{sum(writer.count for writer in writers)} writes, each applied once; no client got an error")
+    objects.check()
+    print(f"{sum(writer.count for writer in writers)} writes, each applied once")
+    print(f"no client got an error, but {rows.ended} SQL sessions ended with their copies")
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--kintsugi", type=Path, required=True)
     parser.add_argument("--base-port", type=int, default=17000)
-    parser.add_argument("--caches", type=int, default=12)
+    parser.add_argument("--caches", type=int, default=4)
+    parser.add_argument("--shards", type=int, default=6)
     parser.add_argument("--rate", type=int, default=500, help="the most writes a second, in all")
     parser.add_argument("--balance-after", type=int, default=3, help="in seconds")
     options = parser.parse_args()

@@ -195,7 +195,7 @@ extension NodeCore {
         }
     }
 
-    private func isReady(_ node: NodeID, toLead group: Group) -> Bool {
+    func isReady(_ node: NodeID, toLead group: Group) -> Bool {
         guard let at = self.place(ofPeer: node), self.layout.sites[node]?.isImpeded != true else { return false }
         let peer = self.peers[at]
         // A leader at one end of a broken link would be asked to hand over again (`NodeCore+Detours`).

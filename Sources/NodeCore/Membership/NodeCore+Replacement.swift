@@ -48,11 +48,20 @@ extension NodeCore {
             guard match >= group.replica.membershipIndex, match + Self.promotionLag >= group.replica.lastIndex,
                 !group.replica.isIncomplete(member), self.mayVoteByContents(member.node, in: group.id)
             else { continue }
+            if old == nil, predecessor == nil, self.handsOverFirst(group) { return self.standDown(in: group) }
             self.change(
                 group, voters: membership.voters.filter { $0 != old && $0 != predecessor } + [member],
                 learners: membership.learners.filter { $0 != member } + (predecessor.map { [$0] } ?? []),
                 .promoted(group.id, member, old: old ?? predecessor))
             return
+        }
+    }
+
+    /// A leader cannot swap its own vote for its successor's. If both voted, their zone could hold half of the votes.
+    private func handsOverFirst(_ group: Group) -> Bool {
+        guard let placement = group.placement, group.isLeaving, !self.zones.isEmpty else { return false }
+        return group.replica.membership.voters.contains {
+            placement.wants($0.node) && self.isReady($0.node, toLead: group)
         }
     }
 

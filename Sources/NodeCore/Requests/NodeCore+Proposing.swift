@@ -17,7 +17,8 @@ extension NodeCore {
         switch group.origin.state {
         case .closed:
             // Of a space that nobody uses here the run opens no session.
-            guard group.id <= .default || group.origin.hasUnsent else { return }
+            let isAlwaysUsed = group.id <= .default && group.copy.map { $0.placement == nil } ?? false
+            guard isAlwaysUsed || group.origin.hasUnsent else { return }
             group.origin.state = .opening
             group.origin.openAsked = self.now
             if served.leader == me, let group = group.copy {
