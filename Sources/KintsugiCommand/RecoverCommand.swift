@@ -64,7 +64,8 @@ struct RecoverCommand: ParsableCommand {
             return
         }
         print("A new cluster of one node is in \(self.dir), made of \(self.survivors.joined(separator: ", ")).")
-        print("Each space is as its most recent copy had it; `default` up to entry \(index), of \(time).")
+        let extent = group == nil ? "is empty, as no survivor has a copy" : "up to entry \(index), of \(time)"
+        print("Each space is as its most recent copy had it; `default` \(extent).")
         if missing > 0 {
             print("From there on \(missing) entries were unreadable: they, and what came after them, are missing.")
         }

@@ -76,6 +76,21 @@ import Testing
         #expect(self.core.roles.map(\.votes) == [5, 5, 5, 4])
     }
 
+    @Test func aLeaderAndItsSuccessorNeverBothVote() throws {
+        self.cluster.zones = [1: "a", 2: "b", 3: "c", 4: "c"]
+        try self.start()
+        self.submit(.layout(.setMode(.off)))
+        self.cluster.reach = [[1, 2, 3, 4]]
+        self.cluster.join(4, by: 1)
+        self.cluster.run(.seconds(4))
+        let space = try #require(self.core.spaces.dropFirst().first { self.core.status(of: $0).leader == NodeID(3) })
+        let (group, wanted) = (try #require(self.core.groups[space.group.id]), [NodeID(1), NodeID(2), NodeID(4)])
+        let before = group.replica.lastIndex
+        self.submit(.place([PlacementChange(group.id, madeOf: space.placement!.version, .want(wanted, resting: []))]))
+        try #require(self.cluster.run(.seconds(5)) { group.replica.membership.voters.map(\.node) == wanted })
+        #expect((before...group.replica.lastIndex).allSatisfy { group.replica.membership(at: $0).voters.count == 3 })
+    }
+
     @Test func aBusySpellIsNotTakenForDistance() {
         var survey = Survey(now: Instant(nanoseconds: 0))
         let distances = (UInt64(0)...20).map { minute -> UInt16? in

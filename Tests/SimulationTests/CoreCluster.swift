@@ -59,6 +59,7 @@ final class CoreCluster {
     /// After so long a spare takes a lost node's place.
     var replaceAfter: Nanoseconds?
     var balance: BalanceRules?
+    var zones: [UInt32: String] = [:]
     /// Of the space `default`.
     var strategy = Strategy.consensus
     /// Nodes whose disks take no snapshots.
@@ -112,6 +113,7 @@ final class CoreCluster {
         configuration.maxLogBytes = self.maxLogBytes
         configuration.replaceAfter = self.replaceAfter
         configuration.balance = self.balance
+        configuration.zone = self.zones[configuration.me.node.rawValue].map { Zone($0)! } ?? .unnamed
         configuration.strategy = self.strategy
         configuration.maxTurnWork = self.maxTurnWork
         configuration.maxMemory = self.maxMemory[node] ?? .max
