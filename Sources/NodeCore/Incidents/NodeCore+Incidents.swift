@@ -124,6 +124,10 @@ extension NodeCore {
         let system = self.wake(.system)!
         let spaces = self.catalog.spaces
         self.incidents.dropped { spaces.hasDropped($0) }
+        // A guest may have heard of the next leader while a copy here, which is deleted by now, still named the last one.
+        for guest in self.guests where isAsked && self.groups[guest.id] == nil {
+            if let host = guest.host { self.noteLeader(host, of: guest.id, term: guest.term, hasCommitted: true) }
+        }
         self.incidents.tick(
             serving: serving, all: self.countedPeers + 1,
             isBack: { self.isBack($0, from: $1) },
