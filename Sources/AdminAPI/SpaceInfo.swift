@@ -91,9 +91,11 @@ extension SpaceInfo {
 }
 
 extension [SpaceInfo] {
-    /// Sentences on what the loss of a zone would do. Nil if no node has a zone.
+    /// Sentences on what the loss of a zone would do. Nil if no node has a zone, or a space has stopped already.
     package var zoneTolerance: String? {
-        guard self.contains(where: { $0.critical_zones != nil }) else { return nil }
+        guard self.contains(where: { $0.critical_zones != nil }),
+            self.allSatisfy({ $0.leader != nil || $0.survives > 0 })
+        else { return nil }
         let sentences = Set(self.flatMap { $0.critical_zones ?? [] }).sorted().map { zone in
             let names = self.filter { $0.critical_zones?.contains(zone) == true }.map(\.name)
             let more = names.count > 5 ? " and \(names.count - 5) more" : ""

@@ -6,7 +6,9 @@ extension FilesMachine: SpreadContents {
         let placement = self.placement
         guard let spread = placement.spread else { return nil }
         let holders =
-            spread.slots.map { table in (0..<SlotTable.count).map { table[$0] } } ?? [placement.holders.map(\.node)]
+            (spread.slots ?? spread.nextSlots).map { table in (0..<SlotTable.count).map { table[$0] } } ?? [
+                placement.holders.map(\.node)
+            ]
         return ContentsSpread(
             copies: Int(spread.copies), holders: Set(holders).subtracting([[]]),
             awaited: placement.next.filter { !placement.whole.contains($0) }.map(\.node))

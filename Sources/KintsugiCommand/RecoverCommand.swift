@@ -71,6 +71,7 @@ struct RecoverCommand: ParsableCommand {
         }
         print("Writes that only the lost nodes had are missing.")
         print("A space that none of these nodes had a copy of has no leader: `kintsugi space drop` removes it.")
+        print("If a cache lacks only some shards, `kintsugi space export --partial` saves the others.")
         print("Objects whose contents none of these disks had are lost: `kintsugi files check` lists them.")
         let place = address.map { ", which serves at \($0) as before" } ?? ""
         print("Start it: kintsugi serve --dir \(self.dir)\(place)")

@@ -319,7 +319,7 @@ extension SpaceInfo {
         let now = (self.nodes.count == 1 ? "node " : "nodes ") + text(self.nodes)
         guard self.settled == false, let wanted else { return now }
         let away = self.awaits.flatMap { $0.isEmpty ? nil : "; away: \(text($0))" } ?? ""
-        return "\(now) (\(wanted == self.nodes ? "not all count" : "to be on \(text(wanted))")\(away))"
+        return "\(now) (\(wanted == self.nodes ? "still copying" : "to be on \(text(wanted))")\(away))"
     }
 }
 

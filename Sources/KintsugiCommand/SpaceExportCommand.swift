@@ -23,6 +23,7 @@ extension SpaceCommand {
 
         @Argument(help: "The space.") var name: String
         @Argument(help: "The output file, which must not exist.") var file: String
+        @Flag(help: "Leave out the shards that have no leader.") var partial = false
         @OptionGroup var target: Target
 
         func run() throws {
@@ -40,6 +41,11 @@ extension SpaceCommand {
 
         /// From the first node that gives all of it.
         private func copy(_ addresses: CacheAddresses, _ space: SpaceInfo, to part: String) throws {
+            let skipped = self.partial ? space.parts.filter { $0.leader == nil }.map(\.name) : []
+            guard skipped.count < space.parts.count else {
+                throw CommandFailure(code: 1, message: "No part of \(self.name) has a leader.")
+            }
+            if !skipped.isEmpty { note("Warning: the keys of \(skipped.joined(separator: ", ")) are left out.") }
             var reasons: [String] = []
             umask(0o077)
             unlink(part)
@@ -60,7 +66,8 @@ extension SpaceCommand {
                     if space.shards == nil {
                         try addresses.connect(to: address, number: space.number ?? 0).copyOut(write)
                     } else {
-                        try addresses.copyShards(of: SpaceCommand.cache(named: self.name, self.target), write)
+                        try addresses.copyShards(
+                            of: SpaceCommand.cache(named: self.name, self.target), without: skipped, write)
                     }
                     guard fflush(out) == 0, fsync(fileno(out)) == 0 else { throw Self.failure(part) }
                     return

@@ -84,6 +84,7 @@ extension SpaceCommand {
                     message:
                         "Node \(self.from) has no copy, or one that is damaged or being read: see `kintsugi status`.")
             }
+            if own.index == 0, !self.target.json { note("Warning: the replica on node \(self.from) is empty.") }
             return copies.map(\.id)
         }
 

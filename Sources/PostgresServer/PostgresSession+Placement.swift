@@ -16,8 +16,9 @@ extension PostgresSession {
     private static let patienceForHolder = 10_000
 
     private static let noHolder = PostgresError(
-        "57P03", "this node reaches no node with a copy of the database",
-        hint: "See `kintsugi space list`, and check that the nodes can reach each other's --postgres-peer-listen.")
+        "57P03", "this node has no copy of the database, and reaches no leader of it",
+        hint: "If `kintsugi status` shows a leader, check that the nodes can reach each other's --postgres-peer-listen."
+    )
 
     /// Only the start of a session is ever tried again, so no statement runs twice.
     func find(_ name: String, _ parameters: [String: String]) throws -> Destination {

@@ -12,7 +12,7 @@ enum Route {
     case one(shard: Int)
     case divided([Part], ReplyMerge)
 
-    /// - Parameter listed: the shards whose keys KEYS, SCAN, DBSIZE and RANDOMKEY show, in ascending order.
+    /// - Parameter listed: the shards that KEYS, SCAN, DBSIZE, RANDOMKEY and FUNCTION cover, in ascending order.
     init(_ command: UnsafeRawBufferPointer, by map: ShardMap, listed: () -> [Int]) {
         let use = SlotUse(of: command)
         guard use.isCrossing, let reader = CommandReader(command), let id = reader.id else {
@@ -33,8 +33,11 @@ enum Route {
         case .dbsize: self = each(listed(), .sum)
         case .randomkey: self = each(listed(), .anyKey)
         case .script where has("exists"): self = each(map.shards.indices, .conjunction)
-        case .script, .function:
-            self = has("load", "flush", "delete", "restore") ? each(map.shards.indices, .first) : .one(shard: 0)
+        case .script: self = has("load", "flush") ? each(map.shards.indices, .first) : .one(shard: 0)
+        case .function:
+            // Cluster clients send it to every master, and a shard refuses a library that it has.
+            let shards = listed().isEmpty ? Array(map.shards.indices) : listed()
+            self = has("load", "flush", "delete", "restore") ? each(shards, .first) : .one(shard: shards[0])
         // Any shard may publish: a script, or a keyspace event. So each knows all subscriptions.
         case .flushdb, .flushall, .setting, .subscriptions: self = each(map.shards.indices, .first)
         default: self = .error("CROSSSLOT Keys in request don't hash to the same slot")

@@ -8,6 +8,7 @@ from conftest import PASSWORD, space
 from harness.nodes import HOST, NODES, TIMEOUT, eventually
 
 VALUES = {f"key{number}": str(number) for number in range(200)}
+LIBRARY = "#!lua name=l\nredis.register_function('f', function(keys) return redis.call('get', keys[1]) end)"
 OPTIONS = {"password": PASSWORD, "socket_timeout": TIMEOUT, "decode_responses": True}
 
 
@@ -59,6 +60,8 @@ def test_cluster_clients_go_to_the_leaders_and_shards_outlast_kills(cluster):
     client = redis.RedisCluster(HOST, ports[0], username="direct", **OPTIONS)
     client.mset_nonatomic(VALUES)
     assert sorted(client.scan_iter(count=1000)) == sorted(VALUES)
+    client.function_load(LIBRARY)
+    assert [client.fcall("f", 1, key) for key in VALUES] == list(VALUES.values())
     cluster.kill(3)
     assert contents(connect(cluster, "direct")) == VALUES
     cluster.stop(1, 2)
@@ -70,7 +73,7 @@ def test_an_export_changes_the_number_of_shards_and_a_backup_keeps_it(cluster, t
     space(cluster, "create before --shards 3 --copies 1")
     client = connect(cluster, "before")
     client.mset(VALUES)
-    client.function_load("#!lua name=l\nredis.register_function('f', function(k) return redis.call('get', k[1]) end)")
+    client.function_load(LIBRARY)
     with pytest.raises(CalledProcessError):
         space(cluster, "alter before --shards 5")
     space(cluster, f"export before {tmp_path}/file")
@@ -90,3 +93,14 @@ def test_each_shard_evicts_within_its_part_of_the_quota(cluster):
     for key in VALUES:
         client.set(key, "x" * 30_000)
     eventually("evictions", lambda: all(10 < shard["keys"] < 40 for shard in space(cluster, "show small")["shards"]))
+
+
+def test_a_partial_export_saves_the_shards_that_are_left(cluster, tmp_path):
+    shards = space(cluster, "create broken --shards 3 --copies 1")["shards"]
+    connect(cluster, "broken").mset({"b": "first", "c": "second", "a": "third"})
+    cluster.kill(shards[0]["leader"])
+    eventually("the outage", lambda: space(cluster, "show broken")["leader"] is None)
+    space(cluster, f"export broken {tmp_path}/file --partial")
+    cluster.start(shards[0]["leader"])
+    space(cluster, f"import rest {tmp_path}/file")
+    assert contents(connect(cluster, "rest")) == {"c": "second", "a": "third"}

@@ -129,4 +129,12 @@ import Testing
         }
         #expect(deleted > 0)
     }
+
+    /// A copy opens while its leader is suspected; a copy goes while an incident waits for its leader.
+    @Test(arguments: [
+        "271+nodes=5+strategy=primary-backup+workload=sharded+faults=rot", "283+nodes=4+workload=moving+faults=rot",
+    ])
+    func aCopyComesOrGoesDuringAFailover(token: String) throws {
+        #expect(try World.run(SimulationOptions(token: token)).copiesDeleted > 0)
+    }
 }

@@ -4,9 +4,13 @@ import Client
 
 extension CacheAddresses {
     /// Takes a sharded cache as one file, each shard as of an instant of its own. After a `ClientError`, start anew.
-    package func copyShards(of space: SpaceInfo, _ take: (ArraySlice<UInt8>) throws -> Void) throws {
+    ///
+    /// - Parameter skipped: the names of shards to leave out. At least one has to remain.
+    package func copyShards(
+        of space: SpaceInfo, without skipped: [String] = [], _ take: (ArraySlice<UInt8>) throws -> Void
+    ) throws {
         var joiner = RedisFileJoiner()
-        for (number, shard) in zip(1..., space.parts) {
+        for (number, shard) in zip(1..., space.parts) where !skipped.contains(shard.name) {
             try self.copy(shard, numbered: number, of: space) { piece in
                 let bytes = joiner.take(piece)
                 if !bytes.isEmpty { try take(bytes[...]) }

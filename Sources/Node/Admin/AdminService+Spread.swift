@@ -58,6 +58,7 @@ extension AdminService {
     func amend(_ info: inout SpaceInfo, by spread: ContentsSpread) {
         info.copies = min(info.copies, spread.copies)
         info.min_copies = info.copies / 2 + 1
+        info.survives = min(info.survives, info.copies - info.min_copies)
         info.asked?.copies = spread.copies
         info.settled = spread.awaited.isEmpty
         info.awaits = spread.awaited.contains(where: self.core.isUp) ? [] : spread.awaited.map(\.number)

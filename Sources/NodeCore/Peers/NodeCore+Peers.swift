@@ -321,7 +321,7 @@ extension NodeCore {
         for peer in self.peers where peer.isSuspected {
             for group in self.groups where group.replica.leader?.node == peer.member.node {
                 group.isDue = true
-                group.replica.suspect(peer.member.node, now: self.now, into: &group.effects)
+                self.suspect(peer.member.node, run: peer.run, in: group)
             }
         }
         self.reconsiderSuspicions()
@@ -329,14 +329,17 @@ extension NodeCore {
 
     // MARK: Suspicion
 
+    /// The group notes it, or the suspicion would never be taken back.
+    private func suspect(_ node: NodeID, run: Run, in group: Group) {
+        if !group.suspected.contains(where: { $0.node == node }) {
+            group.suspected.append((node, run, group.replica.term))
+        }
+        group.replica.suspect(node, now: self.now, into: &group.effects)
+    }
+
     private func suspect(_ node: NodeID, run: Run, _ cause: SuspicionCause) {
         self.effects.events.append(.suspected(node, cause))
-        for group in self.wakeAll() {
-            if !group.suspected.contains(where: { $0.node == node }) {
-                group.suspected.append((node, run, group.replica.term))
-            }
-            group.replica.suspect(node, now: self.now, into: &group.effects)
-        }
+        for group in self.wakeAll() { self.suspect(node, run: run, in: group) }
         self.noteSuspicion(of: node, run: run, cause)
         self.tellSuspicion(of: node, run: run, isLost: true)
         self.controller.requestReview()

@@ -117,7 +117,8 @@ extension NodeCore {
             throw SpaceRefusal(.refused, refusal)
         }
         guard wish.shards == nil || self.agreedVersion >= 7 else {
-            throw SpaceRefusal(.refused, "shards need all nodes to be upgraded: see `kintsugi node list`")
+            throw SpaceRefusal(
+                .refused, "shards need all nodes to have started with this release: see `kintsugi node list`")
         }
         wish.isPlaced =
             wish.kind == .cache
@@ -126,7 +127,7 @@ extension NodeCore {
         guard wish.isPlaced || wish.copies == nodes else {
             throw SpaceRefusal(
                 .refused,
-                "until all nodes have been there with this program a space is on every node: see `kintsugi node list`")
+                "a space is on every node until all nodes have started with this release: see `kintsugi node list`")
         }
         guard wish.isPlaced else { return }
         // Those that are away only where there are no others.
@@ -150,7 +151,8 @@ extension NodeCore {
         guard let space = self.spaces.first(where: { $0.name == change.name }) else { return nil }
         if change.copies != nil, space.placement == nil {
             guard self.agreedVersion >= 7 else {
-                return "'\(space.name)' is on every node until all nodes are upgraded: see `kintsugi node list`"
+                return
+                    "'\(space.name)' is on every node until all nodes have started with this release: see `kintsugi node list`"
             }
             guard space.group.id != .default || self.configuration.mayPlaceDefault else {
                 return "this program's state machine is on every node"
