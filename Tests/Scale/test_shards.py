@@ -99,7 +99,7 @@ def test_a_partial_export_saves_the_shards_that_are_left(cluster, tmp_path):
     shards = space(cluster, "create broken --shards 3 --copies 1")["shards"]
     connect(cluster, "broken").mset({"b": "first", "c": "second", "a": "third"})
     cluster.kill(shards[0]["leader"])
-    eventually("the outage", lambda: space(cluster, "show broken")["leader"] is None)
+    eventually("the outage", lambda: space(cluster, "show broken").get("leader") is None)
     space(cluster, f"export broken {tmp_path}/file --partial")
     cluster.start(shards[0]["leader"])
     space(cluster, f"import rest {tmp_path}/file")
