@@ -12,6 +12,8 @@ package struct Survivor: Sendable {
     /// Where the others reached this node.
     package let address: (host: String, port: Int)
     package let groups: [RecoveredGroup]
+    /// With which `default` was founded.
+    fileprivate let strategy: Strategy
     /// What it knew of all nodes' starts, its own too; of some no more than that there were any.
     fileprivate let runs: PeerRuns
 
@@ -25,6 +27,7 @@ package struct Survivor: Sendable {
             let own = seed?.peers.first { $0.node == identity.node }
             self.path = path
             self.identity = identity
+            self.strategy = seed?.strategy ?? .consensus
             self.address = (own?.host ?? "127.0.0.1", own?.port ?? 7100 + Int(identity.node.rawValue))
             self.groups = try Journal.recover(directory: path + "/journal", identity: identity.journal).0.groups
                 .filter { !$0.isDropped }
@@ -114,7 +117,8 @@ package enum Salvage {
             guard written.groups.count == groups.count, written.lost == nil,
                 written.groups.allSatisfy({ $0.entries.last?.kind == .membership && $0.holes.isEmpty })
             else { throw DirectoryRefused("The disk under \(path) did not take the whole journal: is it full?") }
-            let seed = ClusterSeed(cluster: old.cluster, alone: identity.member, at: survivor.address, key: key)
+            var seed = ClusterSeed(cluster: old.cluster, alone: identity.member, at: survivor.address, key: key)
+            seed.strategy = survivor.strategy
             for name in DataDirectory.seeds {
                 try Files.replace(path + "/" + name, with: Array(seed.text.utf8), directory: path)
             }

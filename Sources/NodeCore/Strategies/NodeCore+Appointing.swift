@@ -67,12 +67,13 @@ extension NodeCore {
     /// `kintsugi recover` has made a cluster of what this node's disk had, as the others are gone for good. Who decided that has
     /// decided it for the groups that do not vote, too: their records name disks of the old cluster alone.
     private func inheritance(of record: GroupRecord, _ id: GroupID) -> Recovery? {
-        guard self.isAlone, !record.copies.contains(self.configuration.me),
-            let group = self.wake(id), group.isSound
-        else { return nil }
+        guard self.isAlone, let group = self.groups[id], group.isSound else { return nil }
+        let lost = record.copies.filter { $0 != self.configuration.me }
+        // A catalog without a snapshot takes this disk for a founder of `default`, and misses the old cluster's terms.
+        guard lost == record.copies || id == .default && group.replica.term > record.term else { return nil }
         return Recovery(
             group: id, madeOf: record.version, primary: self.present,
-            end: GroupRecord.LogEnd(index: group.replica.lastIndex, term: group.replica.lastTerm), lost: record.copies)
+            end: GroupRecord.LogEnd(index: group.replica.lastIndex, term: group.replica.lastTerm), lost: lost)
     }
 
     /// The cluster has no other node.

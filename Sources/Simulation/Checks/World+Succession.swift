@@ -37,8 +37,8 @@ extension World {
             guard let old = other.core?.inspect(.default), old.role == .leader, old.term < view.term else { continue }
             self.succession.ends[old.term] = self.succession.ends[old.term] ?? old.last
         }
-        // Other faults give other reasons.
-        guard self.options.faults == .ambushes, self.options.strategy.isAppointed,
+        // Other faults give other reasons, and so does balancing.
+        guard self.options.faults == .ambushes, !self.isZoned, self.options.strategy.isAppointed,
             self.succession.begun.calm > Self.calm
         else { return }
         throw Violation(
