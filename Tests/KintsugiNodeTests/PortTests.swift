@@ -13,14 +13,17 @@ private final class EmptyMachine: StateMachine {
 }
 
 /// Of all threads: the core loop's has descriptors of its own.
-private func listeningPorts() throws -> [Int] {
+private func openFiles() throws -> [String] {
     let files = FileManager.default
-    let sockets = try files.contentsOfDirectory(atPath: "/proc/self/task").flatMap { task in
+    return try files.contentsOfDirectory(atPath: "/proc/self/task").flatMap { task in
         let directory = "/proc/self/task/\(task)/fd/"
         return ((try? files.contentsOfDirectory(atPath: directory)) ?? []).compactMap {
             try? files.destinationOfSymbolicLink(atPath: directory + $0)
         }
     }
+}
+
+private func listeningPorts(among sockets: Set<String>) throws -> [Int] {
     let table = try #require(fopen("/proc/self/net/tcp", "r"))
     defer { fclose(table) }
     var (ports, line): ([Int], [CChar]) = ([], Array(repeating: 0, count: 512))
@@ -45,13 +48,16 @@ private func listeningPorts() throws -> [Int] {
             let host = "127." + (0..<3).map { _ in "\(Int.random(in: 2...250))" }.joined(separator: ".")
             let seed = ClusterSeed(nodes: [(NodeID(1), host, 9101)]) { .random(in: 1 ... .max) }
             try seed.text.write(toFile: directory + "/seed", atomically: false, encoding: .utf8)
-            // Listeners of tests that run beside this one in the parent process.
-            let inherited = try listeningPorts()
+            // Sockets of tests that run beside this one in the parent process. They may begin to listen later.
+            let inherited = try openFiles()
             let node = try await KintsugiNode(number: 1, directory: directory + "/data", seedFile: directory + "/seed")
             {
                 EmptyMachine()
             }
-            #expect(try Set(listeningPorts()).subtracting(inherited) == [9101])
+            let own = try Set(openFiles()).subtracting(inherited)
+            // One reading of the table can skip a row while other sockets come and go.
+            let ports = try Set((0..<3).flatMap { _ in try listeningPorts(among: own) })
+            #expect(ports == [9101], "it listens on \(ports)")
             try await node.stop()
         }
     }
