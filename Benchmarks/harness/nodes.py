@@ -79,8 +79,15 @@ class Cluster:
 
     def ask(self, *words: str) -> Any:
         """The JSON output of an administration command."""
-        address = self.address(min(self._processes), "redis")
-        return json.loads(self.run(*words, "--connect", address, *self._login, "--json"))
+        return json.loads(self.run(*words, *self._target(), "--json"))
+
+    def say(self, *words: str) -> str:
+        """What an administration command tells a person, on both its streams."""
+        command = [str(self.binary), *words, *self._target()]
+        return subprocess.check_output(command, env=ENVIRONMENT, stderr=subprocess.STDOUT, text=True, timeout=TIMEOUT)
+
+    def _target(self) -> list[str]:
+        return ["--connect", self.address(min(self._processes), "redis"), *self._login]
 
     def start(self, *nodes: int, waits: bool = True) -> None:
         """Returns when all running nodes are up, if it waits."""

@@ -27,4 +27,7 @@ extension SpaceInfo {
 
     /// Its replication groups: the shards, or the space alone.
     package var parts: [SpaceInfo] { self.shards ?? [self] }
+
+    /// The names of its groups that have no leader.
+    package var leaderless: [String] { self.parts.filter { $0.leader == nil }.map(\.name) }
 }

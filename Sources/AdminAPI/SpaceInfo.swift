@@ -80,13 +80,17 @@ extension SpaceInfo {
     /// Databases and buckets never evict.
     package var evictionPolicy: String { self.maxmemory_policy ?? "noeviction" }
 
-    /// Set if the space does not evict and has used 95% of its quota, so that it refuses writes or soon will.
-    package var exhaustedQuota: (used: Int, limit: Int)? {
-        if let shards { return shards.compactMap(\.exhaustedQuota).first }
+    /// Set if the space does not evict and has used 95% of its quota, so that it refuses writes or soon will. Each shard has a
+    /// part of the quota, and `shard` names the first that is full.
+    package var exhaustedQuota: (used: Int, limit: Int, shard: String?)? {
+        if let shards {
+            return shards.lazy.compactMap { shard in shard.exhaustedQuota.map { ($0.used, $0.limit, shard.name) } }
+                .first
+        }
         guard self.evictionPolicy == "noeviction", let limit = self.maxmemory, let used = self.maxmemory_used,
             used >= limit - limit / 20
         else { return nil }
-        return (used, limit)
+        return (used, limit, nil)
     }
 }
 

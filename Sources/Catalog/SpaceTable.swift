@@ -68,7 +68,9 @@ package struct SpaceTable: Equatable, Sendable {
     mutating func create(_ wish: Wish, version: UInt16 = .max, layout: Layout = Layout()) throws(CatalogRefusal)
         -> Space
     {
-        guard self[wish.name] == nil else { throw CatalogRefusal("there is a space '\(wish.name)' already") }
+        if let other = self[wish.name], !other.isHidden {
+            throw CatalogRefusal("there is a space '\(wish.name)' already")
+        }
         guard wish.kind != .postgres || version >= 7 else { throw CatalogRefusal("the command does not read") }
         guard Self.isName(wish.name, of: wish.kind) else {
             throw CatalogRefusal(

@@ -74,7 +74,8 @@ extension PrometheusText {
     }
 
     private mutating func addQuotas(of spaces: [SpaceInfo]) {
-        let limited = spaces.compactMap { space in space.maxmemory.map { (space: space, quota: $0) } }
+        // One shard can be full while the others are empty.
+        let limited = spaces.flatMap(\.parts).compactMap { space in space.maxmemory.map { (space: space, quota: $0) } }
         self.family("quota_bytes", .gauge, "The maxmemory of a space that has one.")
         for (space, quota) in limited { self.sample(quota, ["space": space.name, "policy": space.evictionPolicy]) }
         self.family("quota_used_bytes", .gauge, "What counts against a space's maxmemory.")

@@ -5,11 +5,13 @@ extension Situation {
     var steps: [Answer] {
         var steps = self.stepsForAbsentNodes + self.reports.flatMap { Self.steps(for: $0.status) }
         for space in self.own.spaces {
-            guard let (used, quota) = space.exhaustedQuota else { continue }
+            guard let (used, quota, shard) = space.exhaustedQuota else { continue }
+            let name = shard.map { "The shard \($0)" } ?? "It"
             steps.append(
                 Answer(
                     title: "Make room in \(space.name)",
-                    detail: "It uses \(size(used)) of its quota of \(size(quota)). Delete data, or raise the quota.",
+                    detail:
+                        "\(name) uses \(size(used)) of its quota of \(size(quota)). Delete data, or raise the quota.",
                     command: "kintsugi space alter \(space.name) --maxmemory SIZE"))
         }
         if self.lostChunks > 0 {

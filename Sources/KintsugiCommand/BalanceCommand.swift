@@ -24,9 +24,12 @@ extension ClusterCommand {
             try self.target.show(.balance(mode: self.mode)) { (status: BalanceStatus) in
                 let lists = [
                     ("replicas to move", status.copies), ("leaders to move", status.leaders),
-                    ("leaders placed by hand", status.held),
+                    ("leaders placed by hand", status.held), ("without a leader", status.leaderless),
                 ]
-                let lines = lists.filter { !$0.1.isEmpty }.map { "\n\($0.0): \($0.1.joined(separator: ", "))" }
+                var lines = lists.filter { !$0.1.isEmpty }.map { "\n\($0.0): \($0.1.joined(separator: ", "))" }
+                if let move = status.without_room {
+                    lines.append("\nnode \(move.node) lacks the memory or disk space for a replica of \(move.space)")
+                }
                 return "balance: \(status.mode), \(status.settled ? "settled" : "not settled")" + lines.joined()
             }
         }

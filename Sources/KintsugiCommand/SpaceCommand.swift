@@ -319,7 +319,8 @@ extension SpaceInfo {
         let now = (self.nodes.count == 1 ? "node " : "nodes ") + text(self.nodes)
         guard self.settled == false, let wanted else { return now }
         let away = self.awaits.flatMap { $0.isEmpty ? nil : "; away: \(text($0))" } ?? ""
-        return "\(now) (\(wanted == self.nodes ? "still copying" : "to be on \(text(wanted))")\(away))"
+        let state = wanted != self.nodes ? "to be on \(text(wanted))" : away.isEmpty ? "still copying" : "not in sync"
+        return "\(now) (\(state)\(away))"
     }
 }
 

@@ -41,7 +41,7 @@ extension SpaceCommand {
 
         /// From the first node that gives all of it.
         private func copy(_ addresses: CacheAddresses, _ space: SpaceInfo, to part: String) throws {
-            let skipped = self.partial ? space.parts.filter { $0.leader == nil }.map(\.name) : []
+            let skipped = self.partial ? space.leaderless : []
             guard skipped.count < space.parts.count else {
                 throw CommandFailure(code: 1, message: "No part of \(self.name) has a leader.")
             }
@@ -89,7 +89,9 @@ extension SpaceCommand {
     /// The space of this name, if it is a cache.
     static func cache(named name: String, _ target: Target) throws -> SpaceInfo {
         guard let space = try Self.space(named: name, target) else {
-            throw CommandFailure(code: 1, message: "There is no space '\(name)': see `kintsugi space list`.")
+            let reason =
+                try Self.group(named: name, target) == nil ? "There is no space" : "Name the cache of the shard"
+            throw CommandFailure(code: 1, message: "\(reason) '\(name)': see `kintsugi space list`.")
         }
         try Self.mustBeCache(space)
         return space

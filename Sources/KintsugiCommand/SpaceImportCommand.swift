@@ -32,9 +32,9 @@ extension SpaceCommand {
             let space = try self.space(for: contents)
             try SpaceCommand.mustBeCache(space)
             guard self.shards == nil || self.shards == space.shards?.count else {
-                throw CommandFailure(
-                    code: 1,
-                    message: "\(self.name) exists with another number of shards: drop it first, or name a new space.")
+                let reason =
+                    space.number == 0 ? "cannot be sharded:" : "exists with another number of shards: drop it first, or"
+                throw CommandFailure(code: 1, message: "\(self.name) \(reason) name a new space.")
             }
             // The space `default` has 16 databases, any other one.
             let number = space.number == 0 ? nil : space.number

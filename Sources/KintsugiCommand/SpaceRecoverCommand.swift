@@ -70,8 +70,12 @@ extension SpaceCommand {
                 throw CommandFailure(code: 69, message: "Node \(self.from) does not answer.")
             }
             if let leader = copies.first(where: \.copy.leads)?.id {
-                throw CommandFailure(
-                    code: 1, message: "Node \(leader) leads \(self.name): nothing is lost, and nothing to recover.")
+                let others = (try? SpaceCommand.space(named: self.name, self.target))?.leaderless ?? []
+                let advice =
+                    others.isEmpty
+                    ? "nothing is lost, and nothing to recover"
+                    : "name a shard without a leader: \(others.joined(separator: ", "))"
+                throw CommandFailure(code: 1, message: "Node \(leader) leads \(self.name): \(advice).")
             }
             let best = copies.max { ($0.copy.term, $0.copy.index) < ($1.copy.term, $1.copy.index) }!
             guard (own.term, own.index) >= (best.copy.term, best.copy.index) else {

@@ -35,7 +35,7 @@ extension SpaceCommand {
                 let role = space.parts.map(\.leader).contains(node.id) ? "leader" : isLeaving ? "leaving" : "replica"
                 print("\(node.id)".padded(to: 6) + node.state.padded(to: 12) + role.padded(to: 10) + (node.zone ?? "-"))
             }
-            let leaderless = space.parts.filter { $0.leader == nil }.map(\.name).joined(separator: ", ")
+            let leaderless = space.leaderless.joined(separator: ", ")
             print(leaderless.isEmpty ? space.survival : "unavailable: no leader for \(leaderless)")
         }
 

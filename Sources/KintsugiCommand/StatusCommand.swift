@@ -144,8 +144,9 @@ struct StatusCommand: ParsableCommand {
             )
         }
         for space in spaces {
-            guard let (used, quota) = space.exhaustedQuota else { continue }
-            lines.append("\(space.name) uses \(size(used)) of its quota of \(size(quota)). Delete data, or raise it.")
+            guard let (used, quota, shard) = space.exhaustedQuota else { continue }
+            let name = shard.map { "The shard \($0)" } ?? space.name
+            lines.append("\(name) uses \(size(used)) of its quota of \(size(quota)). Delete data, or raise it.")
         }
         lines += statuses.flatMap(Self.missingChunks)
         let refusing = statuses.filter { $0.state == "refused" }.map { "\($0.id)" }

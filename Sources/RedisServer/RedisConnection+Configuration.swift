@@ -135,7 +135,7 @@ extension RedisConnection {
                 from < 0 ? nil : UInt64(from).multipliedReportingOverflow(by: 1000).partialValue
         }
         guard !settings.isEmpty else { return self.answer { $0.ok() } }
-        self.submit(.write, CommandCoding.encode(.setting, settings), .command)
+        self.submit(.write, CommandCoding.encode(.setting, settings), .setting)
     }
 
     private static let configHelp: [StaticString] = [

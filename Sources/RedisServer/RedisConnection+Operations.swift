@@ -28,7 +28,10 @@ extension RedisConnection {
         if self.hasGivenUp, kind == .write {
             return self.refuse(Self.tooLate, command)
         }
-        if self.refusesStill { return self.refuse(PostponedRequest.loading, command) }
+        if self.refusesStill {
+            return self.refuse(
+                self.server.backend?.hasServed == true ? Self.tooSoon : PostponedRequest.loading, command)
+        }
         self.offer(kind, command, to: space ?? self.space)
     }
 
@@ -77,6 +80,8 @@ extension RedisConnection {
     static let isDropped: StaticString = "ERR the space that this connection selected is dropped: SELECT another"
     private static let tooLate: StaticString =
         "NOQUORUM nothing was written: this node stood still, and its client has given up meanwhile"
+    private static let tooSoon: StaticString =
+        "LOADING NOQUORUM nothing was written: the request before this one found no leader"
 
     /// The reply that is owed first comes when a key has elements.
     var waitsForElements: Bool {

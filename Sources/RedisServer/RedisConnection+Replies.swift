@@ -24,9 +24,9 @@ extension RedisConnection {
         switch purpose {
         case .blocking where reply.first == 0x2d && self.server.discovery.hangsUpOnWorkers(of: self.space):
             if !self.isClosing { self.closeAfterReplies() }
-        case .command, .blocking, .trial, .administration:
+        case .command, .setting, .blocking, .trial, .administration:
             if isSilent { break }
-            if reply.first == 0x2d, self.burst == 1, reply.starts(with: Self.nothingDone) {
+            if reply.first == 0x2d, self.burst == 1, reply.starts(with: Self.nothingDone), self.failsAsAWhole {
                 // The one word on which common clients try again by themselves. They send their whole pipeline again, so it
                 // is only for a request that was alone.
                 self.beginRefusing()
@@ -77,6 +77,9 @@ extension RedisConnection {
     }
 
     private static let nothingDone = Array("-NOQUORUM nothing was written".utf8)
+
+    /// Otherwise one shard has failed, and refusing the requests that follow would stop the healthy ones too.
+    private var failsAsAWhole: Bool { self.shards == nil || self.server.outage.affects(self.space) }
 
     func watched(_ reply: UnsafeRawBufferPointer, version: Int, isSilent: Bool) {
         let keys = self.watching

@@ -25,6 +25,8 @@ final class RedisConnection: ChannelInboundHandler {
 
     enum Purpose: Equatable {
         case command
+        /// CONFIG SET. A later CONFIG GET is answered by this node, and must not overtake it.
+        case setting
         /// The reply is the index from which the keys of WATCH count as unchanged.
         case watch
         /// EXEC of a transaction that holds local commands: they run, and answer, between the node's replies.

@@ -40,6 +40,8 @@ enum Route {
             self = has("load", "flush", "delete", "restore") ? each(shards, .first) : .one(shard: shards[0])
         // Any shard may publish: a script, or a keyspace event. So each knows all subscriptions.
         case .flushdb, .flushall, .setting, .subscriptions: self = each(map.shards.indices, .first)
+        case .exec where use.slots?.lowerBound == use.slots?.upperBound:
+            self = .error("CROSSSLOT a transaction is of one slot, and this one has a command for all shards")
         default: self = .error("CROSSSLOT Keys in request don't hash to the same slot")
         }
     }

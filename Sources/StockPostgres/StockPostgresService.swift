@@ -34,7 +34,7 @@ package struct StockPostgresService: Service {
             ? [configuration.peerPort + Self.portOffset] : []
         let port = TunnelPort(
             host: self.address?.host ?? configuration.peerHost, ports: self.address.map { [$0.port] } ?? usual + [0],
-            keys: context.peerKeys, encryption: configuration.peerEncryption
+            keys: context.peerKeys, encryption: configuration.peerEncryption, logger: context.logger
         ) { request in
             if let login = request.login { return self.sessions.databases.withLock { $0 }?.admit(login) }
             return self.sessions.spaces.withLock { $0[GroupID(rawValue: request.space)] }?.admit(request)

@@ -3,6 +3,7 @@ import Database
 import Digests
 import Glibc
 import Listening
+import Logging
 import NIOCore
 import PostgresServer
 import Replication
@@ -47,12 +48,17 @@ final class TunnelPort: Sendable {
     private let ports: [Int]
     private let keys: PeerKeys
     private let encryption: PeerEncryption
+    private let logger: Logger
     private let handler: Handler
     private let listener = Mutex<ClientListener?>(nil)
     private let connections = Atomic(0)
 
     /// - Parameter ports: it takes the first that is free.
-    init(host: String, ports: [Int], keys: PeerKeys, encryption: PeerEncryption, handler: @escaping Handler) {
+    init(
+        host: String, ports: [Int], keys: PeerKeys, encryption: PeerEncryption, logger: Logger,
+        handler: @escaping Handler
+    ) {
+        self.logger = logger
         (self.host, self.ports, self.keys, self.encryption, self.handler) = (host, ports, keys, encryption, handler)
     }
 
@@ -62,6 +68,10 @@ final class TunnelPort: Sendable {
             for port in self.ports where listener == nil {
                 listener = try? ClientListener(host: self.host, port: port)
                 listener?.start(accept: { self.accept($0) }, ended: { _ in })
+                guard let listener, port != self.ports[0] else { continue }
+                self.logger.warning(
+                    "the port for PostgreSQL's traffic between nodes is taken: using another, which a firewall may block",
+                    metadata: ["taken": "\(self.ports[0])", "port": "\(listener.port)"])
             }
             guard let listener else {
                 throw Failure(

@@ -1,9 +1,9 @@
 from concurrent.futures import ThreadPoolExecutor
-from subprocess import CalledProcessError
+from urllib.request import urlopen
 
 import pytest
 import redis
-from conftest import PASSWORD, space
+from conftest import PASSWORD, refusal, space
 
 from harness.nodes import HOST, NODES, TIMEOUT, eventually
 
@@ -74,8 +74,9 @@ def test_an_export_changes_the_number_of_shards_and_a_backup_keeps_it(cluster, t
     client = connect(cluster, "before")
     client.mset(VALUES)
     client.function_load(LIBRARY)
-    with pytest.raises(CalledProcessError):
-        space(cluster, "alter before --shards 5")
+    assert "fixed" in refusal(cluster, "space alter before --shards 5")
+    assert "cache of the shard" in refusal(cluster, f"space export before/2 {tmp_path}/file")
+    assert "name has" in refusal(cluster, "space create before/2")
     space(cluster, f"export before {tmp_path}/file")
     space(cluster, f"import after {tmp_path}/file --shards 5")
     cluster.ask("backup", "create", f"{tmp_path}/backup")
@@ -93,6 +94,26 @@ def test_each_shard_evicts_within_its_part_of_the_quota(cluster):
     for key in VALUES:
         client.set(key, "x" * 30_000)
     eventually("evictions", lambda: all(10 < shard["keys"] < 40 for shard in space(cluster, "show small")["shards"]))
+
+
+def test_a_full_shard_is_named(cluster):
+    space(cluster, "create tagged --shards 3 --maxmemory 900kb")
+    client = connect(cluster, "tagged")
+    with pytest.raises(redis.exceptions.OutOfMemoryError):
+        for key in VALUES:
+            client.set("{c}" + key, "x" * 3000)
+    eventually("the warning", lambda: "The shard tagged/2 uses" in cluster.say("status"))
+    metrics = f"http://{HOST}:{cluster.port(1, 'redis') + 400}/metrics"
+    eventually("its metric", lambda: b'quota_used_bytes{space="tagged/2"' in urlopen(metrics).read())
+    space(cluster, "drop tagged")
+
+
+@pytest.mark.parametrize("name", ["whole", "divided --shards 2"])
+def test_a_pipelined_config_get_sees_the_set_before_it(cluster, name):
+    space(cluster, f"create {name}")
+    pipeline = connect(cluster, name.split()[0]).pipeline(transaction=False)
+    pipeline.config_set("maxmemory-samples", 8).config_get("maxmemory-samples")
+    assert pipeline.execute() == [True, {"maxmemory-samples": "8"}]
 
 
 def test_a_partial_export_saves_the_shards_that_are_left(cluster, tmp_path):

@@ -46,7 +46,7 @@ struct RouterTests {
         }
         #expect(try exec(watching: "b", "incr a").hasPrefix("-CROSSSLOT"))
         #expect(try exec(watching: "a", "incr a", "incr b").hasPrefix("-CROSSSLOT"))
-        #expect(try exec(watching: "a", "incr a", "flushall").hasPrefix("-CROSSSLOT"))
+        #expect(try exec(watching: "a", "incr a", "flushall").hasPrefix("-CROSSSLOT a transaction"))
         #expect(try exec(watching: "a", "incr a", "incr {a}2") == "*2 :1 :1")
     }
 

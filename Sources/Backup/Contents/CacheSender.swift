@@ -28,17 +28,22 @@ package struct CacheSender {
     }
 
     package mutating func makeRoom(in name: String, replaces: Bool) throws {
+        var outcome = "Nothing was imported."
         do {
+            // Every shard answers this, so none is emptied while another is down.
+            var hasKeys = try self.hasKeys()
             if replaces {
+                outcome = "Its keys may be deleted already, and nothing was imported: repeat the command."
                 // Sent once: one whose outcome is not known might take away what has come since.
                 let replies = try self.connected().pipeline(Self.commands("FLUSHALL", "FUNCTION FLUSH"))
                 for case .error(let text) in replies { throw ClientError(description: text) }
+                hasKeys = try self.hasKeys()
             }
-            if try self.hasKeys() {
+            guard !hasKeys else {
                 throw CommandFailure(code: 1, message: "\(name) has keys: --replace removes them, or name a new space.")
             }
         } catch let error as ClientError {
-            throw CommandFailure(code: 75, message: "\(name): \(error.description). Nothing was imported.")
+            throw CommandFailure(code: 75, message: "\(name): \(error.description). \(outcome)")
         }
     }
 

@@ -27,9 +27,13 @@ extension AdminService {
     private var balanceStatus: BalanceStatus {
         let pending = self.core.pendingBalance
         func names(_ groups: [GroupID]) -> [String] { groups.map { self.node.name(of: $0) } }
-        return BalanceStatus(
+        var status = BalanceStatus(
             mode: "\(self.core.layout.mode)", settled: pending.isSettled, copies: names(pending.copies),
-            leaders: names(pending.leaders),
-            held: names(pending.held))
+            leaders: names(pending.leaders), held: names(pending.held))
+        status.leaderless = names(pending.leaderless)
+        status.without_room = pending.withoutRoom.map {
+            BalanceStatus.Move(space: self.node.name(of: $0.group), node: $0.to.number)
+        }
+        return status
     }
 }

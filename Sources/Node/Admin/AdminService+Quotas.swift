@@ -25,8 +25,7 @@ extension AdminService {
         _ settings: SpaceSettings, of space: Space, _ completion: @escaping (Result<Space, SpaceRefusal>) -> Void
     ) {
         guard settings.hasLimits else { return completion(.success(space)) }
-        let unconfirmed = SpaceRefusal(
-            .notInTime, "'\(space.name)' may not have the new memory settings: set them with `kintsugi space alter`")
+        let unconfirmed = Self.unconfirmedLimits(of: [space.name])
         guard space.kind == .cache else {
             guard let quota = settings.maxMemory else { return completion(.success(space)) }
             guard self.core.mayLimitSpaces else { return completion(.failure(unconfirmed)) }
@@ -37,16 +36,33 @@ extension AdminService {
         }
         let policy = settings.maxMemoryPolicy.flatMap(EvictionPolicy.init)
         let command = cache.command(settingQuota: settings.maxMemory, policy: policy)
-        func send(to parts: ArraySlice<Space>) {
-            guard let part = parts.first else { return completion(.success(space)) }
+        let parts = self.core.parts(of: space)
+        var (awaited, failed) = (parts.count, [String]())
+        for part in parts {
             self.node.write(command, to: part.group.id) { answer in
-                guard case .reply(let reply) = answer, reply.first == UInt8(ascii: "+") else {
-                    return completion(.failure(unconfirmed))
+                switch answer {
+                case .reply(let reply) where reply.first == UInt8(ascii: "+"): break
+                default: failed.append(part.name)
                 }
-                send(to: parts.dropFirst())
+                awaited -= 1
+                guard awaited == 0 else { return }
+                completion(failed.isEmpty ? .success(space) : .failure(Self.unconfirmedLimits(of: failed.sorted())))
             }
         }
-        send(to: self.core.parts(of: space)[...])
+    }
+
+    private static func unconfirmedLimits(of names: [String]) -> SpaceRefusal {
+        SpaceRefusal(
+            .notInTime,
+            "'\(names.joined(separator: "', '"))' may not have the new memory settings: set them with `kintsugi space alter`"
+        )
+    }
+
+    /// A shard that would miss new limits, and then disagree with the others.
+    func leaderlessShard(of name: String, setting settings: SpaceSettings) -> Space? {
+        guard settings.hasLimits, let space = self.core.spaces.first(where: { $0.name == name }), space.shard != nil
+        else { return nil }
+        return self.core.parts(of: space).first { self.core.status(of: $0).leader == nil }
     }
 }
 

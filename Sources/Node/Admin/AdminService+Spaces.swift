@@ -42,6 +42,9 @@ extension AdminService {
             {
                 return completion(.failure(.refused(refusal)))
             }
+            if let shard = self.leaderlessShard(of: name, setting: settings) {
+                return completion(.failure(.timedOut("the shard '\(shard.name)' has no leader: nothing was changed")))
+            }
             self.node.change(self.core.command(for: change)) { setLimits(settings, after: $0) }
         case .create(let name, let kind, let settings):
             guard let chosen = SpaceTable.Change(name, settings),
@@ -105,14 +108,16 @@ extension AdminService {
                 && voters?.contains { $0.node == node && !self.core.isAway($0) } != false
         }
         let spread = self.spread(of: space)
+        func marginOfCluster(without lost: [NodeID]) -> Int {
+            self.core.nodes.count { isPresent($0.node) && !lost.contains($0.node) } - self.core.nodes.count / 2 - 1
+        }
         /// How many more nodes it can lose after these; negative if it stops.
         func margin(without lost: [NodeID]) -> Int {
             let missing = nodes.count - counting.count { !lost.contains($0) }
             // A primary is confirmed by a majority of the cluster.
-            let present = self.core.nodes.count { isPresent($0.node) && !lost.contains($0.node) }
-            let ofCluster = present - self.core.nodes.count / 2 - 1
+            let ofCluster = status.strategy.isAppointed ? marginOfCluster(without: lost) : .max
             let ofChunks = spread?.margin { isPresent($0) && !lost.contains($0) } ?? .max
-            return min(copies - needed - missing, ofChunks, status.strategy.isAppointed ? ofCluster : .max)
+            return min(copies - needed - missing, ofChunks, ofCluster)
         }
         let unsettled = space.placement?.unsettled ?? []
         let awaited = unsettled.contains(where: self.core.isUp) ? [] : unsettled
@@ -133,8 +138,10 @@ extension AdminService {
         info.slots = space.shard.map { [$0.slots.lowerBound, $0.slots.upperBound - 1] }
         if space.kind == .postgres { self.node.supervisor?.amend(&info, of: space.group.id) }
         if let spread { self.amend(&info, by: spread) }
+        // Without the cluster's majority no user can log in, and no node is ready, wherever the replicas are.
         let critical = zones.filter { zone in
-            margin(without: zone.nodes) < 0 || info.lacksServers(without: zone.nodes.map(\.number))
+            min(margin(without: zone.nodes), marginOfCluster(without: zone.nodes)) < 0
+                || info.lacksServers(without: zone.nodes.map(\.number))
         }
         if !zones.isEmpty { info.critical_zones = critical.map(\.name) }
         return info

@@ -22,10 +22,15 @@ package struct PendingBalance: Sendable {
     package var copies: [GroupID]
     package var leaders: [GroupID]
     package var held: [GroupID]
-    /// All nodes that are up have reported, and all spaces have leaders.
+    package var leaderless: [GroupID]
+    /// The move that would be next if its node had the memory and the disk space.
+    package var withoutRoom: CopyPlanner.Move?
+    /// All nodes that are up have reported.
     var isInformed: Bool
 
-    package var isSettled: Bool { self.isInformed && self.copies.isEmpty && self.leaders.isEmpty }
+    package var isSettled: Bool {
+        self.isInformed && self.copies.isEmpty && self.leaders.isEmpty && self.leaderless.isEmpty
+    }
 }
 
 /// Spreads leaders and copies (docs/decisions/0048-zones-and-balance.md).
@@ -56,12 +61,12 @@ extension NodeCore {
     }
 
     package var pendingBalance: PendingBalance {
-        let next = self.nextMove().map { [$0.group] } ?? []
+        let copies = self.movingGroups + (self.nextMove().map { [$0.group] } ?? [])
         return PendingBalance(
-            copies: self.movingGroups + next, leaders: self.preferredLeaders().keys.sorted(),
-            held: self.currentHolds.keys.sorted(),
-            isInformed: self.presentMembers.allSatisfy { self.layout.sites[$0] != nil }
-                && self.spaces.allSatisfy { self.leadership(of: $0.group.id) != nil })
+            copies: copies, leaders: self.preferredLeaders().keys.sorted(), held: self.currentHolds.keys.sorted(),
+            leaderless: self.spaces.map(\.group.id).filter { self.leadership(of: $0) == nil },
+            withoutRoom: copies.isEmpty ? self.nextMove(needsRoom: false) : nil,
+            isInformed: self.presentMembers.allSatisfy { self.layout.sites[$0] != nil })
     }
 
     /// The command that keeps balancing from undoing an operator's transfer, which is about to begin.
@@ -94,7 +99,7 @@ extension NodeCore {
         self.decide(.layout(.plan(preferred: preferred, holds: holds, madeOf: self.layout.version)), in: self.system)
     }
 
-    private func nextMove() -> CopyPlanner.Move? {
+    private func nextMove(needsRoom: Bool = true) -> CopyPlanner.Move? {
         let layout = self.layout
         guard let rules = self.configuration.balance, layout.mode == .on, self.hasPlacedSpaces else { return nil }
         let present = self.presentMembers
@@ -116,6 +121,7 @@ extension NodeCore {
         }
         let nodes = present.compactMap { node -> CopyPlanner.Node? in
             guard let site = layout.sites[node] else { return nil }
+            guard needsRoom else { return CopyPlanner.Node(node, zone: site.zone, room: site.isImpeded ? nil : .max) }
             // A quarter stays free, so that a move does not bring the node to refuse writes or to evict.
             let room = site.maxMemory / 4 * 3 - used[node, default: 0]
             var taker = CopyPlanner.Node(node, zone: site.zone, room: site.isImpeded ? nil : room)

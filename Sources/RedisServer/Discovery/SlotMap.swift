@@ -103,9 +103,11 @@ struct SlotMap {
         }
     }
 
-    /// Of `CLUSTER INFO`. A node that cannot serve has no map.
+    /// Of `CLUSTER INFO`. A node that cannot serve has no map. As in Redis without `cluster-require-full-coverage`, slots
+    /// without a leader count as failed, and the state stays `ok`: clients would give up the healthy shards too.
     static func infoLines(_ map: SlotMap?) -> [String] {
-        let (served, epoch) = (map == nil ? 0 : HashSlot.count, map?.epoch ?? 0)
+        let led = map?.shards.filter { $0.topology.availableLeader != nil } ?? []
+        let (served, epoch) = (led.reduce(0) { $0 + $1.slots.count }, map?.epoch ?? 0)
         return [
             "cluster_state:\(map == nil ? "fail" : "ok")", "cluster_slots_assigned:\(HashSlot.count)",
             "cluster_slots_ok:\(served)", "cluster_slots_pfail:0", "cluster_slots_fail:\(HashSlot.count - served)",
