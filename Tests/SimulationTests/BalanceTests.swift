@@ -45,6 +45,20 @@ import Testing
         #expect(self.core.groupStatus.map(\.last) == ends)
     }
 
+    @Test func newShardsBeginWithLeadersOnAllNodes() throws {
+        try self.start()
+        self.submit(.layout(.setMode(.off)))
+        self.cluster.reach = [[1, 2, 3, 4]]
+        self.cluster.join(4, by: 1)
+        self.cluster.run(.seconds(4))
+        var wish = SpaceTable.Wish(name: "sharded", kind: .cache, members: self.core.nodes)
+        (wish.isPlaced, wish.copies, wish.shards) = (true, 3, 8)
+        self.submit(.create(wish))
+        self.cluster.run(.seconds(2))
+        let leaders = self.core.spaces.filter { $0.shard != nil }.compactMap { self.core.status(of: $0).leader }
+        #expect(leaders.count == 8 && Set(leaders).count == 4)
+    }
+
     @Test func anOperatorsTransferHoldsWhileThatNodeLeads() throws {
         try self.start()
         for space in self.core.spaces {

@@ -176,7 +176,7 @@ extension NodeCore {
         self.effects.wantsTurn = true
     }
 
-    /// Who stands without waiting: the node that made the space, if it has a copy. Shards on the same nodes take turns.
+    /// Who stands without waiting: the node that made the space, if it has a copy. Shards take the node that has the fewest.
     private func firstCandidate(of group: Group) -> NodeID? {
         let maker = self.wake(.system)!.replica.leader?.node
         guard let wanted = group.placement?.wanted else { return maker }
@@ -184,8 +184,13 @@ extension NodeCore {
         guard let space = self.catalog.spaces[group.id], space.shard != nil, !up.isEmpty else {
             return wanted.first { $0 == maker } ?? up.first
         }
-        let earlier = self.parts(of: space).count { $0.group.id < group.id && $0.placement?.wanted == wanted }
-        return up[earlier % up.count]
+        var chosen: [NodeID] = []
+        for part in self.parts(of: space) where part.group.id <= group.id {
+            let candidates = part.group.id == group.id ? up : part.placement?.wanted.filter(self.isUp) ?? []
+            let counts = candidates.map { node in (chosen.count { $0 == node }, node) }
+            if let fewest = counts.min(by: <) { chosen.append(fewest.1) }
+        }
+        return chosen.last
     }
 
     /// The others may have a group a moment before this node's catalog does: whoever stands there waits for this node's vote.
