@@ -12,14 +12,17 @@ package struct Zone: Equatable, Sendable, CustomStringConvertible {
 
     /// `none` is the unnamed zone.
     package init?(_ text: String) {
-        func isAllowed(_ character: Character) -> Bool {
-            character.isASCII && (character.isLetter || character.isNumber || ".-_".contains(character))
+        func isAllowed(_ byte: UInt8) -> Bool {
+            switch Unicode.Scalar(byte) {
+            case "a"..."z", "A"..."Z", "0"..."9", ".", "-", "_": true
+            default: false
+            }
         }
-        let levels = text.split(separator: "/", omittingEmptySubsequences: false)
+        let levels = text.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
         guard levels.count <= Self.maxLevels,
             levels.allSatisfy({ (1...63).contains($0.count) && $0.allSatisfy(isAllowed) })
         else { return nil }
-        self.levels = text == "none" ? [] : levels.map { String($0) }
+        self.levels = text == "none" ? [] : levels.map { String(decoding: $0, as: UTF8.self) }
     }
 
     package var description: String { self.levels.isEmpty ? "none" : self.levels.joined(separator: "/") }

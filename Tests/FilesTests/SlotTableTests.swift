@@ -42,6 +42,17 @@ import Testing
         #expect(slots.allSatisfy { new[$0].count == min(copies, 5) })
     }
 
+    /// Replicas plan the table as they apply entries, so any other result needs a new entry version.
+    @Test func thePlanningIsThatOfEntryVersion7() {
+        let first = table("abc")
+        let grown = table("abcabca", sizes: [100, 100, 100, 300, 50, 100, 200], from: first)
+        let tables = [grown, table("abca", copies: 2, from: grown), table("aaaaa", copies: 4, from: first)]
+        let digests = tables.map { table in
+            slots.flatMap { table[$0] }.reduce(UInt64(0)) { $0 &* 31 &+ UInt64($1.rawValue) }
+        }
+        #expect(digests == [4_245_283_241_221_154_763, 17_540_148_321_673_739_504, 12_582_114_838_836_816_679])
+    }
+
     @Test func aWriterSkipsSlotsWithoutAMajority() throws {
         let members = (1...5).map { MemberID(node: NodeID($0), incarnation: Incarnation(high: 0, low: 7)) }
         let machine = FilesMachine.fresh()
