@@ -69,7 +69,7 @@ struct PlacementCommandTests {
             until(lambda: guest.pubsub_numsub("news") == [(b"news", 0)])
             assert "need as many nodes" in kintsugi("space alter jobs --copies 6", code=1)
             assert "--force" in kintsugi("space alter jobs --copies 1", code=1)
-            assert "every node" in kintsugi("space alter default --copies 3 --force", code=1)
+            assert "--force" in kintsugi("space alter default --copies 3", code=1)
             """)
     }
 
