@@ -55,6 +55,8 @@ final class SimulatedNode {
     var register: NodeRegister?
     /// What the journal may hold at the next start.
     var expected = [DurableState()]
+    /// What `expected` was before its last start, whatever had rotted since.
+    var durableBeforeStart: [DurableState] = []
     var lastRun: Run = 0
     /// The last run whose number may be on the disk: a start may have died between the two copies of it.
     var begunRun: Run = 0

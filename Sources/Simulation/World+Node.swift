@@ -58,7 +58,7 @@ extension World {
         if let reason = found.lost { return try self.journalIsLost(node, reason) }
         guard let journal = opened else { return self.diesAtStart(node) }
         self.noteGoneSnapshots(node, found, expected: journal.durable)
-        node.expected = [journal.durable]
+        (node.durableBeforeStart, node.expected) = (node.expected, [journal.durable])
         node.journal = journal
         node.snapshots = SimulatedSnapshots(disk: node.disk, hashKey: HashKey(self.cluster), bug: self.options.bug)
         node.isRetryArmed = false

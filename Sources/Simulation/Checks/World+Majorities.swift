@@ -27,7 +27,10 @@ extension World {
         guard let node = self.nodes.first(where: { $0.member == member && !$0.isOutside }), !node.isDamaged else {
             return true
         }
-        if let hole = node.core?.inspect(group)?.firstHole, hole <= index { return false }
+        if let hole = node.core?.inspect(group)?.firstHole, hole <= index {
+            // A leader with a slow disk may commit by an acknowledgement from before the entry rotted.
+            return node.durableBeforeStart.contains { $0.has(index, hash, of: group) }
+        }
         let states = node.isRunning ? node.journal.map { [$0.durable] } ?? [] : node.expected
         return states.isEmpty || states.contains { $0.has(index, hash, of: group) }
     }

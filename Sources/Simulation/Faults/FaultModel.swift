@@ -81,6 +81,18 @@ package struct FaultModel: Sendable, Equatable {
         return model
     }
 
+    /// Elections in which a voter has holes, and another lags behind.
+    static var holes: FaultModel {
+        var model = FaultModel.none
+        (model.isSwarm, model.meanInterval) = (false, .milliseconds(60))
+        model[.journalRot] = 30
+        model[.deathAfterRot] = 1000
+        model[.powerCut] = 40
+        model[.totalPowerCut] = 5
+        model[.slowDisk] = 10
+        return model
+    }
+
     /// All disks become full at once, and nothing else goes wrong.
     static var fullDisks: FaultModel {
         var model = FaultModel.none

@@ -236,7 +236,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .forgetsAdmissions: .frequent
         case .takesTheLeadersWord: .states
         case .cutsAtBadChecksum, .needsBothCopies, .blindScrubber: .rot
-        case .deniesHoles: .anyFile
+        case .deniesHoles: .holes
         case .keepsAllOfTheLog: .fullLogs
         case .keepsDeadConnections, .deliversGivenUp: .networks
         case .hearsNoDoubt, .keepsClients, .keepsMutePrimaries: .streamCuts

@@ -18,6 +18,7 @@ final class PlantedMachine: StateMachine, DigestedState {
     }
 
     func apply(_ command: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {
+        self.keepTime(&call)
         let id = CommandReader(command)?.id
         switch (self.bug, id) {
         case (.chanceByPlace, .spop) where self.wasRestored: call.random = ~call.random
@@ -39,6 +40,11 @@ final class PlantedMachine: StateMachine, DigestedState {
         default: break
         }
         return self.cache.apply(command, &call)
+    }
+
+    /// A snapshot that went on is ahead of the entries that follow it. The cache would end the process before a check sees it.
+    private func keepTime(_ call: inout Call) {
+        if self.bug == .snapshotsGoOn { call.time = max(call.time, self.cache.time) }
     }
 
     /// Of `NodeConfiguration.maxTurnWork`.
@@ -73,8 +79,12 @@ final class PlantedMachine: StateMachine, DigestedState {
     func growth(by command: UnsafeRawBufferPointer) -> Int { self.cache.growth(by: command) }
     func expectedReplyBytes(_ command: UnsafeRawBufferPointer) -> Int { self.cache.expectedReplyBytes(command) }
     var nextChange: WallTime? { self.cache.nextChange }
-    func advance(_ call: inout Call) { self.cache.advance(&call) }
+    func advance(_ call: inout Call) {
+        self.keepTime(&call)
+        self.cache.advance(&call)
+    }
     func began(_ run: Run, of node: NodeID, after endedRun: Run, _ call: inout Call) {
+        self.keepTime(&call)
         self.cache.began(run, of: node, after: endedRun, &call)
     }
     var usedMemory: Int { self.cache.usedMemory }

@@ -61,8 +61,7 @@ extension World {
 
     func configureShards(_ configuration: inout NodeConfiguration) {
         let (hashKey, checksSlots) = (HashKey(self.cluster), self.options.bug != .servesByCatalog)
-        // Other planted bugs run on nodes that open `default` at once, as the library's do.
-        configuration.mayPlaceDefault = self.options.bug == nil || self.isSharded
+        configuration.mayPlaceDefault = true
         configuration.makeShard = { slots in
             let shard = CacheMachine(shardCount: 16, hashKey: hashKey, slots: checksSlots ? slots : nil)
             shard.notifies = true
