@@ -81,11 +81,31 @@ import Testing
         }
         func cost(_ leaders: [NodeID]) -> Int { leaders.map { node in leaders.count { $0 == node } }.reduce(0, +) }
         let costs = (0..<256).map { (bits: Int) in cost(groups.indices.map { groups[$0].candidates[bits >> $0 & 1] }) }
-        let plan = LeaderPlanner.plan(groups, after: [:])
-        #expect(LeaderPlanner.plan(groups, after: plan) == plan)
+        let plan = LeaderPlanner.plan([groups], after: [:])
+        #expect(LeaderPlanner.plan([groups], after: plan) == plan)
         for at in groups.indices { groups[at].leader = plan[groups[at].id] ?? groups[at].leader }
         #expect(cost(groups.map(\.leader)) == costs.min())
-        #expect(LeaderPlanner.plan(groups, after: plan).isEmpty)
+        #expect(LeaderPlanner.plan([groups], after: plan).isEmpty)
+    }
+
+    @Test(arguments: 0..<40) func setsAreEvenByThemselvesAndTogether(seed: UInt64) {
+        var random = Random(seed: seed)
+        let all = self.nodes(1, 2, 3, 4)
+        var sets = (0..<5).map { set in
+            (0..<4 + Int(random.below(4))).map {
+                LeaderPlanner.Group(self.group(8 * set + $0), leader: all[Int(random.below(2))], candidates: all)
+            }
+        }
+        // The plans come to rest before any leader follows them.
+        var plan: [GroupID: NodeID] = [:]
+        for _ in sets { plan = LeaderPlanner.plan(sets, after: plan) }
+        #expect(LeaderPlanner.plan(sets, after: plan) == plan)
+        sets = sets.map { $0.map { LeaderPlanner.Group($0.id, leader: plan[$0.id] ?? $0.leader, candidates: all) } }
+        for groups in sets + [Array(sets.joined())] {
+            let loads = all.map { node in groups.count { $0.leader == node } }
+            #expect(loads.max()! - loads.min()! <= 1)
+        }
+        #expect(LeaderPlanner.plan(sets, after: plan).isEmpty)
     }
 
     @Test(arguments: [(40, 2), (4, 3)]) func aNodeFarFromTheMajorityIsNoCandidate(distance: Int, candidates: Int) {

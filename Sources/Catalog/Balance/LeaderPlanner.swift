@@ -28,18 +28,40 @@ package struct LeaderPlanner {
 
     /// The groups whose leadership is to move, and where. Empty if the present leaders are as good as any.
     ///
-    /// - Parameter earlier: the last plan. It is kept where possible, because leaders wait before they follow a plan.
-    package static func plan(_ groups: [Group], after earlier: [GroupID: NodeID]) -> [GroupID: NodeID] {
-        var planner = LeaderPlanner(groups, from: [:])
+    /// - Parameters:
+    ///   - sets: each is spread evenly by itself. What does not divide evenly goes to the nodes that lead the fewest in all.
+    ///   - earlier: the last plan. It is kept where possible, because leaders wait before they follow a plan.
+    package static func plan(_ sets: [[Group]], after earlier: [GroupID: NodeID]) -> [GroupID: NodeID] {
+        var loads: [NodeID: Int] = [:]
+        func count(_ groups: [Group], by plan: [GroupID: NodeID], as step: Int) {
+            for group in groups { loads[plan[group.id] ?? group.leader, default: 0] += step }
+        }
+        for groups in sets { count(groups, by: earlier, as: 1) }
+        var transfers: [GroupID: NodeID] = [:]
+        for groups in sets {
+            count(groups, by: earlier, as: -1)
+            transfers.merge(Self.plan(groups, beside: loads, after: earlier)) { first, _ in first }
+            count(groups, by: transfers, as: 1)
+        }
+        return transfers
+    }
+
+    private static func plan(_ groups: [Group], beside others: [NodeID: Int], after earlier: [GroupID: NodeID])
+        -> [GroupID: NodeID]
+    {
+        var planner = LeaderPlanner(groups, beside: others, from: [:])
         guard !planner.transfers.isEmpty || planner.shift() else { return [:] }
-        planner = LeaderPlanner(groups, from: earlier)
+        planner = LeaderPlanner(groups, beside: others, from: earlier)
         for _ in 0..<Self.maxShifts { guard planner.shift() else { break } }
         return planner.transfers
     }
 
     private var led: [NodeID: [Group]] = [:]
+    /// How many groups of the other sets each node leads.
+    private let others: [NodeID: Int]
 
-    private init(_ groups: [Group], from earlier: [GroupID: NodeID]) {
+    private init(_ groups: [Group], beside others: [NodeID: Int], from earlier: [GroupID: NodeID]) {
+        self.others = others
         var displaced: [Group] = []
         for group in groups {
             let choices = [earlier[group.id] ?? group.leader, group.leader]
@@ -55,7 +77,9 @@ package struct LeaderPlanner {
         }
     }
 
-    private func load(_ node: NodeID) -> Int { self.led[node]?.count ?? 0 }
+    private func load(_ node: NodeID, plus more: Int = 0) -> (own: Int, others: Int) {
+        ((self.led[node]?.count ?? 0) + more, self.others[node] ?? 0)
+    }
 
     private var transfers: [GroupID: NodeID] {
         var transfers: [GroupID: NodeID] = [:]
@@ -63,9 +87,9 @@ package struct LeaderPlanner {
         return transfers
     }
 
-    /// Takes one leadership from a node to another that has at least two fewer. Returns false if that is impossible.
+    /// Takes one leadership from a node to another that then still has a lower load than the first had. Returns false if that is impossible.
     private mutating func shift() -> Bool {
-        for source in self.led.keys.sorted(by: { (self.load($1), $0) < (self.load($0), $1) }) {
+        for source in self.led.keys.sorted().sorted(by: { self.load($0) > self.load($1) }) {
             guard let chain = self.chain(from: source) else { continue }
             for link in chain {
                 let group = self.led[link.from]!.remove(at: link.at)
@@ -89,7 +113,7 @@ package struct LeaderPlanner {
             for at in groups.indices.reversed() {
                 for next in groups[at].candidates where reached.insert(next).inserted {
                     let longer = chain + [(from: node, at: at, to: next)]
-                    if self.load(next) + 2 <= self.load(source) { return longer }
+                    if self.load(next, plus: 1) < self.load(source) { return longer }
                     queue.append((next, longer))
                 }
             }

@@ -144,17 +144,17 @@ extension NodeCore {
             nearest[voters] = candidates
             return LeaderPlanner.Group(id, leader: leader, candidates: holds[id] == nil ? candidates : [])
         }
-        func plan(_ ids: [GroupID]) -> [GroupID: NodeID] {
-            LeaderPlanner.plan(ids.compactMap(group), after: layout.preferred)
+        func plan(_ sets: [[GroupID]]) -> [GroupID: NodeID] {
+            LeaderPlanner.plan(sets.map { $0.compactMap(group) }, after: layout.preferred)
         }
-        // Leading the system group is little work, so it is planned apart: only its distance matters. So is a cache with a shard
-        // for each node, or an idle space could take a shard's place.
-        var (apart, together) = ([[GroupID.system]], [GroupID]())
+        // A cache with a shard for each node is spread by itself, or an idle space could take a shard's place.
+        var (apart, together) = ([[GroupID]](), [GroupID]())
         for space in self.spaces where space.kind != .postgres && !space.isHidden {
             let ids = self.parts(of: space).map(\.group.id)
             if ids.count >= max(2, fit.count) { apart.append(ids) } else { together += ids }
         }
-        return apart.reduce(plan(together)) { $0.merging(plan($1)) { first, _ in first } }
+        // Leading the system group is little work: only its distance matters.
+        return plan([together] + apart).merging(plan([[.system]])) { first, _ in first }
     }
 
     /// Not those that only wait for an absent node, as an in-sync space does for a copy that has left its set.
