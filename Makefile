@@ -33,6 +33,7 @@ help:
 	@echo "make alter        change a space's strategy 100 times under load, and count lost writes"
 	@echo "make eviction     write ten times max-memory to an evicting cache, through leader kills (MIB=128)"
 	@echo "make soak         run all protocols under mixed faults, for 20 minutes under each strategy"
+	@echo "make zones        grow a cluster under load from 3 to 9 nodes, kill a zone, and shrink it to 5"
 	@echo "make postgres     test stock PostgreSQL's repairs; postgres-soak runs 100 kills and partitions (needs root)"
 	@echo "make upgrade      test a rolling upgrade under load (FROM=commit or binary; TO=binary)"
 	@echo "make example      build the library's example outside the checkout, and kill its nodes"
@@ -214,6 +215,10 @@ soak: setup build $(PYTHON)
 	for strategy in consensus in-sync primary-backup; do \
 		$(PYTHON) -B tools/soak/soak.py --kintsugi $(BUILD)/kintsugi --strategy $$strategy || exit; \
 	done
+
+.PHONY: zones
+zones: $(if $(BINARY),,build) $(PYTHON)
+	$(PYTHON) -B tools/soak/zones.py --kintsugi '$(or $(BINARY),$(BUILD)/kintsugi)' --rate $(or $(RATE),100)
 
 $(PYTHON): tools/python/requirements.txt
 	@tools/setup.sh python
