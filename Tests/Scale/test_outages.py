@@ -75,5 +75,5 @@ def test_commands_name_it(cluster, client):
     assert "without a leader: s/2" in refusal(cluster, f"space recover s --from {client.live} --accept-loss")
     assert cluster.ask("cluster", "balance")["leaderless"] == ["s/2"]
     direct = redis.Redis(HOST, cluster.port(client.live, "cluster"), username="s", password=PASSWORD)
-    info = direct.execute_command("CLUSTER INFO")
-    assert (info["cluster_state"], info["cluster_slots_fail"]) == ("ok", "5461")
+    eventually("its slots to fail", lambda: direct.execute_command("CLUSTER INFO")["cluster_slots_fail"] == "5461")
+    assert direct.execute_command("CLUSTER INFO")["cluster_state"] == "ok"

@@ -23,7 +23,7 @@ def test_a_zone_with_half_of_the_nodes_is_critical_wherever_the_replicas_are(clu
     eventually("the zones", lambda: all(node.get("zone") for node in cluster.ask("node", "list")["nodes"]))
     created = space(cluster, "create spread")
     assert created["nodes"][1:] == [3, 4]
-    assert created["critical_zones"] == ["a"]
+    eventually("the warning", lambda: space(cluster, "show spread")["critical_zones"] == ["a"])
     space(cluster, "drop spread")
 
 

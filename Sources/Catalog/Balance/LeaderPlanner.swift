@@ -87,7 +87,7 @@ package struct LeaderPlanner {
         return transfers
     }
 
-    /// Takes one leadership from a node to another that then still has a lower load than the first had. Returns false if that is impossible.
+    /// Moves one leadership to a node whose load then stays below the giver's old one. Returns false if none can move.
     private mutating func shift() -> Bool {
         for source in self.led.keys.sorted().sorted(by: { self.load($0) > self.load($1) }) {
             guard let chain = self.chain(from: source) else { continue }
