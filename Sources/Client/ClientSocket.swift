@@ -210,6 +210,7 @@ package final class ClientSocket {
 
     /// False at the end.
     private func receiveMore() throws(ClientError) -> Bool {
+        guard self.tls?.isInputEnded != true else { return false }
         // What was taken goes, before more comes.
         self.buffer.removeSubrange(..<self.offset)
         self.offset = 0
@@ -220,8 +221,10 @@ package final class ClientSocket {
             self.buffer.append(contentsOf: chunk[..<count])
             return count > 0
         }
+        let known = self.buffer.count
         try self.open(Array(chunk[..<count]), by: tls)
-        return !tls.isInputEnded
+        // The last bytes may come together with the end.
+        return self.buffer.count > known || !tls.isInputEnded
     }
 
     private func failure(_ what: String, _ code: Int32) -> ClientError {
