@@ -77,8 +77,10 @@ extension SpaceCommand {
                     if !reasons.contains(reason) { reasons.append(reason) }
                 }
             }
+            let hasOthers = !self.partial && (1..<space.parts.count).contains(space.leaderless.count)
+            let advice = hasOthers ? " --partial saves the shards that have a leader." : ""
             throw CommandFailure(
-                code: 69, message: "No node gave all of \(self.name). \(reasons.joined(separator: "; ")).")
+                code: 69, message: "No node gave all of \(self.name). \(reasons.joined(separator: "; ")).\(advice)")
         }
 
         private static func failure(_ file: String) -> CommandFailure {

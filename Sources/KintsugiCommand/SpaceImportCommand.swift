@@ -44,6 +44,7 @@ extension SpaceCommand {
                     message:
                         "\(self.file) has keys in database \(highest). Only the space 'default' has several: 0 to 15.")
             }
+            if !space.leaderless.isEmpty { note("waiting for a leader of \(space.leaderless.joined(separator: ", "))") }
             var sender = CacheSender(addresses: try CacheAddresses(self.target), number: number)
             try sender.makeRoom(in: self.name, replaces: self.replace)
             try Self.send(file, by: &sender)

@@ -56,6 +56,15 @@ extension SpaceCommand {
             for node in outcome.deleted ?? [] {
                 print("node \(node) deletes its copy of \(self.name) when it comes back; other spaces need its disk")
             }
+            let others = self.leaderlessShards.filter { $0 != self.name }
+            if !others.isEmpty { print("still without a leader: \(others.joined(separator: ", "))") }
+        }
+
+        /// Of the cache that is named, or whose shard is.
+        private var leaderlessShards: [String] {
+            let cache = String(self.name.prefix { $0 != "/" })
+            guard let space = try? SpaceCommand.space(named: cache, self.target), space.shards != nil else { return [] }
+            return space.leaderless
         }
 
         /// Refuses where somebody leads, or has more.
@@ -70,7 +79,7 @@ extension SpaceCommand {
                 throw CommandFailure(code: 69, message: "Node \(self.from) does not answer.")
             }
             if let leader = copies.first(where: \.copy.leads)?.id {
-                let others = (try? SpaceCommand.space(named: self.name, self.target))?.leaderless ?? []
+                let others = self.leaderlessShards.filter { $0 != self.name }
                 let advice =
                     others.isEmpty
                     ? "nothing is lost, and nothing to recover"
@@ -83,10 +92,14 @@ extension SpaceCommand {
                     code: 1, message: "Node \(best.id) has a better copy of \(self.name): take --from \(best.id).")
             }
             guard own.whole else {
+                let advice =
+                    self.leaderlessShards.isEmpty
+                    ? "" : " If no copy is left, `kintsugi space export --partial` saves the other shards."
                 throw CommandFailure(
                     code: 1,
                     message:
-                        "Node \(self.from) has no copy, or one that is damaged or being read: see `kintsugi status`.")
+                        "Node \(self.from) has no copy, or one that is damaged or being read: see `kintsugi status`.\(advice)"
+                )
             }
             if own.index == 0, !self.target.json { note("Warning: the replica on node \(self.from) is empty.") }
             return copies.map(\.id)

@@ -71,7 +71,9 @@ def test_the_quota_stays_as_it_is(cluster, client):
     assert client.config_get("maxmemory") == {"maxmemory": str(30 << 20)}
 
 
-def test_commands_name_it(cluster, client):
+def test_commands_name_it(cluster, client, tmp_path):
+    assert "(shard s/2). --partial" in refusal(cluster, f"space export s {tmp_path}/other")
+    assert "export --partial" in refusal(cluster, f"space recover s/2 --from {client.live} --accept-loss")
     assert "without a leader: s/2" in refusal(cluster, f"space recover s --from {client.live} --accept-loss")
     assert cluster.ask("cluster", "balance")["leaderless"] == ["s/2"]
     direct = redis.Redis(HOST, cluster.port(client.live, "cluster"), username="s", password=PASSWORD)

@@ -36,6 +36,6 @@ extension CacheAddresses {
                 }
             } catch let error as ClientError { reason = error.description }
         }
-        throw ClientError(description: "\(reason) (shard \(number))")
+        throw ClientError(description: "\(reason) (shard \(shard.name))")
     }
 }
