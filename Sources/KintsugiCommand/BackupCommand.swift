@@ -21,20 +21,6 @@ struct BackupCommand: ParsableCommand {
             Create.self, Schedule.self, Unschedule.self, Status.self, List.self, Verify.self, Restore.self, Remove.self,
         ])
 
-    /// One backup, as the commands print it.
-    struct Summary: Encodable {
-        var id: String
-        /// complete, unfinished, corrupt or removed.
-        var state: String
-        var scheduled: Bool?
-        var started: UInt32?
-        var spaces: [String]?
-        var users: Int?
-        var bytes: Int?
-        var new_bytes: Int?
-        var warnings: [String]?
-    }
-
     struct Create: BackupSubcommand {
         static let configuration = CommandConfiguration(
             abstract: "Back up the cluster now.",
@@ -140,32 +126,6 @@ struct BackupCommand: ParsableCommand {
         }
     }
 
-    struct Restore: BackupSubcommand {
-        static let configuration = CommandConfiguration(
-            abstract: "Restore a backup into a running cluster, usually a new one.",
-            discussion: "Checks every byte before it changes anything. Keep applications away until it ends.")
-        @OptionGroup var location: BackupLocation
-        @Option(help: "The backup. Default: the latest.") var id: String?
-        @Option(help: ArgumentHelp("Restore only this space, and no users. May be repeated.", valueName: "name"))
-        var space: [String] = []
-        @Flag(help: "Overwrite spaces and users of the same names.") var replace = false
-        @OptionGroup var target: Target
-
-        func perform() throws {
-            let repository = try self.location.target().open()
-            var manifest = try repository.manifest(of: repository.find(self.id))
-            let job = try RestoreJob(
-                manifest, only: self.space, from: repository, into: self.target.backupClient(), replaces: self.replace)
-            let warnings = try withBackupProgress { try job.run(progress: $0) }
-            manifest.spaces = job.spaces
-            if !self.space.isEmpty { manifest.users = nil }
-            var summary = Summary(manifest)
-            summary.warnings = warnings
-            for warning in warnings { note("Warning: \(warning).") }
-            print(self.target.json ? encoded(summary) : "restored \(summary.text)")
-        }
-    }
-
     struct Remove: BackupSubcommand {
         static let configuration = CommandConfiguration(
             abstract: "Delete a backup, and the data that no other one uses.")
@@ -178,27 +138,5 @@ struct BackupCommand: ParsableCommand {
             try repository.remove(repository.find(self.id))
             print(self.target.json ? encoded(Summary(id: self.id, state: "removed")) : "removed \(self.id)")
         }
-    }
-}
-
-extension BackupCommand.Summary {
-    fileprivate init(_ manifest: Manifest) {
-        self.init(
-            id: manifest.id, state: "complete", started: manifest.started,
-            spaces: manifest.spaces.map(\.definition.name),
-            users: manifest.users?.users ?? 0, bytes: manifest.bytes, new_bytes: manifest.newBytes)
-    }
-
-    fileprivate var text: String {
-        func counted(_ count: Int?, _ noun: String) -> String { "\(count ?? 0) \(noun)\(count == 1 ? "" : "s")" }
-        let contents = [counted(self.spaces?.count, "space"), counted(self.users, "user"), size(self.bytes ?? 0)]
-        return "\(self.id) of \(localDate(Int(self.started ?? 0))): \(contents.joined(separator: ", "))"
-    }
-
-    fileprivate var line: String {
-        let start = self.id.padded(to: 17) + (self.scheduled == true ? "schedule" : "hand").padded(to: 10)
-        guard let started, let spaces, let bytes, let new_bytes else { return start + self.state }
-        let sizes = [bytes, new_bytes].map { size($0).leftPadded(to: 11) }.joined()
-        return "\(start)\(localDate(Int(started)))\("\(spaces.count)".leftPadded(to: 8))\(sizes)"
     }
 }
