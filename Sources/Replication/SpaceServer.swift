@@ -38,6 +38,8 @@ package protocol SpaceDirectory: AnyObject {
     func isUp(_ node: NodeID) -> Bool
     /// The catalog says that the group is gone; that it lacks one says nothing.
     func isDropped(_ group: GroupID) -> Bool
+    /// Whether the catalog would refuse to drop the space.
+    func isProtected(_ group: GroupID) -> Bool
     /// Whether a crash may cut off what the group acknowledges: by its strategy, or by the one that it is changing from.
     func mayLoseWrites(_ group: GroupID) -> Bool
     /// For the service that keeps contents beside the log.
@@ -49,6 +51,7 @@ package protocol SpaceDirectory: AnyObject {
 }
 
 extension SpaceDirectory {
+    package func isProtected(_ group: GroupID) -> Bool { false }
     package func mayLoseWrites(_ group: GroupID) -> Bool { false }
     package func appliedState(of group: GroupID) -> (any StateMachine)? { nil }
     package func contentsChanged(_ progress: ContentsProgress, of group: GroupID) {}
