@@ -5,7 +5,7 @@ public import Replication
 public enum WireCodec {
     /// Lowest and highest version of what nodes say to each other, and write into their logs, that this program knows.
     public static let lowestVersion: UInt16 = 1
-    public static let highestVersion: UInt16 = 7
+    public static let highestVersion: UInt16 = 8
     /// The lowest that can encrypt a connection. The messages are the same.
     package static let encryptingVersion: UInt16 = 2
     /// The lowest that knows that entries have versions (`CommandsPayload`).
