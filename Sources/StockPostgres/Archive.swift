@@ -11,6 +11,8 @@ import SQLText
 struct Archive {
     /// In the startup message of such a session.
     static let parameter = "kintsugi.archive"
+    /// A client that was suspended must not keep `pg_dump`'s locks. One that waits for its target gives up sooner.
+    private static let sendLimit = Nanoseconds.seconds(660)
     private static let ready = Message(kind: "Z", body: [UInt8(ascii: "I")])
 
     let space: PostgresSpace
@@ -42,7 +44,9 @@ struct Archive {
               setconfig AS settings FROM pg_db_role_setting) s
             """)
         try self.send(Message(kind: "d", body: Array((settings.joined() + "\n").utf8)))
-        try self.run("pg_dump", ["--format=custom", "--compress=0"], as: Role.superuser) { tool in
+        // While it waits for one lock it holds others, and would not notice that the backup has ended.
+        let options = ["--format=custom", "--compress=0", "--lock-wait-timeout=20s"]
+        try self.run("pg_dump", options, as: Role.superuser) { tool in
             while let first = try? tool.read(1, self.keepWaiting) {
                 try self.send(Message(kind: "d", body: first + (tool.hasUnread ? tool.receive() : [])))
             }
@@ -128,6 +132,8 @@ struct Archive {
     }
 
     private func send(_ messages: Message...) throws {
-        for message in messages { try self.client.write(message.bytes, self.keepWaiting) }
+        for message in messages {
+            try self.client.write(message.bytes, within(Self.sendLimit, while: self.keepWaiting))
+        }
     }
 }
