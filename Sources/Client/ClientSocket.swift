@@ -21,6 +21,7 @@ package final class ClientSocket {
     private let descriptor: Int32
     private var buffer: [UInt8] = []
     private var offset = 0
+    private var limitMilliseconds = 0
     private var tls: TLSConnection?
     private static let maxLineBytes = 32 << 20
 
@@ -60,8 +61,9 @@ package final class ClientSocket {
         }
         if connect(descriptor, address.ai_addr, address.ai_addrlen) != 0 {
             guard errno == EINPROGRESS else { throw refused(errno) }
-            var waiting = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
-            guard poll(&waiting, 1, Int32(milliseconds)) == 1 else { throw refused(ETIMEDOUT) }
+            guard (try? Impatience.wait(for: POLLOUT, on: descriptor, milliseconds: milliseconds)) == true else {
+                throw refused(ETIMEDOUT)
+            }
             var code: Int32 = 0
             var length = socklen_t(MemoryLayout<Int32>.size)
             getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &code, &length)
@@ -77,6 +79,7 @@ package final class ClientSocket {
 
     /// For each send and receive from here on.
     package func limit(_ milliseconds: Int) {
+        self.limitMilliseconds = milliseconds
         var time = timeval(tv_sec: milliseconds / 1000, tv_usec: (milliseconds % 1000) * 1000)
         setsockopt(self.descriptor, SOL_SOCKET, SO_RCVTIMEO, &time, socklen_t(MemoryLayout<timeval>.size))
         setsockopt(self.descriptor, SOL_SOCKET, SO_SNDTIMEO, &time, socklen_t(MemoryLayout<timeval>.size))
@@ -161,7 +164,7 @@ package final class ClientSocket {
 
     /// Many bytes, which go from the socket to where they stay.
     package func bytes(_ count: Int) throws(ClientError) -> [UInt8] {
-        guard self.tls == nil else { return Array(try self.take(count)) }
+        guard self.tls == nil, !Impatience.isSet else { return Array(try self.take(count)) }
         var failure: ClientError?
         let bytes = [UInt8](unsafeUninitializedCapacity: count) { room, filled in
             filled = min(count, self.buffer.count - self.offset)
@@ -214,6 +217,11 @@ package final class ClientSocket {
         // What was taken goes, before more comes.
         self.buffer.removeSubrange(..<self.offset)
         self.offset = 0
+        if Impatience.isSet,
+            try !Impatience.wait(for: POLLIN, on: self.descriptor, milliseconds: self.limitMilliseconds)
+        {
+            throw self.failure("receive", ETIMEDOUT)
+        }
         var chunk = [UInt8](repeating: 0, count: 64 << 10)
         let count = recv(self.descriptor, &chunk, chunk.count, 0)
         guard count >= 0 else { throw self.failure("receive", errno) }

@@ -203,6 +203,10 @@ package final class NodeStore: MountStore {
             }
             self.state.withLock { if $0.nodes[0] == node { $0.nodes.append($0.nodes.removeFirst()) } }
             if Caller.isKilled { throw PosixError(EINTR) }
+            if let objection = Impatience.objection {
+                self.complain(objection)
+                throw PosixError(EIO)
+            }
             guard Self.now < deadline else {
                 self.complain("given up after \(Int(self.options.patienceSeconds)) s: \(reason)")
                 throw PosixError(EIO)
