@@ -54,6 +54,15 @@ package struct BackupStatus: Codable, Equatable, Sendable {
         /// A file at each node, by which it trusts the others.
         package var tls_ca: String?
         package var since: UInt32
+        package var keep_daily: UInt32?
+        package var keep_weekly: UInt32?
+        package var keep_monthly: UInt32?
+        /// Only these are saved.
+        package var spaces: [String]?
+        package var exclude: [String]?
+
+        /// Nodes of earlier versions drop `keep_daily` and the fields after it, and would delete what those keep.
+        package static let optionsVersion = 8
 
         package init(target: String, every_seconds: UInt32, keep: UInt32, since: UInt32) {
             self.target = target
@@ -73,6 +82,10 @@ package struct BackupStatus: Codable, Equatable, Sendable {
         package var bytes = 0
         package var id: String?
         package var error: String?
+        /// The backup exists, but lacks what `error` names.
+        package var incomplete: Bool?
+        /// The target did not allow old backups to be deleted.
+        package var unpruned: Bool?
 
         package init(node: Int?, target: String, started: UInt32) {
             self.node = node
@@ -88,6 +101,8 @@ package struct BackupStatus: Codable, Equatable, Sendable {
     /// Of the schedule, until its next success.
     @Nullable package var last_failure: Attempt? = nil
     @Nullable package var next_due: UInt32? = nil
+    /// The latest backup of this schedule, which its target must still hold.
+    package var last_written: String?
 
     package init() {}
 

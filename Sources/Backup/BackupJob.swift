@@ -7,65 +7,163 @@ import Platform
 /// Is told what is being done, such as "saving photos", and how many more bytes are done. It throws to cancel.
 package typealias BackupProgress = (_ activity: String, _ bytes: Int) throws -> Void
 
-/// One backup of a whole cluster.
+/// One backup of a cluster. A space that cannot be read is named in the manifest, and does not cost the others.
 package struct BackupJob {
-    package var series = BackupName.manualSeries
+    /// Of one space. Attempts that fail before they have read anything do not count.
+    private static let maxAttempts = 3
+    private static let maxReasonBytes = 300
+
+    /// It belongs to the cluster's own series, so a new, empty cluster never deletes the backups of the one that it replaces.
+    package var isScheduled = false
     package var isFull = false
+    package var selection = SpaceSelection()
+    /// The ID of a scheduled backup that the target must still hold.
+    package var expected: String?
+    /// Returns why to stop, or nil. It is also asked while the job waits for the cluster or the target.
+    package var cancellation: @Sendable () -> String? = { nil }
     private let cluster: ClusterClient
+    private let clusterID: String
     private let target: BackupTarget
     private let maxRate: Int
 
     /// - Parameter maxRate: bytes per second; 0 is unlimited.
     package init(of cluster: ClusterClient, to target: BackupTarget, maxRate: Int) throws {
-        (self.cluster, self.target, self.maxRate) = (cluster, target, maxRate)
         let own = cluster.nodes.compactMap { $0.address(of: "s3") }
         guard !own.contains(where: { $0.host == target.s3?.host && $0.port == target.s3?.port }) else {
             throw BackupError("the target is a bucket of this cluster, and would be lost with it: set AWS_ENDPOINT_URL")
         }
+        self.cluster = cluster
+        self.clusterID = try cluster.ask(.report, for: NodeReport.self).cluster
+        self.target = target
+        self.maxRate = maxRate
     }
 
-    /// Finds a wrong bucket, credentials or key, and writes nothing. A directory may be open to the nodes only.
-    package func checkTarget() throws {
+    private var scheduledSeries: String { BackupName.series(ofCluster: self.clusterID) }
+    private var series: String { self.isScheduled ? self.scheduledSeries : BackupName.manualSeries }
+
+    /// Finds a wrong space, bucket, credentials or key, and writes nothing. A directory may be open to the nodes only.
+    package func check() throws {
+        try self.selection.check(against: self.cluster.definitions().map(\.name))
         guard !self.target.isDirectory || access(self.target.location, R_OK) == 0 else { return }
         let repository = try self.target.open()
-        _ = try repository.backups().last(where: \.isComplete).flatMap(repository.intactManifest)
+        _ = try repository.backups().last(where: \.isFinished).flatMap(repository.intactManifest)
     }
 
     package func run(progress: @escaping BackupProgress) throws -> Manifest {
-        let started = UInt32(clamping: time(nil))
+        let started = secondsSince1970()
         let spaces = try self.cluster.definitions()
-        for space in spaces { _ = try self.cluster.contents(of: space) }
+        let existing = spaces.map(\.name)
+        // A schedule goes on when one of its spaces is dropped.
+        if !self.isScheduled { try self.selection.check(against: existing) }
+        let repository = try self.openTarget()
+        try self.confirmExpected(in: repository)
         return try BackupWriter.write(
-            to: self.target.open(), series: self.series, started: started, nonce: .random(in: 0 ... .max),
-            isFull: self.isFull
+            to: repository, series: self.series, cluster: self.clusterID, started: started,
+            nonce: .random(in: 0 ... .max), isFull: self.isFull
         ) { backup in
             backup.add(try self.cluster.ask(.user(.export), for: UserExport.self))
+            for name in self.selection.only where !existing.contains(name) {
+                backup.addMissing(name, reason: "there is no such space")
+            }
             for space in spaces {
-                do { try self.cluster.retrying { try self.save(space, to: backup, progress) } } catch {
-                    throw BackupError("saving '\(space.name)': \(error)")
+                guard self.selection.contains(space.name) else {
+                    backup.addExcluded(space.name)
+                    continue
                 }
+                try self.saveOrGiveUp(space, to: backup, progress)
+            }
+            // The share may have been unmounted just after the first look.
+            try self.confirmExpected(in: repository)
+        }
+    }
+
+    /// Deletes the backups of this cluster's schedule that the policy does not keep.
+    func prune(by policy: RetentionPolicy) throws {
+        try self.checkCancellation()
+        try self.openTarget().prune(self.scheduledSeries, by: policy, at: secondsSince1970())
+    }
+
+    private func openTarget() throws -> Repository {
+        try self.target.open { [cancellation] in cancellation() != nil }
+    }
+
+    private func confirmExpected(in repository: Repository) throws {
+        if let expected { try repository.confirmPresence(of: expected, in: self.scheduledSeries) }
+    }
+
+    private func checkCancellation() throws {
+        if let reason = self.cancellation() { throw BackupError(reason) }
+    }
+
+    private func saveOrGiveUp(_ space: SpaceDefinition, to backup: BackupWriter, _ progress: @escaping BackupProgress)
+        throws
+    {
+        do { try self.save(space, to: backup, progress) } catch {
+            try self.checkCancellation()
+            guard !backup.hasTargetFailed else { throw BackupError("saving '\(space.name)': \(error)") }
+            guard !self.isDropped(space) else { return }
+            let reason = String(decoding: "\(error)".utf8.prefix(Self.maxReasonBytes), as: UTF8.self)
+            backup.addMissing(space.name, reason: reason)
+        }
+    }
+
+    /// Tries again after a failover. Leaves out a space that is dropped meanwhile.
+    private func save(_ space: SpaceDefinition, to backup: BackupWriter, _ progress: @escaping BackupProgress) throws {
+        let watch = SpaceWatch(space, access: self.cluster.access)
+        var attempts = 0
+        while true {
+            var pace = Pace(bytesPerSecond: self.maxRate)
+            var hasRead = false
+            func advance(by bytes: Int) throws {
+                try self.checkCancellation()
+                try progress("saving \(space.name)", bytes)
+                pace.wait(after: bytes)
+                hasRead = true
+                watch.noteProgress()
+            }
+            try progress("saving \(space.name)", 0)
+            watch.beginAttempt(with: self.cluster.nodes)
+            do {
+                return try Impatience.with({ [cancellation] in cancellation() ?? watch.objection() }) {
+                    try backup.add(space, progress: advance) {
+                        try self.cluster.contents(of: space).save(to: $0, series: self.series)
+                    }
+                }
+            } catch let error as ClientError {
+                if hasRead { attempts += 1 }
+                guard attempts < Self.maxAttempts, watch.allowsAnotherAttempt, self.cancellation() == nil else {
+                    throw error
+                }
+                usleep(300_000)
+                self.cluster.refresh()
+                guard !self.isDropped(space) else { return }
+                guard watch.allowsAnotherAttempt else { throw error }
             }
         }
     }
 
-    /// Leaves out a space that is dropped meanwhile.
-    private func save(_ space: SpaceDefinition, to backup: BackupWriter, _ progress: @escaping BackupProgress) throws {
-        var due = monotonicNow()
-        func pace(_ bytes: Int) throws {
-            try progress("saving \(space.name)", bytes)
-            guard self.maxRate > 0 else { return }
-            let now = monotonicNow()
-            // A pause earns no more than a short burst.
-            due = max(due, now - min(now, 100_000_000)) + UInt64(bytes * 1_000_000_000 / self.maxRate)
-            if due > now + 10_000_000 { usleep(UInt32(clamping: (due - now) / 1000)) }
+    /// False in doubt.
+    private func isDropped(_ space: SpaceDefinition) -> Bool {
+        let spaces = try? Impatience.after(seconds: 2) {
+            try self.cluster.askOnce(.backup(.spaces), for: [SpaceDefinition].self)
         }
-        try pace(0)
-        do {
-            try backup.add(space, progress: pace) {
-                try self.cluster.contents(of: space).save(to: $0, series: self.series)
-            }
-        } catch let error as ClientError {
-            guard try !self.cluster.definitions().contains(where: { $0.name == space.name }) else { throw error }
-        }
+        return spaces?.contains { $0.name == space.name } == false
+    }
+}
+
+/// Holds a reader to a rate.
+private struct Pace {
+    /// 0 is unlimited.
+    private let bytesPerSecond: Int
+    private var due = monotonicNow()
+
+    init(bytesPerSecond: Int) { self.bytesPerSecond = bytesPerSecond }
+
+    mutating func wait(after bytes: Int) {
+        guard self.bytesPerSecond > 0 else { return }
+        let now = monotonicNow()
+        // A pause earns no more than a short burst.
+        self.due = max(self.due, now - min(now, 100_000_000)) + UInt64(bytes * 1_000_000_000 / self.bytesPerSecond)
+        if self.due > now + 10_000_000 { usleep(UInt32(clamping: (self.due - now) / 1000)) }
     }
 }

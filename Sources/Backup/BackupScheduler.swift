@@ -1,7 +1,6 @@
 import AdminAPI
 import BackupFormat
 package import Client
-import Digests
 import Glibc
 package import Logging
 import Platform
@@ -34,8 +33,6 @@ package struct BackupScheduler: Sendable {
         self.view = view
     }
 
-    private static var now: UInt32 { UInt32(clamping: time(nil)) }
-
     /// It runs until the process ends.
     package func start() {
         let thread = JoinableThread()
@@ -61,7 +58,7 @@ package struct BackupScheduler: Sendable {
         let peers = (node.peers ?? []).filter { $0.up && $0.id != node.id }.map(\.id)
         guard node.groups.contains(where: { $0.group == "system" && $0.leads }),
             let claim = snapshot.backupStatus.claimed(
-                by: node.id, at: Self.now, peersUp: peers, unchangedSeconds: unchangedSeconds),
+                by: node.id, at: secondsSince1970(), peersUp: peers, unchangedSeconds: unchangedSeconds),
             let schedule = claim.schedule, let attempt = claim.running
         else { return }
         // Without the authority, so that a missing file is reported as the reason.
@@ -69,15 +66,15 @@ package struct BackupScheduler: Sendable {
         guard try cluster.changeStatus({ $0.version == claim.version ? .report(claim) : nil }) != nil else { return }
         let (upload, thread) = (Upload(attempt), JoinableThread())
         thread.start(name: "backup") {
-            do { try self.run(schedule, snapshot, upload) } catch {
+            do { try self.run(schedule, after: claim.last_written, snapshot, upload) } catch {
                 self.logger.error(
                     "the scheduled backup failed", metadata: ["target": "\(schedule.target)", "reason": "\(error)"])
                 upload.attempt.withLock { $0.error = String(decoding: "\(error)".utf8.prefix(500), as: UTF8.self) }
             }
-            upload.attempt.withLock { $0.ended = Self.now }
+            upload.attempt.withLock { $0.ended = secondsSince1970() }
             upload.ended.raise()
         }
-        // A thread that hangs on its target must not keep a new schedule from running.
+        // A cancelled job may still be tidying up when a new schedule begins.
         thread.detach()
         self.report(upload, to: cluster)
     }
@@ -95,7 +92,9 @@ package struct BackupScheduler: Sendable {
         }
     }
 
-    private func run(_ schedule: BackupStatus.Schedule, _ snapshot: NodeSnapshot, _ upload: Upload) throws {
+    private func run(
+        _ schedule: BackupStatus.Schedule, after previous: String?, _ snapshot: NodeSnapshot, _ upload: Upload
+    ) throws {
         guard
             let target = AdminJSON.decode(
                 BackupTarget.self, from: String(decoding: snapshot.backups.secrets, as: UTF8.self))
@@ -103,20 +102,27 @@ package struct BackupScheduler: Sendable {
             throw BackupError("the schedule is malformed: set it again")
         }
         var job = try BackupJob(of: ClusterClient(self.view(schedule.tls_ca)), to: target, maxRate: schedule.max_rate)
-        // So a new, empty cluster never deletes the backups of the one that it replaces.
-        job.series = Hexadecimal.encode(SHA256.digest(of: Array(snapshot.report.cluster.utf8)).prefix(8))
-        func advance(by bytes: Int) throws {
-            if upload.isCancelled.load(ordering: .relaxed) {
-                throw BackupError("the schedule has changed, or another node has taken over")
-            }
-            upload.attempt.withLock { $0.bytes += bytes }
+        job.isScheduled = true
+        job.selection = SpaceSelection(only: schedule.spaces ?? [], excluded: schedule.exclude ?? [])
+        job.expected = previous
+        job.cancellation = {
+            upload.isCancelled.load(ordering: .relaxed)
+                ? "the schedule has changed, or another node has taken over" : nil
         }
-        let manifest = try job.run { try advance(by: $1) }
-        upload.attempt.withLock { ($0.id, $0.bytes) = (manifest.id, manifest.bytes) }
-        self.logger.notice("backup complete", metadata: ["id": "\(manifest.id)", "new_bytes": "\(manifest.newBytes)"])
-        try advance(by: 0)
-        do { try target.open().retain(Int(schedule.keep), of: job.series) } catch {
-            throw BackupError("deleting old backups: \(error)")
+        let manifest = try job.run { _, bytes in upload.attempt.withLock { $0.bytes += bytes } }
+        upload.attempt.withLock {
+            $0.id = manifest.id
+            $0.bytes = manifest.bytes
+            $0.incomplete = manifest.shortfall == nil ? nil : true
         }
+        var failures = manifest.shortfall.map { [$0] } ?? []
+        if failures.isEmpty {
+            self.logger.notice(
+                "backup complete", metadata: ["id": "\(manifest.id)", "new_bytes": "\(manifest.newBytes)"])
+        }
+        do { try job.prune(by: RetentionPolicy(schedule)) } catch is DeletionRefused {
+            upload.attempt.withLock { $0.unpruned = true }
+        } catch { failures.append("deleting old backups: \(error)") }
+        guard failures.isEmpty else { throw BackupError(failures.joined(separator: "; ")) }
     }
 }

@@ -60,6 +60,7 @@ package final class ClusterClient {
         while true {
             do { return try body() } catch let error as ClientError {
                 attempts += 1
+                guard Impatience.objection == nil else { throw error }
                 guard attempts < 3 || monotonicNow() < deadline else { throw BackupError(error.description) }
                 usleep(300_000)
                 self.refresh()

@@ -1,4 +1,5 @@
 import ByteText
+import Digests
 
 /// Such as `000012-9f3ac01b`: a sequence number, which orders backups without a clock, and a random part.
 package struct BackupID: Hashable, Comparable, Sendable, CustomStringConvertible {
@@ -29,19 +30,43 @@ package struct BackupID: Hashable, Comparable, Sendable, CustomStringConvertible
     package static func < (one: Self, other: Self) -> Bool { (one.sequence, one.nonce) < (other.sequence, other.nonce) }
 }
 
-/// The name of a manifest, `ID.SERIES.manifest`, or of a marker, `ID.SERIES.unfinished[.PARENT]`.
+/// The name of a manifest, or of the marker of an unfinished backup.
 package struct BackupName: Hashable, Sendable, CustomStringConvertible {
+    enum Kind {
+        /// `ID.SERIES.unfinished[.PARENT]`
+        case marker
+        /// `ID.SERIES.manifest`
+        case whole
+        /// `ID.SERIES-partial.unfinished[.PARENT]`: the manifest of a backup that lacks something. Earlier releases take it for
+        /// a marker of another series, so they neither restore it, nor count it, nor delete the packs that it uses.
+        case partial
+    }
+
     /// The series of `backup create`. Each cluster's schedule has another, and deletes only from that.
     package static let manualSeries = "manual"
+    private static let partialSuffix = "-partial"
 
     package var id: BackupID
     package var series: String
-    package var isComplete: Bool
-    /// The backup whose pieces an unfinished one may be using.
+    var kind: Kind
+    /// The backup whose pieces it may be using. The name of a whole one has none.
     var parent: BackupID?
 
+    /// It has a manifest.
+    package var isFinished: Bool { self.kind != .marker }
+
     package var description: String {
-        "\(self.id).\(self.series).\(self.isComplete ? "manifest" : "unfinished")\(self.parent.map { ".\($0)" } ?? "")"
+        let parent = self.parent.map { ".\($0)" } ?? ""
+        return switch self.kind {
+        case .marker: "\(self.id).\(self.series).unfinished\(parent)"
+        case .whole: "\(self.id).\(self.series).manifest"
+        case .partial: "\(self.id).\(self.series)\(Self.partialSuffix).unfinished\(parent)"
+        }
+    }
+
+    /// The series of that cluster's schedule.
+    package static func series(ofCluster cluster: String) -> String {
+        Hexadecimal.encode(SHA256.digest(of: Array(cluster.utf8)).prefix(8))
     }
 }
 
@@ -50,7 +75,12 @@ extension BackupName {
         let parts = text.fields(".")
         guard parts.count >= 3, let id = BackupID(owning: text) else { return nil }
         let parent = parts.count > 3 ? BackupID(owning: parts[3] + ".") : nil
-        self.init(id: id, series: parts[1], isComplete: parts[2] == "manifest", parent: parent)
+        if parts[1].hasSuffix(Self.partialSuffix) {
+            self.init(
+                id: id, series: String(parts[1].dropLast(Self.partialSuffix.count)), kind: .partial, parent: parent)
+        } else {
+            self.init(id: id, series: parts[1], kind: parts[2] == "manifest" ? .whole : .marker, parent: parent)
+        }
         guard self.description == text else { return nil }
     }
 }

@@ -40,12 +40,14 @@ extension BackupStatus {
         guard let ended = attempt.ended else { return status }
         // A backup can be good although old ones could not be deleted.
         status.last_failure = attempt.error == nil ? nil : attempt
-        if attempt.id == nil {
+        guard let id = attempt.id else {
             status.next_due = ended &+ min(schedule.every_seconds, Self.retrySeconds)
-        } else {
-            status.last_good = attempt
-            status.next_due = attempt.started &+ schedule.every_seconds
+            return status
         }
+        status.last_written = id
+        if attempt.incomplete != true { status.last_good = attempt }
+        // Also after an incomplete one. A backup each minute would soon push the older ones out.
+        status.next_due = attempt.started &+ schedule.every_seconds
         return status
     }
 }

@@ -13,6 +13,9 @@ package final class BackupWriter {
     private var pack: Pack
     private var packed: [UInt8] = []
 
+    /// An error came from the target, and so no other space can be saved either.
+    package private(set) var hasTargetFailed = false
+
     package var id: BackupID { self.marker.id }
 
     /// Makes a backup of what `body` adds. If that fails, its objects are deleted again.
@@ -21,23 +24,31 @@ package final class BackupWriter {
     ///   - nonce: random.
     ///   - isFull: use no piece of an earlier backup.
     package static func write(
-        to repository: Repository, series: String, started: UInt32, nonce: UInt32, isFull: Bool = false,
-        _ body: (BackupWriter) throws -> Void
+        to repository: Repository, series: String, cluster: String? = nil, started: UInt32, nonce: UInt32,
+        isFull: Bool = false, _ body: (BackupWriter) throws -> Void
     ) throws -> Manifest {
-        let earlier = try repository.backups()
-        let parent = earlier.last(where: \.isComplete)
-        let id = BackupID(sequence: (earlier.last?.id.sequence ?? 0) &+ 1, nonce: nonce)
-        let marker = BackupName(id: id, series: series, isComplete: false, parent: parent?.id)
+        let earlier = try repository.listing()
+        // A backup of a few spaces, made by hand, would have the schedule store all the others again.
+        let parent =
+            earlier.backups.last { $0.kind == .whole || $0.kind == .partial && $0.series == series }
+            ?? earlier.backups.last(where: \.isFinished)
+        let id = BackupID(sequence: earlier.lastSequence &+ 1, nonce: nonce)
+        let marker = BackupName(id: id, series: series, kind: .marker, parent: parent?.id)
         let writer = BackupWriter(repository, marker: marker, started: started)
+        writer.manifest.cluster = cluster
         do {
             try repository.store.put([], as: "\(marker)", in: .backups)
             if let base = try parent.flatMap(repository.intactManifest), !isFull { try writer.build(on: base) }
             try body(writer)
+            // It would only push a useful backup out.
+            if writer.manifest.spaces.isEmpty, writer.manifest.missing != nil {
+                throw BackupError("nothing could be saved: \(writer.manifest.gaps.joined(separator: "; "))")
+            }
             try writer.storePack()
             try writer.checkMarker()
         } catch {
             try? repository.store.delete("\(marker)", in: .backups)
-            try? repository.sweep()
+            try? repository.sweep(at: started)
             throw error
         }
         return try writer.commit()
@@ -73,7 +84,7 @@ package final class BackupWriter {
 
     /// If `body` throws, the space is not added, and the call may be repeated.
     ///
-    /// - Parameter progress: is told the size of each piece.
+    /// - Parameter progress: is told the size of each piece, and 0 for each object that is left out.
     package func add(
         _ definition: SpaceDefinition, progress: @escaping (Int) throws -> Void, _ body: (SpaceWriter) throws -> Void
     ) throws {
@@ -84,6 +95,12 @@ package final class BackupWriter {
     }
 
     package func add(_ users: UserExport) { self.manifest.users = users }
+
+    package func addMissing(_ name: String, reason: String) {
+        self.manifest.missing = (self.manifest.missing ?? []) + [Manifest.Missing(name: name, reason: reason)]
+    }
+
+    package func addExcluded(_ name: String) { self.manifest.excluded = (self.manifest.excluded ?? []) + [name] }
 
     func store(_ plain: [UInt8]) throws -> Piece {
         let tag = self.repository.seal.tag(of: plain)
@@ -101,7 +118,10 @@ package final class BackupWriter {
 
     private func storePack() throws {
         guard !self.packed.isEmpty else { return }
-        try self.repository.store.put(self.packed, as: self.pack.name, in: .packs)
+        do { try self.repository.store.put(self.packed, as: self.pack.name, in: .packs) } catch {
+            self.hasTargetFailed = true
+            throw error
+        }
         self.manifest.newBytes += self.packed.count
         self.packed.removeAll(keepingCapacity: true)
         self.pack.number += 1
@@ -110,17 +130,18 @@ package final class BackupWriter {
     private var removed: BackupError { BackupError("backup \(self.id) was removed while it was being written") }
 
     private func checkMarker() throws {
-        guard try self.repository.names().contains(self.marker) else { throw self.removed }
+        guard try self.repository.listing().names.contains(self.marker) else { throw self.removed }
     }
 
     /// After an error the marker stays and protects the packs, because the manifest may still arrive.
     private func commit() throws -> Manifest {
         let (store, bytes) = (self.repository.store, self.manifest.sealed(by: self.repository.seal))
         guard bytes.count <= Manifest.maxBytes else { throw BackupError("the backup's manifest exceeds 256 MiB") }
-        let name = BackupName(id: self.id, series: self.marker.series, isComplete: true)
+        var name = self.marker
+        name.kind = self.manifest.gaps.isEmpty && self.manifest.excluded == nil ? .whole : .partial
         try store.put(bytes, as: "\(name)", in: .backups)
         // 1. This writer pauses before it stores the manifest. 2. Its marker expires, and its packs are swept. 3. It continues.
-        guard try self.repository.names().contains(self.marker) else {
+        guard try self.repository.listing().names.contains(self.marker) else {
             try store.delete("\(name)", in: .backups)
             throw self.removed
         }

@@ -1,7 +1,7 @@
 package import AdminAPI
 import Digests
 
-/// Everything about one backup. It is written last, so a backup with a manifest is complete.
+/// Everything about one backup. It is written last, so a backup with a manifest is finished.
 ///
 /// As bytes: "KINTSUGI-BACKUP", u8 format, the key's fingerprint, the tag, the sealed JSON, and the SHA-256 of all that.
 package struct Manifest: Codable, Sendable {
@@ -11,6 +11,16 @@ package struct Manifest: Codable, Sendable {
         package var bytes: Int
         /// The encoded pieces that list the stream's pieces.
         var index: [UInt8]
+        /// The keys of the objects that could not be read.
+        package var omitted: [String]?
+
+        package var isWhole: Bool { self.omitted == nil }
+    }
+
+    /// A space that could not be saved.
+    package struct Missing: Codable, Sendable {
+        package var name: String
+        package var reason: String
     }
 
     static let maxBytes = 256 << 20
@@ -22,12 +32,40 @@ package struct Manifest: Codable, Sendable {
     package var started: UInt32
     package var spaces: [Space] = []
     package var users: UserExport?
+    /// The cluster's ID. Earlier releases did not record it.
+    package var cluster: String?
+    package var missing: [Missing]?
+    /// The spaces that were left out on request.
+    package var excluded: [String]?
     /// What this backup added to the target.
     package var newBytes = 0
     /// How many bytes it uses of each pack.
     var packs: [String: Int] = [:]
 
     package var bytes: Int { self.spaces.reduce(0) { $0 &+ $1.bytes } }
+
+    /// The spaces that the cluster had, saved or not.
+    var existing: [String] {
+        self.spaces.map(\.definition.name) + (self.missing ?? []).map(\.name) + (self.excluded ?? [])
+    }
+
+    /// What should have been saved and was not, as phrases.
+    package var gaps: [String] { (self.missing ?? []).map(\.gap) + self.spaces.compactMap(\.gap) }
+
+    /// Nil if there are no gaps.
+    package var shortfall: String? {
+        self.gaps.isEmpty ? nil : "backup \(self.id) is incomplete: \(self.gaps.joined(separator: "; "))"
+    }
+
+    func space(named name: String) -> Space? { self.spaces.first { $0.definition.name == name } }
+
+    /// The same for all backups of one cluster. Nil for one that an earlier release made by hand.
+    func origin(as name: BackupName) -> String? {
+        name.series == BackupName.manualSeries ? self.cluster.map(BackupName.series) : name.series
+    }
+
+    /// The cluster's ID or, for a scheduled backup of an earlier release, its hash.
+    package func clusterLabel(as name: BackupName) -> String? { self.cluster ?? self.origin(as: name) }
 
     func sealed(by seal: Seal) -> [UInt8] {
         let json = AdminJSON.encode(self)
@@ -63,5 +101,21 @@ package struct Manifest: Codable, Sendable {
             manifest.id == "\(id)"
         else { throw .corrupt }
         return manifest
+    }
+}
+
+extension Manifest.Missing {
+    var gap: String { "'\(self.name)' was not saved (\(self.reason))" }
+}
+
+extension Manifest.Space {
+    private static let namedObjects = 10
+
+    var gap: String? {
+        guard let omitted else { return nil }
+        let named = omitted.prefix(Self.namedObjects).map { "'\($0)'" }.joined(separator: ", ")
+        let others = omitted.count - Self.namedObjects
+        let rest = others > 0 ? " and \(others) more, which `kintsugi backup list --json` names" : ""
+        return "'\(self.definition.name)' lacks what could not be read: \(named)\(rest)"
     }
 }

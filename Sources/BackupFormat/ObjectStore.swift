@@ -1,5 +1,5 @@
 package enum Folder: String, CaseIterable, Sendable {
-    /// Manifests, and the markers of unfinished backups.
+    /// Manifests, and the empty objects that `Listing` describes.
     case backups
     case packs
 }
@@ -13,5 +13,7 @@ package protocol ObjectStore: AnyObject {
     /// Names and sizes.
     func list(_ folder: Folder) throws -> [String: Int]
     /// A missing object is no error.
+    ///
+    /// - Throws: `DeletionRefused` if it is not allowed.
     func delete(_ name: String, in folder: Folder) throws
 }

@@ -1,48 +1,93 @@
-/// What may be deleted.
+/// What may be deleted. Times are seconds since 1970, and serve only to expire read marks.
 ///
 /// A writer stores its marker before it reads its parent's manifest or stores a pack, and deletes the marker after it has stored
-/// its own manifest. A sweep lists the packs first and the backups second. So whoever needs a listed pack shows in the second list,
-/// or builds on a backup that does.
+/// its own manifest. A reader stores its mark, and then sees that the backup is listed. A sweep lists the packs first and the
+/// backups second. So whoever needs a listed pack shows in the second list, or uses a backup that does.
 extension Repository {
-    /// Deletes the backups of a series that began before its latest `count` complete ones.
-    package func retain(_ count: Int, of series: String) throws {
-        let all = try self.backups()
-        let kept = all.filter { $0.series == series && $0.isComplete }.suffix(max(1, count))
-        guard let oldest = kept.first?.id else { return }
-        func isExpired(_ name: BackupName) -> Bool { name.series == series && name.id < oldest }
-        let inUse = Set(all.filter { !isExpired($0) }.compactMap(\.parent))
-        try self.delete(Set(all.filter(isExpired).map(\.id)).subtracting(inUse))
+    /// The backups of a series that the policy does not keep and that nobody uses, oldest first.
+    package func expired(in series: String, by policy: RetentionPolicy, at now: UInt32) throws -> [BackupName] {
+        let listing = try self.listing()
+        let members = listing.backups.filter { $0.series == series }
+        // Backups made by hand may come from several clusters, and those of one must not push out another's.
+        var byOrigin: [String?: [RetentionPolicy.Candidate]] = [:]
+        for name in members where name.isFinished {
+            guard let manifest = try self.intactManifest(of: name) else { continue }
+            byOrigin[manifest.origin(as: name), default: []].append(RetentionPolicy.Candidate(name.id, manifest))
+        }
+        guard let horizon = byOrigin.values.compactMap(policy.horizon).max() else { return [] }
+        let kept = Set(byOrigin.values.flatMap(policy.kept))
+        func isExpired(_ name: BackupName) -> Bool {
+            name.series == series && name.id < horizon && !kept.contains(name.id)
+        }
+        let parents = listing.backups.filter { !$0.isFinished && !isExpired($0) }.compactMap(\.parent)
+        let inUse = listing.beingRead(at: now).union(parents)
+        return members.filter { isExpired($0) && !inUse.contains($0.id) }
+    }
+
+    /// Deletes the expired backups of a series, and returns them.
+    @discardableResult
+    package func prune(_ series: String, by policy: RetentionPolicy, at now: UInt32) throws -> [BackupName] {
+        let expired = try self.expired(in: series, by: policy, at: now)
+        try self.delete(Set(expired.map(\.id)), at: now)
+        return expired
     }
 
     /// If the backup is still being written, it fails.
-    package func remove(_ name: BackupName) throws {
-        let all = try self.backups()
-        if let child = all.first(where: { $0.parent == name.id }) {
+    package func remove(_ name: BackupName, at now: UInt32) throws {
+        let listing = try self.listing()
+        if let child = listing.backups.first(where: { !$0.isFinished && $0.parent == name.id }) {
             throw BackupError("the unfinished backup \(child.id) builds on \(name.id): wait for it, or remove it first")
         }
+        guard !listing.beingRead(at: now).contains(name.id) else {
+            throw BackupError(
+                "backup \(name.id) is being read: wait for that, or for \(ReadMark.lifetimeSeconds / 60) minutes if the reader has died"
+            )
+        }
+        let finished = listing.backups.filter(\.isFinished)
         // A wrong key fails here, before anything is deleted.
-        if let latest = all.last(where: \.isComplete) { _ = try self.intactManifest(of: latest) }
-        try self.delete([name.id])
+        if let latest = finished.last { _ = try self.intactManifest(of: latest) }
+        let removal = Removal(of: name)
+        if name.series != BackupName.manualSeries, name == finished.last(where: { $0.series == name.series }),
+            !listing.removals.contains(removal)
+        {
+            try self.store.put([], as: "\(removal)", in: .backups)
+        }
+        try self.delete([name.id], at: now)
     }
 
-    private func delete(_ ids: Set<BackupID>) throws {
-        for name in try self.names() where ids.contains(name.id) { try self.store.delete("\(name)", in: .backups) }
-        try self.sweep()
+    private func delete(_ ids: Set<BackupID>, at now: UInt32) throws {
+        let listing = try self.listing()
+        for (deleted, name) in listing.names.filter({ ids.contains($0.id) }).enumerated() {
+            do { try self.store.delete("\(name)", in: .backups) } catch let refusal as DeletionRefused {
+                // Where objects are locked for a time, the oldest have become free.
+                if deleted > 0 { try self.sweep(at: now) }
+                throw refusal
+            }
+        }
+        try self.sweep(at: now)
+        let remaining = listing.backups.filter { $0.isFinished && !ids.contains($0.id) }
+        for removal in listing.removals
+        where remaining.contains(where: { $0.series == removal.series && $0.id > removal.id }) {
+            try self.store.delete("\(removal)", in: .backups)
+        }
+        for mark in listing.marks where !mark.holds(at: now) { try self.lift(mark) }
     }
 
     /// Deletes the packs that nothing needs. In doubt it leaves them to the next sweep.
-    func sweep() throws {
+    func sweep(at now: UInt32) throws {
         var unused = Set(try self.store.list(.packs).keys)
-        let all = try self.backups()
+        let listing = try self.listing()
         // A listing is not atomic: it can miss both a marker and the manifest that replaces it.
-        guard try all == self.backups() else { return }
-        let complete = all.filter(\.isComplete)
-        // Its parent was deleted just as a backup began, so nothing says which packs that backup uses.
-        guard Set(all.compactMap(\.parent)).isSubset(of: complete.map(\.id)) else { return }
-        for name in complete { unused.subtract(try self.manifest(of: name).packs.keys) }
-        let writers = Set(all.filter { !$0.isComplete }.map(\.id))
+        guard try listing == self.listing() else { return }
+        let finished = listing.backups.filter(\.isFinished)
+        let writers = listing.backups.filter { !$0.isFinished }
+        // A backup was deleted just as another began to build on it or to read it, so nothing says which packs that one uses.
+        let inUse = listing.beingRead(at: now).union(writers.compactMap(\.parent))
+        guard inUse.isSubset(of: finished.map(\.id)) else { return }
+        for name in finished { unused.subtract(try self.manifest(of: name).packs.keys) }
+        let owners = Set(writers.map(\.id))
         for pack in unused.sorted() {
-            guard let owner = BackupID(owning: pack), !writers.contains(owner) else { continue }
+            guard let owner = BackupID(owning: pack), !owners.contains(owner) else { continue }
             try self.store.delete(pack, in: .packs)
         }
     }

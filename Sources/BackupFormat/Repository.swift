@@ -8,27 +8,27 @@ package struct Repository {
         self.seal = seal
     }
 
-    /// Oldest first, complete or not.
+    /// Oldest first, finished or not.
     package func backups() throws -> [BackupName] {
-        let names = try self.names()
-        let complete = Set(names.filter(\.isComplete).map(\.id))
-        return names.filter { $0.isComplete || !complete.contains($0.id) }
+        try self.listing().backups
     }
 
-    /// Includes the marker that a crash left beside a manifest.
-    func names() throws -> [BackupName] {
-        let names = try self.store.list(.backups).keys.filter { BackupID(owning: $0) != nil }.sorted().map { text in
-            guard let name = BackupName(text) else {
-                throw BackupError("the target holds backups/\(text), which this program does not understand")
-            }
-            return name
-        }
-        return names.sorted { $0.id < $1.id }
+    func listing() throws -> Listing { try Listing(self.store.list(.backups).keys.sorted()) }
+
+    /// Throws if the target has lost this scheduled backup, as the empty mount point of a share has. A later backup of the series
+    /// stands in for it, and so does the note that `remove` leaves.
+    package func confirmPresence(of id: String, in series: String) throws {
+        guard let expected = BackupID(owning: id + ".") else { return }
+        let listing = try self.listing()
+        let known = listing.backups.filter(\.isFinished).map(Removal.init(of:)) + listing.removals
+        guard !known.contains(where: { $0.series == series && $0.id >= expected }) else { return }
+        throw BackupError(
+            "the target has lost backup \(id): mount it again, or run `kintsugi backup schedule` to start anew there")
     }
 
-    /// - Parameter id: nil for the latest complete backup.
+    /// - Parameter id: nil for the latest finished backup.
     package func find(_ id: String?) throws -> BackupName {
-        guard let name = try self.backups().last(where: { id == nil ? $0.isComplete : id == "\($0.id)" }) else {
+        guard let name = try self.backups().last(where: { id == nil ? $0.isFinished : id == "\($0.id)" }) else {
             throw BackupError(
                 id.map { "there is no backup '\($0)': see `kintsugi backup list`" }
                     ?? "the target holds no complete backup")
@@ -37,7 +37,7 @@ package struct Repository {
     }
 
     package func manifest(of name: BackupName) throws -> Manifest {
-        guard name.isComplete else { throw BackupError("backup \(name.id) is unfinished") }
+        guard name.isFinished else { throw BackupError("backup \(name.id) is unfinished") }
         guard let manifest = try self.intactManifest(of: name) else {
             throw BackupError("backup \(name.id) \(Manifest.Refusal.corrupt.rawValue)")
         }

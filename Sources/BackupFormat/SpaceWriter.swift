@@ -62,6 +62,23 @@ package final class SpaceWriter {
         if self.index.count >= Self.indexBytes { try self.storeIndex() }
     }
 
+    /// Takes back what `body` has written if it returns false.
+    package func tentatively(_ body: () throws -> Bool) rethrows -> Bool {
+        let before = (space: self.space, pending: self.pending, index: self.index, hash: self.hash)
+        if try body() { return true }
+        self.space = before.space
+        self.pending = before.pending
+        self.index = before.index
+        self.hash = before.hash
+        return false
+    }
+
+    /// Records that the stream lacks an object, so that this copy of the space is not whole.
+    package func omit(_ key: String) throws {
+        self.space.omitted = (self.space.omitted ?? []) + [key]
+        try self.progress(0)
+    }
+
     func finish() throws -> Manifest.Space {
         try self.cut()
         if !self.index.isEmpty { try self.storeIndex() }

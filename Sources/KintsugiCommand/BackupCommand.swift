@@ -2,7 +2,7 @@ import AdminAPI
 import ArgumentParser
 import Backup
 import BackupFormat
-import Glibc
+import ByteText
 import Terminal
 
 struct BackupCommand: ParsableCommand {
@@ -19,14 +19,19 @@ struct BackupCommand: ParsableCommand {
             """,
         subcommands: [
             Create.self, Schedule.self, Unschedule.self, Status.self, List.self, Verify.self, Restore.self, Remove.self,
+            Prune.self,
         ])
 
     struct Create: BackupSubcommand {
         static let configuration = CommandConfiguration(
             abstract: "Back up the cluster now.",
-            discussion: "Stores only what the target's latest backup lacks. No schedule deletes this backup.")
+            discussion: """
+                Stores only what the target's latest backup lacks. No schedule deletes this backup. If a space or an \
+                object cannot be read, it saves the rest, names what is missing, and exits 1.
+                """)
         @OptionGroup var location: BackupLocation
         @Flag(help: "Store everything again, and rely on no earlier backup.") var full = false
+        @OptionGroup var spaces: BackupSpaces
         @OptionGroup var rate: BackupRate
         @OptionGroup var target: Target
 
@@ -35,15 +40,30 @@ struct BackupCommand: ParsableCommand {
             let cluster = try self.target.backupClient()
             var job = try BackupJob(of: cluster, to: destination, maxRate: rate)
             job.isFull = self.full
+            job.selection = self.spaces.selection
+            job.cancellation = { Interruption.hasCome ? "interrupted" : nil }
+            let status = try cluster.ask(.backup(.status), for: BackupStatus.self)
+            if status.schedule?.target == destination.location { job.expected = status.last_written }
             Interruption.deferFirst()
-            let manifest = try withBackupProgress { progress in
-                try job.run { activity, bytes in
-                    guard !Interruption.hasCome else { throw BackupError("interrupted") }
-                    try progress(activity, bytes)
-                }
-            }
+            let manifest = try withBackupProgress { try job.run(progress: $0) }
+            // A backup of some spaces must not silence the alert for an old backup.
+            if manifest.shortfall == nil, self.spaces.space.isEmpty { Self.record(manifest, in: destination, cluster) }
+            var summary = Summary(manifest)
+            summary.error = manifest.shortfall.map { Summary.Failure(code: 1, message: "\($0).") }
+            let protection = destination.key == nil ? "not encrypted" : "encrypted"
+            print(
+                self.target.json
+                    ? encoded(summary) : "created \(summary.text), \(size(manifest.newBytes)) new, \(protection)")
+            guard let shortfall = manifest.shortfall else { return }
+            note("kintsugi: \(shortfall.escapedForTerminal()).")
+            throw ExitCode(1)
+        }
+
+        private static func record(_ manifest: Manifest, in destination: BackupTarget, _ cluster: ClusterClient) {
             var attempt = BackupStatus.Attempt(node: nil, target: destination.location, started: manifest.started)
-            (attempt.id, attempt.bytes, attempt.ended) = (manifest.id, manifest.bytes, UInt32(clamping: time(nil)))
+            attempt.id = manifest.id
+            attempt.bytes = manifest.bytes
+            attempt.ended = secondsSince1970()
             do {
                 try cluster.changeStatus { current in
                     var status = current
@@ -51,11 +71,6 @@ struct BackupCommand: ParsableCommand {
                     return .report(status)
                 }
             } catch { note("The backup is complete, but `backup status` will not show it: \(error).") }
-            let summary = Summary(manifest)
-            let protection = destination.key == nil ? "not encrypted" : "encrypted"
-            print(
-                self.target.json
-                    ? encoded(summary) : "created \(summary.text), \(size(manifest.newBytes)) new, \(protection)")
         }
     }
 
@@ -66,23 +81,10 @@ struct BackupCommand: ParsableCommand {
         @OptionGroup var target: Target
 
         func perform() throws {
-            let destination = try self.location.target()
-            guard !destination.isDirectory || access(destination.location, F_OK) == 0 else {
-                throw BackupError("\(destination.location): \(String(cString: strerror(errno)))")
-            }
-            let repository = try destination.open()
-            let rows = try repository.backups().map { name in
-                let manifest = name.isComplete ? try repository.intactManifest(of: name) : nil
-                var row =
-                    manifest.map { Summary($0) }
-                    ?? Summary(id: "\(name.id)", state: name.isComplete ? "corrupt" : "unfinished")
-                row.scheduled = name.series != BackupName.manualSeries
-                return row
-            }
+            let repository = try self.location.existingRepository()
+            let rows = try repository.backups().map { try Summary($0, in: repository) }
             guard !self.target.json else { return print(encoded(["backups": rows])) }
-            print(
-                rows.isEmpty
-                    ? "No backups." : "id               made by   started              spaces       size        new")
+            print(rows.isEmpty ? "No backups." : Summary.heading)
             for row in rows { print(row.line) }
         }
     }
@@ -96,17 +98,20 @@ struct BackupCommand: ParsableCommand {
         @OptionGroup var target: Target
 
         func perform() throws {
-            let repository = try self.location.target().open()
+            let source = try self.location.target()
+            let repository = try source.open()
             let chosen = try repository.find(self.id)
             // A wrong key is one error, and not one for each backup.
             _ = try repository.intactManifest(of: chosen)
             var verifier = Verifier(repository)
             var (rows, failures) = ([Summary](), [String]())
-            for name in self.id == nil ? try repository.backups().filter(\.isComplete) : [chosen] {
+            for name in self.id == nil ? try repository.backups().filter(\.isFinished) : [chosen] {
                 do {
                     let manifest = try repository.manifest(of: name)
-                    try withBackupProgress { progress in
-                        try verifier.check(manifest) { try progress("checking \(name.id)", $0) }
+                    try source.whileReading(self.id == nil ? [] : [name]) {
+                        try withBackupProgress { progress in
+                            try verifier.check(manifest) { try progress("checking \(name.id)", $0) }
+                        }
                     }
                     rows.append(Summary(manifest))
                     if !self.target.json { print("verified \(Summary(manifest).text)") }
@@ -135,7 +140,7 @@ struct BackupCommand: ParsableCommand {
 
         func perform() throws {
             let repository = try self.location.target().open()
-            try repository.remove(repository.find(self.id))
+            try repository.remove(repository.find(self.id), at: secondsSince1970())
             print(self.target.json ? encoded(Summary(id: self.id, state: "removed")) : "removed \(self.id)")
         }
     }

@@ -40,6 +40,17 @@ struct BackupLocation: ParsableArguments {
         }
     }
 
+    /// A mistyped directory must not look like an empty target.
+    func existingRepository() throws -> Repository {
+        let target = try self.target()
+        let repository = try target.open()
+        // The listing comes first, because it has a time limit.
+        guard try !repository.backups().isEmpty || !target.isDirectory || access(target.location, F_OK) == 0 else {
+            throw BackupError("\(target.location): \(String(cString: strerror(errno)))")
+        }
+        return repository
+    }
+
     /// The file may be a pipe, as in `--key-file <(pass show backups)`.
     private static func key(in path: String) throws -> String {
         guard let file = fopen(path, "r") else {
@@ -51,6 +62,35 @@ struct BackupLocation: ParsableArguments {
             $1 = fread($0.baseAddress, 1, $0.count, file)
         }
         do { return try Seal.key(inFile: bytes) } catch { throw CommandFailure.configuration("\(path): \(error).") }
+    }
+}
+
+struct BackupSpaces: ParsableArguments {
+    @Option(help: ArgumentHelp("Save only this space. May be repeated.", valueName: "name")) var space: [String] = []
+    @Option(help: ArgumentHelp("Leave out this space. May be repeated.", valueName: "name")) var exclude: [String] = []
+
+    var selection: SpaceSelection { SpaceSelection(only: self.space, excluded: self.exclude) }
+}
+
+struct BackupPeriods: ParsableArguments {
+    @Option(help: ArgumentHelp("Also keep the last backup of this many days.", valueName: "count"))
+    var keepDaily: Int?
+    @Option(help: ArgumentHelp("Also keep the last backup of this many weeks.", valueName: "count"))
+    var keepWeekly: Int?
+    @Option(help: ArgumentHelp("Also keep the last backup of this many months.", valueName: "count"))
+    var keepMonthly: Int?
+
+    var isEmpty: Bool { self.keepDaily == nil && self.keepWeekly == nil && self.keepMonthly == nil }
+
+    /// Checks these counts, and that of `--keep`.
+    func check(keep: Int?) throws {
+        let counts = [
+            ("keep", keep), ("keep-daily", self.keepDaily), ("keep-weekly", self.keepWeekly),
+            ("keep-monthly", self.keepMonthly),
+        ]
+        for case (let flag, let count?) in counts where !(1...10_000).contains(count) {
+            throw CommandFailure.usage("--\(flag) is 1 to 10000.")
+        }
     }
 }
 

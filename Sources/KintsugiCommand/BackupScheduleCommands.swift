@@ -3,7 +3,6 @@ import ArgumentParser
 import Backup
 import BackupFormat
 import ByteText
-import Glibc
 import Terminal
 
 extension BackupCommand {
@@ -12,11 +11,14 @@ extension BackupCommand {
             abstract: "Have the cluster back itself up at an interval, starting now.",
             discussion: """
                 Replaces the previous schedule. Any node may upload, so a directory must be on a file system that all \
-                nodes share. The cluster stores the key and the S3 credentials.
+                nodes share. The cluster stores the key and the S3 credentials. If those cannot delete, old backups stay \
+                until `backup prune` deletes them.
                 """)
         @OptionGroup var location: BackupLocation
         @Option(help: ArgumentHelp("The interval, such as 1h.", valueName: "duration")) var every: String
         @Option(help: ArgumentHelp("How many scheduled backups to keep.", valueName: "count")) var keep = 48
+        @OptionGroup var periods: BackupPeriods
+        @OptionGroup var spaces: BackupSpaces
         @OptionGroup var rate: BackupRate
         @OptionGroup var target: Target
 
@@ -26,19 +28,42 @@ extension BackupCommand {
             else {
                 throw CommandFailure.usage("--every is a duration with a unit, from 1s to 366d.")
             }
-            guard (1...10_000).contains(self.keep) else { throw CommandFailure.usage("--keep is 1 to 10000.") }
+            try self.periods.check(keep: self.keep)
             let destination = try self.location.target()
             var schedule = BackupStatus.Schedule(
                 target: destination.location, every_seconds: UInt32(interval / 1000), keep: UInt32(self.keep),
-                since: UInt32(clamping: time(nil)))
+                since: secondsSince1970())
             (schedule.encrypted, schedule.max_rate) = (destination.key != nil, try self.rate.bytes())
             schedule.tls_ca = self.target.trust.authority.map(KeptSettings.anchored)
             let cluster = try self.target.backupClient()
-            try BackupJob(of: cluster, to: destination, maxRate: 0).checkTarget()
+            try self.addOptions(to: &schedule, for: cluster)
+            var job = try BackupJob(of: cluster, to: destination, maxRate: 0)
+            job.selection = self.spaces.selection
+            try job.check()
             let secrets = String(decoding: AdminJSON.encode(destination), as: UTF8.self)
             try cluster.changeStatus { .schedule($0.following(schedule), secrets: secrets) }
+            if destination.hasSessionToken {
+                note(
+                    "Warning: AWS_SESSION_TOKEN is set. Backups will fail when that session token expires: use a permanent key."
+                )
+            }
             try Status.show(self.target)
             if !self.target.json { print("The first backup starts now. Check it with `kintsugi backup status`.") }
+        }
+
+        private func addOptions(to schedule: inout BackupStatus.Schedule, for cluster: ClusterClient) throws {
+            let plain = schedule
+            schedule.keep_daily = self.periods.keepDaily.map { UInt32($0) }
+            schedule.keep_weekly = self.periods.keepWeekly.map { UInt32($0) }
+            schedule.keep_monthly = self.periods.keepMonthly.map { UInt32($0) }
+            schedule.spaces = self.spaces.space.isEmpty ? nil : self.spaces.space
+            schedule.exclude = self.spaces.exclude.isEmpty ? nil : self.spaces.exclude
+            guard schedule != plain else { return }
+            let version = try cluster.ask(.node(.list), for: NodeList.self).version ?? 0
+            guard version >= BackupStatus.Schedule.optionsVersion else {
+                throw BackupError(
+                    "--keep-daily, --keep-weekly, --keep-monthly, --space and --exclude need all nodes upgraded")
+            }
         }
     }
 
@@ -73,12 +98,15 @@ extension BackupCommand {
         private static func lines(_ status: BackupStatus) -> [String] {
             func date(_ seconds: UInt32) -> String { localDate(Int(seconds)) }
             let schedule = status.schedule.map {
-                "every \(Self.interval($0.every_seconds)) to \($0.target), keeping \($0.keep), \($0.encrypted ? "" : "not ")encrypted"
+                "every \(Self.interval($0.every_seconds)) to \($0.target), \(Self.options(of: $0)), \($0.encrypted ? "" : "not ")encrypted"
             }
             let good = status.last_good.map {
                 "\($0.id ?? "") of \(date($0.started)), \(size($0.bytes)), in \($0.target)"
             }
             var lines = ["schedule   \(schedule ?? "none")", "last good  \(good ?? "none")"]
+            if status.last_good?.unpruned == true {
+                lines.append("retention  the target does not allow deleting: run `kintsugi backup prune` elsewhere")
+            }
             if let failure = status.last_failure {
                 lines.append("FAILED     \(date(failure.started)) on node \(failure.node ?? 0): \(failure.error ?? "")")
             }
@@ -90,6 +118,18 @@ extension BackupCommand {
                 lines.append("next       \(date(due))")
             }
             return lines
+        }
+
+        private static func options(of schedule: BackupStatus.Schedule) -> String {
+            let options: [String?] = [
+                "keeping \(schedule.keep)",
+                schedule.keep_daily.map { "\($0) daily" },
+                schedule.keep_weekly.map { "\($0) weekly" },
+                schedule.keep_monthly.map { "\($0) monthly" },
+                schedule.spaces.map { "only \($0.joined(separator: " and "))" },
+                schedule.exclude.map { "without \($0.joined(separator: " and "))" },
+            ]
+            return options.compactMap { $0 }.joined(separator: ", ")
         }
 
         private static func interval(_ seconds: UInt32) -> String {

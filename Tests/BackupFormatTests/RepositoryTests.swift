@@ -53,7 +53,7 @@ import Testing
         for (at, series) in ["b", "a", "a", "a"].enumerated() {
             try self.plain.save(series: series) { try $0.write([UInt8(at)]) }
         }
-        try self.plain.retain(2, of: "a")
+        try self.plain.prune("a", by: RetentionPolicy(latest: 2), at: 0)
         #expect(try self.plain.backups().map { try self.plain.contents("\($0.id)") } == [[0], [2], [3]])
         #expect(self.store.list(.packs).count == 4)
     }
@@ -65,7 +65,7 @@ import Testing
         let parent = try self.plain.find(nil)
         try self.plain.save { writer in
             self.store.delete("\(parent)", in: .backups)
-            try self.plain.retain(1, of: "b")
+            try self.plain.prune("b", by: RetentionPolicy(latest: 1), at: 0)
             try writer.write(noise(500)[...])
         }
         #expect(try self.plain.contents() == noise(500))

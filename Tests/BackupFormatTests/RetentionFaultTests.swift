@@ -49,14 +49,14 @@ private final class World: @unchecked Sendable {
         // Once the faults end, nothing is left over.
         let repository = Repository(self.store, seal: Seal(key: nil))
         for series in ["a", "b"] { try repository.save(series: series) { try $0.write(Array(series.utf8)[...]) } }
-        for series in ["a", "b", "a"] { try repository.retain(1, of: series) }
+        for series in ["a", "b", "a"] { try repository.prune(series, by: RetentionPolicy(latest: 1), at: 0) }
         #expect(Folder.allCases.map { self.store.list($0).count } == [2, 2], "seed \(self.seed)")
     }
 
     private func check() throws {
         self.hasDeleted = false
         let repository = Repository(self.store, seal: Seal(key: nil))
-        let listed = try repository.backups().filter(\.isComplete)
+        let listed = try repository.backups().filter(\.isFinished)
         for (id, series, bytes) in self.completed {
             let latest = listed.last { $0.series == series }.map { "\($0.id)" } ?? ""
             try #require(latest >= id, "seed \(self.seed): \(id) was deleted too early")
@@ -90,7 +90,7 @@ private final class Uploader: ObjectStore, @unchecked Sendable {
             }
             guard let saved else { continue }
             self.world.completed.append((saved.id, self.series, bytes))
-            try? repository.retain(1, of: self.series)
+            _ = try? repository.prune(self.series, by: RetentionPolicy(latest: 1), at: 0)
         }
         self.hasEnded = true
         self.world.paused.signal()

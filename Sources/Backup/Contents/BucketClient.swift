@@ -26,7 +26,7 @@ final class BucketClient: Sendable {
         self.store = NodeStore(options) { text in complaint.text.withLock { $0 = text } }
     }
 
-    deinit { self.store.end() }
+    deinit { Impatience.after(seconds: 1) { self.store.end() } }
 
     static let unexpectedReply = BackupError("a node's reply does not match the request")
 

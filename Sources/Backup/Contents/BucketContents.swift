@@ -1,5 +1,6 @@
 import AdminAPI
 import BackupFormat
+import Client
 import Files
 import Platform
 import Replication
@@ -7,7 +8,6 @@ import Replication
 /// A bucket, as records: the number of its snapshot; the name and value of each setting; an empty record; each `RestoredEntry`,
 /// followed by its contents; an empty record.
 struct BucketContents: SpaceContents {
-    private static let pieceBytes = 1 << 20
     private static let labelPrefix = "kintsugi-backup."
     private static let abandonedAfter: UInt64 = 24 * 3600 * 1_000_000_000
 
@@ -23,7 +23,8 @@ struct BucketContents: SpaceContents {
         let bucket = try BucketClient(self.name, key: key, in: self.cluster)
         try Self.dropAbandonedSnapshots(of: bucket, series: series)
         let label = "\(Self.labelPrefix)\(series).\(UInt32.random(in: 0 ... .max))"
-        defer { _ = try? bucket.call(.send(.dropSnapshot(label: label))) }
+        // Also after the backup was cancelled.
+        defer { _ = try? Impatience.after(seconds: 3) { try bucket.call(.send(.dropSnapshot(label: label))) } }
         guard case .snapshots(let taken) = try bucket.call(.send(.snapshot(label: label))), let snapshot = taken.first,
             case .settings(let settings) = try bucket.call(.ask(.settings(prefix: [])))
         else { throw BucketClient.unexpectedReply }
@@ -32,7 +33,8 @@ struct BucketContents: SpaceContents {
         try writer.write(record: Array("\(snapshot.number)".utf8))
         for record in settings.flatMap({ [$0.name, $0.value] }) + [[]] { try writer.write(record: record) }
         try writer.cut()
-        try Self.saveTree(of: BucketClient("\(self.name)_\(label)", key: key, in: self.cluster), to: writer)
+        var saver = try BucketSaver(BucketClient("\(self.name)_\(label)", key: key, in: self.cluster), to: writer)
+        try saver.saveTree()
         try writer.write(record: [])
     }
 
@@ -46,49 +48,6 @@ struct BucketContents: SpaceContents {
             guard isSuperseded || snapshot.taken.nanoseconds + Self.abandonedAfter < realTime() else { continue }
             _ = try? bucket.call(.send(.dropSnapshot(label: snapshot.label)))
         }
-    }
-
-    private static func saveTree(of snapshot: BucketClient, to writer: SpaceWriter) throws {
-        let hasInodes = try snapshot.hasInodes()
-        var pending: [(directory: [UInt8], after: [UInt8])] = [([], [])]
-        while let (directory, after) = pending.popLast() {
-            let query: FilesQuery =
-                hasInodes
-                ? .inode(.directory(key: directory, after: after, limit: 256))
-                : .directory(key: directory, after: after, limit: 256)
-            let reply = try snapshot.call(.ask(query))
-            guard case .entries(let entries, let isTruncated) = reply else { throw BucketClient.unexpectedReply }
-            if isTruncated, let last = entries.last { pending.append((directory, last.name)) }
-            for entry in entries {
-                let key = directory + entry.name
-                try writer.write(record: RestoredEntry(key: key, file: entry.file).encoded)
-                if let file = entry.file { try Self.save(file, at: key, of: snapshot, to: writer) }
-                if key.last == UInt8(ascii: "/") { pending.append((key, [])) }
-            }
-        }
-    }
-
-    /// A large file has pieces of its own, so it is not stored again after a rename or a change of its neighbors.
-    private static func save(
-        _ file: FileDescription, at key: [UInt8], of snapshot: BucketClient, to writer: SpaceWriter
-    ) throws {
-        let isLarge = file.size > BucketLoader.smallBytes
-        if isLarge { try writer.cut() }
-        var offset: UInt64 = 0
-        while offset < file.size {
-            let length = min(file.size - offset, MountRequest.maxReadBytes)
-            let reply = try snapshot.call(.read(.file(key: key, number: file.number, offset: offset, length: length)))
-            guard case .pieces(let pieces) = reply, case .bytes(let bytes)? = pieces.first, !bytes.isEmpty else {
-                throw BucketClient.unexpectedReply
-            }
-            if isLarge {
-                try writer.write(bytes[...], inPiecesOf: Self.pieceBytes)
-            } else {
-                try writer.write(bytes[...])
-            }
-            offset += UInt64(bytes.count)
-        }
-        if isLarge { try writer.cut() }
     }
 
     func restore(from reader: SpaceReader) throws {

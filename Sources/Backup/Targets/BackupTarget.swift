@@ -3,6 +3,9 @@ import ByteText
 
 /// Where backups go, with the secrets that it takes to get there and to read them.
 package struct BackupTarget: Codable, Sendable {
+    /// For one object. A request to S3 includes its retries.
+    private static let callSeconds: (directory: UInt64, s3: UInt64) = (60, 600)
+
     /// An absolute path, or `s3://bucket/prefix`.
     package var location: String
     package var key: String?
@@ -17,8 +20,15 @@ package struct BackupTarget: Codable, Sendable {
 
     package var isDirectory: Bool { self.s3 == nil }
 
-    package func open() throws -> Repository {
-        let store: any ObjectStore = if let s3 { try S3Store(s3) } else { DirectoryStore(self.location) }
-        return Repository(store, seal: Seal(key: self.key))
+    /// Such credentials expire.
+    package var hasSessionToken: Bool { self.s3?.token != nil }
+
+    /// - Parameter isCancelled: shortens the waits for the target to a moment.
+    package func open(isCancelled: @escaping @Sendable () -> Bool = { false }) throws -> Repository {
+        let store: any ObjectStore =
+            if let s3 { try S3Store(s3, isCancelled: isCancelled) } else { DirectoryStore(self.location) }
+        let seconds = self.isDirectory ? Self.callSeconds.directory : Self.callSeconds.s3
+        let watched = WatchedStore(store, at: self.location, seconds: seconds, isCancelled: isCancelled)
+        return Repository(watched, seal: Seal(key: self.key))
     }
 }

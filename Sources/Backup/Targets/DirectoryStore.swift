@@ -63,7 +63,11 @@ final class DirectoryStore: ObjectStore {
 
     func delete(_ name: String, in folder: Folder) throws {
         let path = self.path(folder, name)
-        guard unlink(path) == 0 || errno == ENOENT else { throw FileError(call: "unlink", path: path, code: errno) }
+        guard unlink(path) == 0 || errno == ENOENT else {
+            let error = FileError(call: "unlink", path: path, code: errno)
+            if error.code == EPERM || error.code == EACCES { throw DeletionRefused("\(error)") }
+            throw error
+        }
         // After a power cut, a manifest must not return without its packs.
         if folder == .backups { try Files.syncDirectory(self.path(folder)) }
     }

@@ -3,21 +3,32 @@ import ByteText
 import Client
 import Digests
 import Glibc
+import Platform
 import TLS
 
 /// Backups in a bucket, addressed by path.
 final class S3Store: ObjectStore {
-    private static let attempts = 5
+    private static let retrySeconds = 180
+    private static let maxPauseMilliseconds = 20_000
+    /// For a server that has never answered, since its address is probably wrong.
+    private static let firstAttempts = 5
     private static let timeoutMilliseconds = 20_000
     private static let maxResponseBytes = 256 << 20
 
     private let settings: S3Settings
     private let signer: S3Signer
     private let tls: ClientTLS?
+    private let isCancelled: @Sendable () -> Bool
     private var idle: ClientSocket?
+    private var hasAnswered = false
+    /// After one request has used up its time, those that tidy up are tried only once.
+    private var hasGivenUp = false
+    /// How many seconds the server's clock is ahead, once it has complained.
+    private var skew = 0
 
-    init(_ settings: S3Settings) throws {
+    init(_ settings: S3Settings, isCancelled: @escaping @Sendable () -> Bool) throws {
         self.settings = settings
+        self.isCancelled = isCancelled
         self.signer = S3Signer(
             accessKey: settings.accessKey, secretKey: settings.secretKey, region: settings.region, token: settings.token
         )
@@ -31,7 +42,9 @@ final class S3Store: ObjectStore {
     }
 
     func put(_ bytes: [UInt8], as name: String, in folder: Folder) throws {
-        _ = try self.request("PUT", self.key(folder, name), body: bytes, accepting: [200])
+        // A bucket with Object Lock takes nothing without it.
+        let field = "content-md5: \(Base64.encode(StreamingDigest.of(bytes, .md5)))\r\n"
+        _ = try self.request("PUT", self.key(folder, name), fields: field, body: bytes, accepting: [200])
     }
 
     func get(_ name: String, in folder: Folder, range: Range<Int>) throws -> [UInt8]? {
@@ -77,21 +90,55 @@ final class S3Store: ObjectStore {
         _ method: String, _ key: String, query: String = "", fields: String = "", body: [UInt8] = [], accepting: [Int]
     ) throws -> HTTPResponse {
         let path = ([self.settings.bucket] + key.fields("/")).map { "/" + Self.escaped($0) }.joined()
-        var reason = ""
-        for attempt in 0..<Self.attempts {
-            if attempt > 0 { usleep(100_000 << attempt) }
+        let deadline = monotonicNow() + UInt64(Self.retrySeconds) * 1_000_000_000
+        var attempts = 0
+        while true {
+            attempts += 1
             let head = self.signer.head(
-                method, path: path, query: query, body: body, host: self.settings.authority, at: time(nil))
-            do throws(ClientError) {
-                let response = try self.exchange("\(head)\(body.count)\r\n\(fields)\r\n", body)
+                method, path: path, query: query, body: body, host: self.settings.authority, at: time(nil) + self.skew)
+            let ceiling = min(100 << min(attempts, 10), Self.maxPauseMilliseconds)
+            var pause = Int.random(in: ceiling / 2...ceiling)
+            var failure = "the target failed: \(method) \(self.settings.authority)\(path): "
+            switch Result(catching: { () throws(ClientError) in
+                try self.exchange("\(head)\(body.count)\r\n\(fields)\r\n", body)
+            }) {
+            case .success(let response):
+                self.hasAnswered = true
                 if accepting.contains(response.status) { return response }
-                // The rest of an error may quote the request, and so its token.
-                reason =
-                    "HTTP \(response.status) \(Self.texts(of: "Code", in: response.body).joined().prefix(64))".trimmed
-                guard [408, 429, 500, 502, 503, 504].contains(response.status) else { break }
-            } catch { reason = error.description }
+                let refusal = S3Failure(response, signedFor: self.settings.region)
+                failure += refusal.description
+                if method == "DELETE", refusal.isProhibition { throw DeletionRefused(failure) }
+                guard refusal.mayPass, !refusal.isSkewed || self.adoptClock(of: response) else {
+                    throw BackupError(failure)
+                }
+                pause = max(pause, min(response.retryAfter(now: time(nil)) ?? 0, Self.retrySeconds) * 1000)
+            case .failure(let error):
+                failure += error.description
+                guard self.hasAnswered || attempts < Self.firstAttempts else { throw BackupError(failure) }
+            }
+            guard self.pause(milliseconds: pause, before: deadline) else { throw BackupError(failure) }
         }
-        throw BackupError("the target failed: \(method) \(self.settings.authority)\(path): \(reason)")
+    }
+
+    /// Returns false if there is to be no other attempt.
+    private func pause(milliseconds: Int, before deadline: UInt64) -> Bool {
+        let end = monotonicNow() + UInt64(milliseconds) * 1_000_000
+        if end > deadline { self.hasGivenUp = true }
+        while !self.hasGivenUp, !self.isCancelled() {
+            guard monotonicNow() < end else { return true }
+            usleep(20_000)
+        }
+        return false
+    }
+
+    /// Returns false if that would change nothing.
+    private func adoptClock(of response: HTTPResponse) -> Bool {
+        // Days of far-off years do not fit a signature.
+        guard let skew = response.serverTime.map({ $0 - time(nil) }), skew.magnitude < 1 << 32,
+            abs(skew - self.skew) > 60
+        else { return false }
+        self.skew = skew
+        return true
     }
 
     private func exchange(_ head: String, _ body: [UInt8]) throws(ClientError) -> HTTPResponse {
@@ -102,8 +149,22 @@ final class S3Store: ObjectStore {
         guard let response = try HTTPResponse.read(from: socket, maxBytes: Self.maxResponseBytes) else {
             throw ClientError(description: "the response is not HTTP")
         }
+        // A body that ends with the connection looks whole when the connection breaks.
+        if response.status == 206, let length = response.fields["content-range"].flatMap(Self.length),
+            response.body.count < length
+        {
+            throw ClientError(description: "the response ends early")
+        }
         if isSent, response.isKeptAlive { self.idle = socket }
         return response
+    }
+
+    /// Of a range such as `bytes 0-99/500`.
+    private static func length(of range: String) -> Int? {
+        guard let bounds = range.removing(prefix: "bytes ")?.cut(at: "/")?.before.cut(at: "-"),
+            let first = UInt32(bounds.before), let last = UInt32(bounds.after)
+        else { return nil }
+        return Int(last) - Int(first) + 1
     }
 
     private func connection() throws(ClientError) -> ClientSocket {
@@ -122,7 +183,7 @@ final class S3Store: ObjectStore {
     }
 
     /// The text behind each XML tag of this name.
-    private static func texts(of tag: String, in document: [UInt8]) -> [String] {
+    static func texts(of tag: String, in document: [UInt8]) -> [String] {
         let opening = Array("\(tag)>".utf8)
         let entities = [("&lt;", "<"), ("&gt;", ">"), ("&quot;", "\""), ("&apos;", "'"), ("&amp;", "&")]
         return document.split(separator: UInt8(ascii: "<")).filter { $0.starts(with: opening) }.map { part in

@@ -1,0 +1,97 @@
+import BackupFormat
+import Client
+import Files
+
+/// Writes the files and directories of a snapshot. A file whose contents cannot be read is left out, and named.
+struct BucketSaver {
+    private static let pieceBytes = 1 << 20
+    private static let maxOmitted = 1000
+    /// For each of the two tries to read. Once a file has proved damaged, more are likely, and a failover is not.
+    private static let patienceSeconds: (first: UInt64, later: UInt64) = (8, 2)
+
+    private let snapshot: BucketClient
+    private let writer: SpaceWriter
+    private var omitted = 0
+
+    init(_ snapshot: BucketClient, to writer: SpaceWriter) {
+        self.snapshot = snapshot
+        self.writer = writer
+    }
+
+    mutating func saveTree() throws {
+        let hasInodes = try self.snapshot.hasInodes()
+        var pending: [(directory: [UInt8], after: [UInt8])] = [([], [])]
+        while let (directory, after) = pending.popLast() {
+            let query: FilesQuery =
+                hasInodes
+                ? .inode(.directory(key: directory, after: after, limit: 256))
+                : .directory(key: directory, after: after, limit: 256)
+            let reply = try self.snapshot.call(.ask(query))
+            guard case .entries(let entries, let isTruncated) = reply else { throw BucketClient.unexpectedReply }
+            if isTruncated, let last = entries.last { pending.append((directory, last.name)) }
+            for entry in entries {
+                let key = directory + entry.name
+                if try !self.save(entry.file, at: key) { try self.omit(key) }
+                if key.last == UInt8(ascii: "/") { pending.append((key, [])) }
+            }
+        }
+    }
+
+    private mutating func omit(_ key: [UInt8]) throws {
+        self.omitted += 1
+        guard self.omitted <= Self.maxOmitted else {
+            throw BackupError("more than \(Self.maxOmitted) objects cannot be read: run `kintsugi files check`")
+        }
+        try self.writer.omit(String(decoding: key, as: UTF8.self))
+    }
+
+    /// Returns false, and leaves nothing in the stream, if the file is damaged.
+    private func save(_ file: FileDescription?, at key: [UInt8]) throws -> Bool {
+        let record = RestoredEntry(key: key, file: file).encoded
+        guard let file, file.size > 0 else {
+            try self.writer.write(record: record)
+            return true
+        }
+        guard file.size > BucketLoader.smallBytes else {
+            var contents: [UInt8] = []
+            guard try self.read(file, at: key, into: { contents += $0 }) else { return false }
+            try self.writer.write(record: record)
+            try self.writer.write(contents[...])
+            return true
+        }
+        // A large file has pieces of its own, so it is not stored again after a rename or a change of its neighbors.
+        return try self.writer.tentatively {
+            try self.writer.write(record: record)
+            try self.writer.cut()
+            let isWhole = try self.read(file, at: key) { try self.writer.write($0[...], inPiecesOf: Self.pieceBytes) }
+            try self.writer.cut()
+            return isWhole
+        }
+    }
+
+    private func read(_ file: FileDescription, at key: [UInt8], into take: ([UInt8]) throws -> Void) throws -> Bool {
+        var offset: UInt64 = 0
+        while offset < file.size {
+            let length = min(file.size - offset, MountRequest.maxReadBytes)
+            let request = MountRequest.read(.file(key: key, number: file.number, offset: offset, length: length))
+            guard let reply = try self.reply(to: request) else { return false }
+            guard case .pieces(let pieces) = reply, case .bytes(let bytes)? = pieces.first, !bytes.isEmpty else {
+                throw BucketClient.unexpectedReply
+            }
+            try take(bytes)
+            offset += UInt64(bytes.count)
+        }
+        return true
+    }
+
+    /// Nil if the read fails twice, although the bucket answers other requests after each failure.
+    private func reply(to read: MountRequest) throws -> FilesReply? {
+        let seconds = self.omitted == 0 ? Self.patienceSeconds.first : Self.patienceSeconds.later
+        for _ in 0..<2 {
+            do { return try Impatience.after(seconds: seconds) { try self.snapshot.call(read) } } catch is ClientError {
+                try self.snapshot.call(.ask(.directory(key: [], after: [], limit: 1)))
+            }
+        }
+        return nil
+    }
+}

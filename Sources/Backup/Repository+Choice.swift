@@ -1,0 +1,54 @@
+import AdminAPI
+package import BackupFormat
+import Cache
+
+extension Repository {
+    /// An empty space has a far shorter stream.
+    private static let certainlyDataBytes = 1 << 20
+    private static let databasePageBytes = 4096
+
+    package func choose(id: String?, only names: [String]) throws -> RestoreChoice {
+        do { return try RestoreChoice(from: self, id: id, only: names, holdsData: self.holdsData) } catch let doubt
+            as RestoreChoice.Doubt
+        {
+            let others = doubt.alternatives.map { name, manifest in
+                let cluster = manifest.clusterLabel(as: name).map { "cluster \($0)" } ?? "an unknown cluster"
+                return
+                    "\(name.id) of \(cluster), with \(manifest.spaces.map(\.definition.name).joined(separator: ", "))"
+            }
+            throw BackupError(
+                "the latest backup, \(doubt.latest.id), holds no data, but another cluster's does: \(others.joined(separator: "; ")). "
+                    + "Choose one with --id; `kintsugi backup list` shows them all")
+        }
+    }
+
+    /// Whether it has a key, a function, a table or a file. This reads the stream, since manifests do not say.
+    private func holdsData(_ space: Manifest.Space) throws -> Bool {
+        guard space.bytes < Self.certainlyDataBytes, space.isWhole else { return true }
+        // The restore reports a damaged stream, and may be able to use the rest of it.
+        guard let reader = try? SpaceReader(space, in: self, progress: { _ in }) else { return true }
+        return (try? Self.holdsData(space, reader)) ?? true
+    }
+
+    private static func holdsData(_ space: Manifest.Space, _ reader: SpaceReader) throws -> Bool {
+        switch space.definition.kind {
+        case "cache":
+            _ = try reader.record()
+            var holdsData = false
+            try RedisFile.forEach(reading: reader.next) { part in
+                switch part {
+                case .function, .value: holdsData = true
+                case .time, .space: break
+                }
+            }
+            return holdsData
+        case "database": return space.bytes > Self.databasePageBytes
+        case "postgres": return try reader.read(space.bytes).firstRange(of: Array("TABLE DATA".utf8)) != nil
+        case "files":
+            _ = try reader.record()
+            while try !reader.record().isEmpty { _ = try reader.record() }
+            return try !reader.record().isEmpty
+        default: return true
+        }
+    }
+}

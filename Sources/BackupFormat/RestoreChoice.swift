@@ -1,0 +1,93 @@
+import AdminAPI
+
+/// Which copy of each space a restore takes.
+package struct RestoreChoice {
+    package struct Source {
+        package var backup: BackupName
+        /// Seconds since 1970.
+        package var started: UInt32
+        package var space: Manifest.Space
+    }
+
+    /// The latest backup holds no data, and these do. Each is the latest such backup of another cluster.
+    package struct Doubt: Error {
+        package var latest: BackupName
+        package var alternatives: [(name: BackupName, manifest: Manifest)]
+    }
+
+    /// Of the latest backup, or of the one that was asked for. The users come from here.
+    package let manifest: Manifest
+    package private(set) var sources: [Source] = []
+    /// What cannot be restored, as phrases.
+    package private(set) var gaps: [String] = []
+    private let name: BackupName
+
+    /// Those that the restore reads.
+    package var backups: [BackupName] { Set(self.sources.map(\.backup) + [self.name]).sorted { $0.id < $1.id } }
+
+    /// - Parameters:
+    ///   - id: take everything from this backup. Otherwise each space comes from the latest whole copy that the cluster of the
+    ///     latest backup has made, or else from the latest copy.
+    ///   - names: if empty, the spaces that existed at the time of the backup.
+    ///   - holdsData: false for the copy of a space that nothing was written to.
+    package init(
+        from repository: Repository, id: String?, only names: [String], holdsData: (Manifest.Space) throws -> Bool
+    ) throws {
+        let name = try repository.find(id)
+        let manifest = try repository.manifest(of: name)
+        self.name = name
+        self.manifest = manifest
+        let earlier = id != nil ? [] : try repository.backups().filter { $0.isFinished && $0.id < name.id }
+        if !earlier.isEmpty, try !manifest.spaces.contains(where: holdsData) {
+            try self.refuseIfOthersHoldData(among: earlier, in: repository, holdsData)
+        }
+        var wanted = manifest.existing.filter { names.isEmpty || names.contains($0) }
+        for name in names where !wanted.contains(name) { wanted.append(name) }
+        let copies = try self.copies(of: wanted, among: earlier, in: repository)
+        for space in wanted {
+            if let source = copies[space] {
+                self.sources.append(source)
+                if let gap = source.space.gap { self.gaps.append(gap) }
+            } else if let missing = manifest.missing?.first(where: { $0.name == space }) {
+                self.gaps.append(missing.gap)
+            } else if !names.isEmpty {
+                let held = manifest.spaces.map(\.definition.name).joined(separator: ", ")
+                throw BackupError("backup \(manifest.id) has no space '\(space)', only \(held)")
+            }
+        }
+    }
+
+    private func refuseIfOthersHoldData(
+        among earlier: [BackupName], in repository: Repository, _ holdsData: (Manifest.Space) throws -> Bool
+    ) throws {
+        var doubt = Doubt(latest: self.name, alternatives: [])
+        // A backup of unknown origin may be another cluster's.
+        var settled: Set<String?> = self.manifest.origin(as: self.name).map { [$0] } ?? []
+        for name in earlier.reversed() where !settled.contains(name.series) {
+            guard let other = try repository.intactManifest(of: name), !settled.contains(other.origin(as: name)),
+                try other.spaces.contains(where: holdsData)
+            else { continue }
+            settled.insert(other.origin(as: name))
+            doubt.alternatives.append((name, other))
+        }
+        guard doubt.alternatives.isEmpty else { throw doubt }
+    }
+
+    private func copies(of wanted: [String], among earlier: [BackupName], in repository: Repository) throws
+        -> [String: Source]
+    {
+        let origin = self.manifest.origin(as: self.name)
+        var copies: [String: Source] = [:]
+        for name in (earlier + [self.name]).reversed() {
+            let open = wanted.filter { copies[$0]?.space.isWhole != true }
+            if open.isEmpty { break }
+            guard let manifest = name == self.name ? self.manifest : try repository.intactManifest(of: name),
+                [nil, origin].contains(manifest.origin(as: name))
+            else { continue }
+            for space in open.compactMap(manifest.space) where space.isWhole || copies[space.definition.name] == nil {
+                copies[space.definition.name] = Source(backup: name, started: manifest.started, space: space)
+            }
+        }
+        return copies
+    }
+}

@@ -1,0 +1,80 @@
+"""An S3 server whose answers a test can change. Like a bucket with Object Lock, it takes no PUT without a checksum."""
+
+import base64
+import hashlib
+import threading
+from contextlib import contextmanager, suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import parse_qs
+
+from harness.nodes import ENVIRONMENT, HOST
+
+
+def error(status, code, **fields):
+    return status, f"<Error><Code>{code}</Code></Error>".encode(), fields
+
+
+class Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def log_message(self, *_):
+        pass
+
+    def serve(self):
+        self.body = self.rfile.read(int(self.headers["Content-Length"]))
+        status, body, fields = self.server.script(self) or self.carry_out()
+        with suppress(OSError):
+            if self.server.is_terse:
+                self.wfile.write(b"HTTP/1.1 100 Continue\r\n\r\n")
+                self.close_connection = True
+            else:
+                fields = {**fields, "Content-Length": len(body)}
+            self.send_response(status)
+            for name, value in fields.items():
+                self.send_header(name.replace("_", "-"), value)
+            self.end_headers()
+            self.wfile.write(body)
+
+    do_GET = do_PUT = do_DELETE = serve
+
+    def carry_out(self):
+        objects = self.server.objects
+        key, _, query = self.path.removeprefix("/vault").removeprefix("/").partition("?")
+        if self.command == "PUT":
+            if self.headers["Content-MD5"] != base64.b64encode(hashlib.md5(self.body).digest()).decode():
+                return error(400, "InvalidRequest")
+            objects[key] = self.body
+            return 200, b"", {}
+        if self.command == "DELETE":
+            objects.pop(key, None)
+            return 204, b"", {}
+        if query:
+            prefix = parse_qs(query)["prefix"][0]
+            listed = sorted(item for item in objects.copy().items() if item[0].startswith(prefix))
+            items = "".join(f"<Contents><Key>{name}</Key><Size>{len(body)}</Size></Contents>" for name, body in listed)
+            return 200, f"<ListBucketResult><IsTruncated>false</IsTruncated>{items}</ListBucketResult>".encode(), {}
+        if key not in objects:
+            return error(404, "NoSuchKey")
+        first, last = map(int, self.headers["Range"].removeprefix("bytes=").split("-"))
+        part = objects[key][first : last + 1]
+        return 206, part, {"Content-Range": f"bytes {first}-{first + len(part) - 1}/{len(objects[key])}"}
+
+
+@contextmanager
+def scripted_s3(monkeypatch):
+    """Its `script` gets each request, and returns a response, or None for the usual one."""
+    with ThreadingHTTPServer((HOST, 0), Handler) as server:
+        server.objects = {}
+        server.script = lambda _: None
+        # It sends `100 Continue` unasked, and ends each body by closing the connection.
+        server.is_terse = False
+        server.handle_error = lambda *_: None
+        threading.Thread(target=server.serve_forever, args=[0.05], daemon=True).start()
+        monkeypatch.setitem(ENVIRONMENT, "AWS_ENDPOINT_URL_S3", f"http://{HOST}:{server.server_port}")
+        for name, value in {"ACCESS_KEY_ID": "node", "SECRET_ACCESS_KEY": "secret", "SESSION_TOKEN": ""}.items():
+            monkeypatch.setitem(ENVIRONMENT, f"AWS_{name}", value)
+        try:
+            yield server
+        finally:
+            server.shutdown()

@@ -1,0 +1,47 @@
+"""Backups that releases wrote. To add one, run this file with RECORD_RELEASE=NAME and that release's binary as KINTSUGI."""
+
+import os
+import tarfile
+from pathlib import Path
+
+import every_kind
+import pytest
+from conftest import PORT, one_node
+
+from harness.nodes import eventually
+
+FIXTURES = Path(__file__).parents[1] / "Fixtures/backups"
+RELEASES = ["41717ba"]
+
+
+@pytest.fixture
+def key(tmp_path):
+    (tmp_path / "key").write_text("the key of the recorded backups, which is no secret\n")
+    return "--key-file", tmp_path / "key"
+
+
+def record(release, folder, key):
+    with one_node(folder / "recorded", PORT) as kintsugi:
+        every_kind.fill(kintsugi)
+        kintsugi("backup", "schedule", folder / "target", "--every", "1h", *key)
+        eventually("the backup", lambda: kintsugi.status()["last_good"])
+    with tarfile.open(FIXTURES / f"{release}.tar.xz", "w:xz") as archive:
+        archive.add(folder / "target", ".")
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_a_backup_of_a_release_restores_and_is_built_on(release, tmp_path, key):
+    if os.environ.get("RECORD_RELEASE") == release:
+        record(release, tmp_path, key)
+    target = (tmp_path / "b", *key)
+    with tarfile.open(FIXTURES / f"{release}.tar.xz") as archive:
+        archive.extractall(tmp_path / "b")
+    with one_node(tmp_path / "k", PORT) as kintsugi:
+        (released,) = kintsugi("backup", "verify", *target)["backups"]
+        empty = kintsugi("backup", "create", *target)["id"]
+        assert released["id"] in kintsugi.refusal("backup", "restore", *target)
+        kintsugi("backup", "remove", *target, "--id", empty)
+        kintsugi("backup", "restore", *target)
+        every_kind.check(kintsugi)
+        assert kintsugi("backup", "create", *target)["new_bytes"] < released["new_bytes"] / 2
+        kintsugi("backup", "verify", *target)
