@@ -102,7 +102,7 @@ package struct RestoreJob {
         try self.cluster.retrying {
             defer { isRepeated = true }
             if isDefault {
-                var cache = self.defaultCache
+                let cache = self.defaultCache
                 try cache.makeRoom(in: name, replaces: self.replaces || isRepeated)
             } else {
                 if isRepeated { try self.drop(name) }

@@ -2,6 +2,7 @@
 package final class SpaceReader {
     private let repository: Repository
     private let progress: (Int) throws -> Void
+    private let index: [Piece]
     private var indexes: ArraySlice<Piece>
     private var pieces: ArraySlice<Piece> = []
     private var loaded: ArraySlice<[UInt8]> = []
@@ -11,7 +12,16 @@ package final class SpaceReader {
     package init(_ space: Manifest.Space, in repository: Repository, progress: @escaping (Int) throws -> Void) throws {
         self.repository = repository
         self.progress = progress
-        self.indexes = try Piece.list(in: space.index)[...]
+        self.index = try Piece.list(in: space.index)
+        self.indexes = self.index[...]
+    }
+
+    /// Starts the stream again.
+    package func rewind() throws {
+        self.indexes = self.index[...]
+        self.pieces = []
+        self.loaded = []
+        self.rest = []
     }
 
     /// Some bytes, or nil at the end.

@@ -1,3 +1,4 @@
+import ByteText
 import Cache
 import Glibc
 import Terminal
@@ -16,6 +17,8 @@ final class CacheFile {
         var space: (name: String, number: Int)?
         /// Those that have keys.
         var databases: Set<Int> = []
+        /// Those that `space export --partial` left out.
+        var missingShards: [String] = []
     }
 
     init(_ path: String) throws(CommandFailure) {
@@ -50,6 +53,8 @@ final class CacheFile {
                 switch part {
                 case .time(let time): contents.time = time
                 case .space(let name, let number): contents.space = (name, number)
+                case .missingShard(let name):
+                    contents.missingShards.append(name.escapedForTerminal())
                 case .function: break
                 case .value(let value):
                     contents.keys += 1

@@ -120,6 +120,8 @@ extension SpaceCommand {
         var bytes: Int
         /// Seconds since 1970.
         var as_of: Int?
+        /// Only of a partial export.
+        var missing_shards: [String]?
     }
 
     static func report(
@@ -130,7 +132,8 @@ extension SpaceCommand {
             return print(
                 encoded(
                     Report(
-                        space: name, file: file, keys: contents.keys, bytes: contents.bytes, as_of: contents.time)))
+                        space: name, file: file, keys: contents.keys, bytes: contents.bytes, as_of: contents.time,
+                        missing_shards: contents.missingShards.isEmpty ? nil : contents.missingShards)))
         }
         let amount = "\(grouped(contents.keys)) \(contents.keys == 1 ? "key" : "keys"), \(size(contents.bytes))"
         print("\(name): \(sentence(amount, contents.time.map(localDate) ?? "an unknown time"))")

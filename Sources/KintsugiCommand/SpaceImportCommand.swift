@@ -2,6 +2,7 @@ import AdminAPI
 import ArgumentParser
 import Backup
 import Cache
+import Client
 import Terminal
 
 extension SpaceCommand {
@@ -10,8 +11,8 @@ extension SpaceCommand {
             abstract: "Restore a cache from a file, into a new or empty space.",
             discussion: """
                 Takes what `kintsugi space export` writes, and what Redis (2.6 to 7.2) and Valkey (7 and 8) save: dump.rdb. The file \
-                is validated before anything is written. Keys that have expired since are \
-                not restored.
+                is validated before anything is written, and compared with the cache afterwards. Keys that have expired \
+                since are not restored.
                   kintsugi space import sessions sessions.backup --dir /tmp/k
                   kintsugi space import sessions sessions.backup --replace --dir /tmp/k
                 Stop other writers first. An interrupted import leaves partial data: repeat it with --replace.
@@ -29,6 +30,10 @@ extension SpaceCommand {
         func run() throws {
             let file = try CacheFile(self.file)
             let contents = try file.contents { try Self.check($0) }
+            if !contents.missingShards.isEmpty {
+                let shards = contents.missingShards.joined(separator: ", ")
+                note("Warning: \(self.file) was exported with --partial, and lacks the keys of \(shards).")
+            }
             let space = try self.space(for: contents)
             try SpaceCommand.mustBeCache(space)
             guard self.shards == nil || self.shards == space.shards?.count else {
@@ -45,9 +50,9 @@ extension SpaceCommand {
                         "\(self.file) has keys in database \(highest). Only the space 'default' has several: 0 to 15.")
             }
             if !space.leaderless.isEmpty { note("waiting for a leader of \(space.leaderless.joined(separator: ", "))") }
-            var sender = CacheSender(addresses: try CacheAddresses(self.target), number: number)
+            let sender = CacheSender(addresses: try CacheAddresses(self.target), number: number)
             try sender.makeRoom(in: self.name, replaces: self.replace)
-            try Self.send(file, by: &sender)
+            try Self.send(file, by: sender)
             SpaceCommand.report(self.name, self.file, contents, self.target) { "imported \($0), as of \($1)" }
         }
 
@@ -70,14 +75,25 @@ extension SpaceCommand {
             return space
         }
 
-        private static func send(_ file: CacheFile, by sender: inout CacheSender) throws {
-            var progress = Progress("imported")
-            defer { progress.end() }
-            try file.forEach { part in
-                try sender.send(part)
-                progress.show(sender.sentBytes)
+        private static func send(_ file: CacheFile, by sender: CacheSender) throws {
+            var writing = Progress("imported")
+            var comparing = Progress("compared")
+            let evicted: Int
+            do {
+                defer {
+                    writing.end()
+                    comparing.end()
+                }
+                evicted = try sender.load(file.forEach) { step in
+                    switch step {
+                    case .written(let bytes): writing.show(bytes)
+                    case .compared(let bytes): comparing.show(bytes)
+                    }
+                }
+            } catch let error as ClientError {
+                throw CommandFailure(code: 1, message: "\(error.description). The space holds a part of the file.")
             }
-            try sender.flush()
+            if evicted > 0 { note("Warning: the cache has evicted \(evicted) of the file's keys.") }
         }
 
         /// Whether a node takes it.

@@ -137,7 +137,7 @@ import Testing
                     #expect(reply.first != UInt8(ascii: "-"), "\(String(decoding: reply, as: UTF8.self))")
                 }
                 switch part {
-                case .space: break
+                case .space, .missingShard: break
                 case .time(let time): #expect(time > 1_700_000_000)
                 case .function(let code): try run([Array("FUNCTION".utf8), Array("LOAD".utf8), code])
                 case .value(let value):

@@ -17,6 +17,7 @@ extension CacheAddresses {
             }
             do { try joiner.endFile() } catch { throw ClientError(description: error.description) }
         }
+        for name in skipped { try take(joiner.note(missingShard: name)[...]) }
         try take(joiner.trailer[...])
     }
 

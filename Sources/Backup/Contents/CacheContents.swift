@@ -8,6 +8,8 @@ struct CacheContents: SpaceContents {
     let cluster: ClusterClient
     let name: String
     let number: Int
+    /// The most bytes that a restore may take. It then evicts nothing, and throws `NoRoom` instead.
+    var room: Int?
 
     private var addresses: CacheAddresses {
         CacheAddresses(self.cluster.nodes.map { ($0.id, $0.redis) }, access: self.cluster.access)
@@ -48,10 +50,23 @@ struct CacheContents: SpaceContents {
         guard let settings = AdminJSON.decode([String: String].self, from: json) else {
             throw BackupError("the cache's settings are malformed")
         }
-        var sender = self.sender
+        let sender = self.sender
         // The quota comes last, since a full cache would not fit under it again.
-        try sender.configure(settings.merging([CacheSetting.quota.rawValue: "0"]) { $1 })
-        try RedisFile.forEach(reading: reader.next) { try sender.send($0) }
+        var loading = settings
+        loading[CacheSetting.quota.rawValue] = "\(self.room.map { max($0, 1) } ?? 0)"
+        if self.room != nil { loading[CacheSetting.policy.rawValue] = "noeviction" }
+        try sender.configure(loading)
+        do {
+            _ = try sender.load { body in
+                try reader.rewind()
+                _ = try reader.record()
+                try RedisFile.forEach(reading: reader.next, body)
+            }
+        } catch let error as ClientError {
+            if self.room != nil, error.code == ClientError.outOfMemory { throw NoRoom(description: error.description) }
+            // The sender has repeated all that could help.
+            throw BackupError(error.description)
+        }
         try sender.configure(settings)
     }
 }

@@ -1,33 +1,28 @@
 package import Cache
 import Client
-import Glibc
-import Platform
 import Terminal
 
-/// Writes a file's keys through the nodes, many at a time. Where a node goes, or does not take them now, another is asked: each
-/// command may be done again.
+/// Loads a file into a cache as a client would, and reads it back.
 package struct CacheSender {
-    let addresses: CacheAddresses
-    /// To be selected; nil: the file's databases are.
-    let number: Int?
-    private var client: RedisClient?
-    private var next = 0
-    private var batch: [[[UInt8]]] = []
-    private var batchBytes = 0
-    private var database = 0
-    package private(set) var sentBytes = 0
+    /// Gives all parts of the file, each time that it is called.
+    package typealias Source = (_ body: (RedisFile.Part) throws -> Void) throws -> Void
 
-    private static let batchBytes = 1 << 20
-    private static let batchCommands = 1000
-    /// In which a batch has to be written.
-    private static let patience: UInt64 = 60_000_000_000
-
-    package init(addresses: CacheAddresses, number: Int?) {
-        self.addresses = addresses
-        self.number = number
+    package enum Progress {
+        case written(bytes: Int)
+        case compared(bytes: Int)
     }
 
-    package mutating func makeRoom(in name: String, replaces: Bool) throws {
+    /// How often the keys that differ are written again. A failover under `primary-backup` can lose acknowledged writes.
+    private static let maxRepairs = 3
+
+    private let connection: CacheConnection
+
+    /// - Parameter number: to be selected; nil: the file's databases are.
+    package init(addresses: CacheAddresses, number: Int?) {
+        self.connection = CacheConnection(addresses: addresses, number: number)
+    }
+
+    package func makeRoom(in name: String, replaces: Bool) throws {
         var outcome = "Nothing was imported."
         do {
             // Every shard answers this, so none is emptied while another is down.
@@ -35,8 +30,7 @@ package struct CacheSender {
             if replaces {
                 outcome = "Its keys may be deleted already, and nothing was imported: repeat the command."
                 // Sent once: one whose outcome is not known might take away what has come since.
-                let replies = try self.connected().pipeline(Self.commands("FLUSHALL", "FUNCTION FLUSH"))
-                for case .error(let text) in replies { throw ClientError(description: text) }
+                try self.connection.runOnce(CacheConnection.commands("FLUSHALL", "FUNCTION FLUSH"))
                 hasKeys = try self.hasKeys()
             }
             guard !hasKeys else {
@@ -47,109 +41,66 @@ package struct CacheSender {
         }
     }
 
-    mutating func hasKeys() throws(ClientError) -> Bool {
-        let numbers = self.number.map { $0...$0 } ?? 0...15
-        let sizes = try self.replies(to: numbers.flatMap { Self.commands("SELECT \($0)", "DBSIZE") })
+    func hasKeys() throws(ClientError) -> Bool {
+        let numbers = self.connection.number.map { $0...$0 } ?? 0...15
+        let sizes = try self.connection.run(numbers.flatMap { CacheConnection.commands("SELECT \($0)", "DBSIZE") })
         for case .integer(1...) in sizes { return true }
         return false
     }
 
-    mutating func hasFunctions() throws(ClientError) -> Bool {
-        try self.replies(to: Self.commands("FUNCTION LIST")) != [.array([])]
+    func hasFunctions() throws(ClientError) -> Bool {
+        try self.connection.run(CacheConnection.commands("FUNCTION LIST")) != [.array([])]
     }
 
-    private static func commands(_ lines: String...) -> [[[UInt8]]] {
-        lines.map { $0.split(separator: " ").map { Array($0.utf8) } }
-    }
-
-    /// May hold the part back until `flush`.
-    package mutating func send(_ part: RedisFile.Part) throws {
-        switch part {
-        case .time, .space: break
-        case .function(let code): try self.add(Self.commands("FUNCTION LOAD REPLACE")[0] + [code])
-        case .value(let value):
-            if value.database != self.database {
-                try self.flush()
-                self.database = value.database
-            }
-            try value.forEachCommand { try self.add($0) }
-        }
-    }
-
-    mutating func configure(_ settings: [String: String]) throws {
-        try self.flush()
+    func configure(_ settings: [String: String]) throws(ClientError) {
         let words = ["CONFIG", "SET"] + settings.sorted { $0.key < $1.key }.flatMap { [$0.key, $0.value] }
         // CONFIG SET skips what this replica has already, so a read brings it up to date first.
-        _ = try self.replies(to: Self.commands("DBSIZE"))
-        _ = try self.replies(to: [words.map { Array($0.utf8) }])
+        _ = try self.connection.run(CacheConnection.commands("DBSIZE"))
+        _ = try self.connection.run([words.map { Array($0.utf8) }])
     }
 
-    private mutating func add(_ words: [[UInt8]]) throws {
-        let bytes = words.reduce(0) { $0 + $1.count }
-        if self.batchBytes + bytes > Self.batchBytes { try self.flush() }
-        self.batch.append(words)
-        self.batchBytes += bytes
-        self.sentBytes += bytes
-        if self.batch.count >= Self.batchCommands { try self.flush() }
-    }
-
-    package mutating func flush() throws {
-        guard !self.batch.isEmpty else { return }
-        defer { (self.batch, self.batchBytes) = ([], 0) }
-        do { _ = try self.replies(to: Self.commands("SELECT \(self.number ?? self.database)") + self.batch) } catch {
-            throw CommandFailure(code: 1, message: "\(error.description). The space holds a part of the file.")
-        }
-    }
-
-    /// Asks until all have been carried out.
-    private mutating func replies(to commands: [[[UInt8]]]) throws(ClientError) -> [RedisReply] {
-        let deadline = monotonicNow() + Self.patience
-        var isAgain = false
+    /// Returns only after a comparison has found every key of the file in the cache, or expired, or evicted.
+    ///
+    /// - Returns: how many keys were evicted.
+    /// - Throws: `ClientError`, after which the cache may hold a part of the file.
+    package func load(_ source: Source, progress: @escaping (Progress) -> Void = { _ in }) throws -> Int {
+        try self.write(source, only: nil, progress)
+        var repairs = 0
         while true {
-            let replies = self.attempt(commands)
-            let errors = replies.compactMap { reply in
-                if case .error(let text) = reply, !(isAgain && Self.isDone(text)) { text } else { nil }
+            var comparison = CacheComparison(self.connection)
+            try source { part in
+                try comparison.compare(part)
+                progress(.compared(bytes: comparison.comparedBytes))
             }
-            let lasting = errors.first { !Self.mayPass($0) }
-            guard let reason = lasting ?? errors.first else { return replies }
-            guard lasting == nil, monotonicNow() < deadline else { throw ClientError(description: reason) }
-            isAgain = true
-            usleep(100_000)
+            try comparison.flush()
+            if comparison.differences.isEmpty { return comparison.evicted }
+            guard repairs < Self.maxRepairs else { throw Self.failure(comparison.differences) }
+            try self.write(source, only: comparison.differences, progress)
+            repairs += 1
         }
     }
 
-    private mutating func attempt(_ commands: [[[UInt8]]]) -> [RedisReply] {
-        do { return try self.connected().pipeline(commands) } catch {
-            self.client = nil
-            self.next += 1
-            return [.error("UNKNOWN \(error.description)")]
+    private func write(
+        _ source: Source, only differences: Set<CacheComparison.Subject>?, _ progress: @escaping (Progress) -> Void
+    ) throws {
+        var writer = CacheWriter(self.connection)
+        try source { part in
+            if let differences, CacheComparison.Subject(part).map(differences.contains) != true { return }
+            try writer.write(part, replaces: differences != nil)
+            progress(.written(bytes: writer.sentBytes))
         }
+        try writer.flush()
     }
 
-    private mutating func connected() throws(ClientError) -> RedisClient {
-        if let client { return client }
-        var failure = ClientError(description: "no node answers")
-        for _ in self.addresses.all {
-            let address = self.addresses.all[self.next % self.addresses.all.count].address
-            do {
-                let client = try self.addresses.connect(to: address, number: self.number ?? 0)
-                self.client = client
-                return client
-            } catch {
-                failure = error
-                self.next += 1
-            }
+    private static func failure(_ differences: Set<CacheComparison.Subject>) -> ClientError {
+        var example = "a library of functions"
+        if case .key(let key, _)? = differences.first {
+            example = String(decoding: key.prefix(100), as: UTF8.self).debugDescription
         }
-        throw failure
-    }
-
-    /// Nothing was written, or nobody knows.
-    private static func mayPass(_ error: String) -> Bool {
-        ["BUSY ", "NOQUORUM ", "LOADING ", "UNKNOWN "].contains { error.hasPrefix($0) }
-    }
-
-    /// What was sent before has taken effect.
-    private static func isDone(_ error: String) -> Bool {
-        error.hasPrefix("BUSYGROUP") || error.contains("equal or smaller than the target stream top item")
+        return ClientError(
+            description: """
+                \(differences.count) of the keys still differ from the source after they were written again, such as \
+                \(example): another client writes to them, or they do not fit in memory
+                """)
     }
 }

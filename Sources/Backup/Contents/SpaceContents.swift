@@ -24,3 +24,8 @@ extension ClusterClient {
         }
     }
 }
+
+/// A space does not fit in the memory or on the disks that it may use.
+struct NoRoom: Error, CustomStringConvertible {
+    var description: String
+}

@@ -5,8 +5,8 @@ extension RedisFile.Value {
     /// entries that are deleted.
     private static let streamAtOnce = 4 << 20
     /// Of a command that writes a part.
-    private static let partBytes = 1 << 20
-    private static let partWords = 10_000
+    static let partBytes = 1 << 20
+    static let partWords = 10_000
 
     /// Appends to a list that has a length, and to no other.
     private static let appending = """
@@ -21,16 +21,21 @@ extension RedisFile.Value {
     /// It takes more than one command.
     package var isLarge: Bool { !self.isAtOnce }
 
-    /// Gives the commands that make the key where there is none. Each may be done again, also after those that follow it, and
-    /// changes nothing then: so they may be sent anew where nobody knows what became of them.
-    package func forEachCommand(_ body: ([[UInt8]]) throws -> Void) throws {
-        guard self.omitted.isEmpty else {
-            let kept = zip([-1] + self.omitted, self.omitted + [self.bytes.count]).flatMap { self.bytes[$0 + 1..<$1] }
-            return try kept.withUnsafeBytes {
-                try Self(database: self.database, key: self.key, expiry: self.expiry, kind: self.kind, bytes: $0)
-                    .forEachCommand(body)
-            }
+    /// A command that failed cannot be made up for after a later one: a stream takes no entry below its last.
+    package var needsOrder: Bool { self.isLarge && self.kind.type == .stream }
+
+    /// Gives the value without the bytes that only a newer form has.
+    func withoutOmitted(_ body: (Self) throws -> Void) throws {
+        let kept = zip([-1] + self.omitted, self.omitted + [self.bytes.count]).flatMap { self.bytes[$0 + 1..<$1] }
+        try kept.withUnsafeBytes {
+            try body(Self(database: self.database, key: self.key, expiry: self.expiry, kind: self.kind, bytes: $0))
         }
+    }
+
+    /// Gives the commands that create the key. Repeating one changes nothing, also after those that follow it, so they may be
+    /// sent again if their outcome is unknown. A repeated XADD or XGROUP CREATE is answered with an error.
+    package func forEachCommand(_ body: ([[UInt8]]) throws -> Void) throws {
+        guard self.omitted.isEmpty else { return try self.withoutOmitted { try $0.forEachCommand(body) } }
         var reader = RedisDump.Reader(value: self.bytes)
         if self.isAtOnce {
             var dump = RedisDump()
@@ -49,39 +54,49 @@ extension RedisFile.Value {
                 try body([Self.word("SETRANGE"), self.key, Self.word("\(start)"), Array(part)])
             }
         case .stream: try self.forEachStreamCommand(&reader, body)
-        case .list, .set, .hash, .sortedSet: try self.forEachPart(&reader, body)
+        case .list, .set, .hash, .sortedSet: try self.forEachPart(body)
         }
         if let expiry { try body([Self.word("PEXPIREAT"), self.key, Self.word("\(expiry)")]) }
     }
 
-    private func forEachPart(_ reader: inout RedisDump.Reader, _ body: ([[UInt8]]) throws -> Void) throws {
-        let type = self.kind.type
-        var (words, size, sent): ([[UInt8]], Int, Int) = ([], 0, 0)
-        var failure: (any Error)?
-        func send() {
-            guard !words.isEmpty, failure == nil else { return }
-            let head =
-                switch type {
-                case .list:
-                    [Self.word("EVAL"), Self.word(Self.appending), Self.word("1"), self.key, Self.word("\(sent)")]
-                case .set: [Self.word("SADD"), self.key]
-                case .hash: [Self.word("HSET"), self.key]
-                default: [Self.word("ZADD"), self.key]
-                }
-            do { try body(head + words) } catch { failure = error }
+    private func forEachPart(_ body: ([[UInt8]]) throws -> Void) throws {
+        var sent = 0
+        try self.forEachPage { page in
+            var words = page
+            let head: [[UInt8]]
+            switch self.kind.type {
+            case .list:
+                head = [Self.word("EVAL"), Self.word(Self.appending), Self.word("1"), self.key, Self.word("\(sent)")]
+            case .set: head = [Self.word("SADD"), self.key]
+            case .hash: head = [Self.word("HSET"), self.key]
+            default:
+                head = [Self.word("ZADD"), self.key]
+                for at in stride(from: 1, to: words.count, by: 2) { words.swapAt(at - 1, at) }
+            }
+            try body(head + words)
             sent += words.count
-            (words, size) = ([], 0)
         }
+    }
+
+    /// Gives the words of a list, set, hash or sorted set, as many at a time as fit in one command.
+    func forEachPage(_ body: ([[UInt8]]) throws -> Void) throws {
+        var reader = RedisDump.Reader(value: self.bytes)
+        let isPaired = self.kind.type == .hash || self.kind.type == .sortedSet
+        var page: [[UInt8]] = []
+        var pageBytes = 0
+        var failure: (any Error)?
         _ = reader.words(of: self.kind) { word in
-            words.append(word)
-            size += word.count
-            // Fields and values, members and scores go together.
-            guard type == .list || type == .set || words.count % 2 == 0 else { return }
-            if type == .sortedSet { words.swapAt(words.count - 1, words.count - 2) }
-            if size >= Self.partBytes || words.count >= Self.partWords { send() }
+            guard failure == nil else { return }
+            page.append(word)
+            pageBytes += word.count
+            guard pageBytes >= Self.partBytes || page.count >= Self.partWords, !isPaired || page.count % 2 == 0
+            else { return }
+            do { try body(page) } catch { failure = error }
+            page = []
+            pageBytes = 0
         }
-        send()
         if let failure { throw failure }
+        if !page.isEmpty { try body(page) }
     }
 
     private func forEachStreamCommand(
@@ -115,5 +130,5 @@ extension RedisFile.Value {
         }
     }
 
-    private static func word(_ text: String) -> [UInt8] { Array(text.utf8) }
+    static func word(_ text: String) -> [UInt8] { Array(text.utf8) }
 }

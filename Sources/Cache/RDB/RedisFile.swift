@@ -14,6 +14,8 @@ package struct RedisFile {
         case time(Int)
         /// The cache that was exported.
         case space(name: String, number: Int)
+        /// A shard whose keys the export left out.
+        case missingShard(name: String)
         case function([UInt8])
         case value(Value)
     }
@@ -96,6 +98,9 @@ package struct RedisFile {
                 guard let name = reader.string(), let value = reader.string() else { throw damaged }
                 if name.elementsEqual("ctime".utf8), let time = value.withUnsafeBytes({ integer($0) }) {
                     try body(.time(Int(time)))
+                }
+                if name.elementsEqual(RedisFileWriter.missingShardField.utf8) {
+                    try body(.missingShard(name: String(decoding: value, as: UTF8.self)))
                 }
                 let field = RedisFileWriter.numberField.utf8
                 if name.starts(with: field), let number = value.withUnsafeBytes({ integer($0) }) {

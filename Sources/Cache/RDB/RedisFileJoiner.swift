@@ -29,6 +29,17 @@ package struct RedisFileJoiner {
         (self.held, self.passed, self.isFirst) = ([], (0, 0), false)
     }
 
+    /// The bytes that say that a shard is left out. They go between two files, or behind the last.
+    package mutating func note(missingShard name: String) -> [UInt8] {
+        var dump = RedisDump()
+        dump.put(RedisFileWriter.Mark.field)
+        dump.put(string: RedisFileWriter.missingShardField.utf8)
+        dump.put(string: name.utf8)
+        let out = dump.taken()
+        self.checksum = Self.checksum(out[...], after: self.checksum)
+        return out
+    }
+
     /// The last bytes of the joined file.
     package var trailer: [UInt8] { Self.trailer(after: self.checksum) }
 

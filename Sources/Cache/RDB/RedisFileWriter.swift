@@ -10,6 +10,8 @@ package struct RedisFileWriter {
 
     /// Followed by the name of the space.
     static let numberField = "kintsugi-number-of-"
+    /// Once for each shard that was left out. Redis skips the fields that it does not know.
+    static let missingShardField = "kintsugi-missing-shard"
 
     /// What stands before each part that is no value.
     enum Mark {

@@ -1,0 +1,114 @@
+import Cache
+import Client
+
+/// Reads back what a cache holds of a file, and finds the parts that differ.
+struct CacheComparison {
+    /// Names a part of a file.
+    enum Subject: Hashable {
+        case key([UInt8], database: Int)
+        case library(code: [UInt8])
+
+        init?(_ part: RedisFile.Part) {
+            switch part {
+            case .time, .space, .missingShard: return nil
+            case .function(let code): self = .library(code: code)
+            case .value(let value): self = .key(value.key, database: value.database)
+            }
+        }
+    }
+
+    private struct Question {
+        var probe: RedisProbe
+        var subject: Subject
+        var expiry: UInt64?
+    }
+
+    /// How far a node's clock may be behind the time by which keys expire.
+    private static let clockMarginMilliseconds: UInt64 = 2000
+    private static let maxDifferences = 1_000_000
+    /// PEXPIRETIME's answer for a key that does not exist.
+    private static let noSuchKey = RedisReply.integer(-2)
+
+    private let connection: CacheConnection
+    private var questions: [Question] = []
+    private var questionBytes = 0
+    private var database = 0
+    /// Asked for when the first key is missing.
+    private var policy: String?
+    private(set) var differences: Set<Subject> = []
+    /// Keys that are absent, and that the cache's policy may evict.
+    private(set) var evicted = 0
+    private(set) var comparedBytes = 0
+
+    init(_ connection: CacheConnection) { self.connection = connection }
+
+    /// May hold the part back until `flush`.
+    mutating func compare(_ part: RedisFile.Part) throws {
+        guard let subject = Subject(part) else { return }
+        if case .function(let code) = part { try self.add(Question(probe: .library(code), subject: subject)) }
+        guard case .value(let value) = part else { return }
+        if value.database != self.database { try self.flush() }
+        self.database = value.database
+        try value.forEachProbe { try self.add(Question(probe: $0, subject: subject, expiry: value.expiry)) }
+    }
+
+    mutating func flush() throws(ClientError) {
+        guard !self.questions.isEmpty else { return }
+        let commands = self.questions.map(\.probe.command) + CacheConnection.commands("TIME")
+        let replies = try self.connection.replies(to: commands, in: self.database)
+        let now = try Self.milliseconds(in: replies[replies.count - 1])
+        for (question, reply) in zip(self.questions, replies) where !question.probe.accepts(reply.words) {
+            if question.expiry.map({ $0 <= now + Self.clockMarginMilliseconds }) ?? false { continue }
+            if reply == Self.noSuchKey, try self.mayEvict(hasExpiry: question.expiry != nil) {
+                self.differences.remove(question.subject)
+                self.evicted += 1
+            } else {
+                self.differences.insert(question.subject)
+            }
+        }
+        guard self.differences.count <= Self.maxDifferences else {
+            throw ClientError(description: "more than \(Self.maxDifferences) keys differ from what was written")
+        }
+        self.questions = []
+        self.questionBytes = 0
+    }
+
+    private mutating func add(_ question: Question) throws(ClientError) {
+        let bytes = question.probe.bytes
+        if !CacheConnection.fitInOneBatch(commands: self.questions.count + 1, bytes: self.questionBytes + bytes) {
+            try self.flush()
+        }
+        self.questions.append(question)
+        self.questionBytes += bytes
+        self.comparedBytes += bytes
+    }
+
+    private mutating func mayEvict(hasExpiry: Bool) throws(ClientError) -> Bool {
+        if self.policy == nil {
+            let reply = try self.connection.run(CacheConnection.commands("CONFIG GET \(CacheSetting.policy.rawValue)"))
+            self.policy = reply[0].words.last.flatMap { $0 }.map { String(decoding: $0, as: UTF8.self) }
+        }
+        guard let policy else { return false }
+        return policy.hasPrefix("allkeys-") || policy.hasPrefix("volatile-") && hasExpiry
+    }
+
+    private static func milliseconds(in time: RedisReply) throws(ClientError) -> UInt64 {
+        guard case .array(let parts) = time, let seconds = parts.first?.text.flatMap({ UInt32($0) }) else {
+            throw ClientError(description: "the node does not tell its time")
+        }
+        return (UInt64(seconds) + 1) * 1000
+    }
+}
+
+extension RedisReply {
+    /// Its strings and numbers in order. Nil stands for a null or an error.
+    fileprivate var words: [[UInt8]?] {
+        switch self {
+        case .simple(let text): [Array(text.utf8)]
+        case .integer(let number): [Array("\(number)".utf8)]
+        case .bulk(let bytes): [bytes]
+        case .null, .error: [nil]
+        case .array(let elements): elements.flatMap(\.words)
+        }
+    }
+}
