@@ -1,5 +1,6 @@
 import AdminAPI
 import ArgumentParser
+import ByteText
 import Client
 import Database
 import Glibc
@@ -37,7 +38,7 @@ struct DatabaseCommand: ParsableCommand {
             let server = try DatabaseServer(self.target)
             umask(0o077)
             if self.sql {
-                _ = try server.connect(to: self.name)
+                try self.warnOfCollations(server.connect(to: self.name))
                 server.become("pg_dump", ["-O", "-f", self.file, self.name])
             }
             let part = self.file + ".part"
@@ -66,6 +67,23 @@ struct DatabaseCommand: ParsableCommand {
                 throw DatabaseServer.failure(error, self.name)
             }
             DatabaseCommand.report("exported", self.name, self.file, bytes, self.target)
+        }
+
+        /// Only an imported SQLite file has these, apart from the columns of type `citext`.
+        private func warnOfCollations(_ client: PostgresClient) throws {
+            let query = """
+                COPY (SELECT DISTINCT o.tbl_name FROM sqlite_schema o JOIN sqlite_schema t ON t.name = o.tbl_name
+                WHERE t.type = 'table' AND t.sql NOT LIKE '%citext TEXT%' AND o.sql ~* 'collate[^a-z]+(nocase|rtrim)')
+                TO STDOUT
+                """
+            do {
+                try client.copyOut(query) { row in
+                    let table = String(decoding: row.dropLast(), as: UTF8.self).escapedForTerminal()
+                    note(
+                        "Warning: a dump omits SQLite's collations NOCASE and RTRIM, so the table \(table) will compare texts exactly."
+                    )
+                }
+            } catch { throw DatabaseServer.failure(error, self.name) }
         }
 
         private static func failure(_ file: String) -> CommandFailure {

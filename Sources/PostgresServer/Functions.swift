@@ -146,8 +146,11 @@ struct Functions {
             throw FunctionError("42P01", "relation \"\(Self.text(arguments[0]))\" does not exist")
         }
         try self.strict(connection, "pg_type_oid", 1) { arguments in
-            let type = PostgresType(declaration: Self.text(arguments[0]))
-            return .integer(type.enumeration.map { Self.oid("type " + $0.name) } ?? Int64(type.oid))
+            .integer(Self.oid(ofDeclaration: Self.text(arguments[0])))
+        }
+        try self.strict(connection, "pg_column_type_oid", 1) { arguments in
+            let declaration = Self.text(arguments[0])
+            return .integer(TextualType.oid(ofDeclaration: declaration) ?? Self.oid(ofDeclaration: declaration))
         }
         try self.strict(connection, "pg_udt_name", 1) { arguments in
             let type = PostgresType(declaration: Self.text(arguments[0]))
@@ -163,6 +166,7 @@ struct Functions {
         }
         try connection.define("format_type", arguments: 2) { [unowned connection] arguments in
             guard case .integer(let oid) = arguments[0] else { return .null }
+            if let name = TextualType.name(of: oid, path: path()) { return .text(name) }
             guard var type = PostgresType(oid: UInt32(clamping: oid)) else {
                 let own = try connection.prepare(
                     "SELECT name FROM main.sqlite_schema WHERE pg_name_oid('type ' || name) = \(oid)")
@@ -178,6 +182,11 @@ struct Functions {
             }
             return .text(type.description)
         }
+    }
+
+    private static func oid(ofDeclaration declaration: String) -> Int64 {
+        let type = PostgresType(declaration: declaration)
+        return type.enumeration.map { Self.oid("type " + $0.name) } ?? Int64(type.oid)
     }
 
     static func oid(_ name: String) -> Int64 {

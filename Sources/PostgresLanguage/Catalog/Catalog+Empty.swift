@@ -25,8 +25,6 @@ extension Catalog {
         pg_description objoid:oid classoid:oid objsubid:int4 description:text
         pg_enum oid:oid enumtypid:oid enumsortorder:float4 enumlabel:name
         pg_event_trigger oid:oid evtname:name evtevent:name evtowner:oid evtfoid:oid evtenabled:char evttags:text
-        pg_extension oid:oid extname:name extowner:oid extnamespace:oid extrelocatable:bool extversion:text \
-        extconfig:text extcondition:text
         pg_foreign_data_wrapper oid:oid fdwname:name fdwowner:oid fdwhandler:oid fdwvalidator:oid fdwacl:text \
         fdwoptions:text
         pg_foreign_server oid:oid srvname:name srvowner:oid srvfdw:oid srvtype:text srvversion:text srvacl:text \

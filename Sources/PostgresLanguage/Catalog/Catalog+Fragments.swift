@@ -63,7 +63,7 @@ extension Catalog {
             WHEN \(isSerial) THEN 'nextval(' || quote(pg_shown_name(t.name || '_' || c.name || '_seq')) || '::regclass)' \
             WHEN c.dflt_value = quote(\(defaultContent)) THEN \
             quote(\(defaultContent) || iif(c.type LIKE 'timestamptz%' AND c.dflt_value GLOB '?[0-9]*', '+00', '')) || '::' || \
-            iif(c.type LIKE 'bpchar%', iif(c.type LIKE '%[]', 'bpchar[]', 'bpchar'), format_type(pg_type_oid(c.type), NULL)) \
+            iif(c.type LIKE 'bpchar%', iif(c.type LIKE '%[]', 'bpchar[]', 'bpchar'), format_type(pg_column_type_oid(c.type), NULL)) \
             ELSE c.dflt_value END END
             """
 
@@ -183,6 +183,14 @@ extension Catalog {
         rolpassword text NULL
         rolvaliduntil timestamptz NULL
         """
+
+    /// More rows for `types`. A driver that finds such a type may send it in binary, so only those in use are listed.
+    static let textualTypes = TextualType.all.map { type in
+        """
+        UNION ALL SELECT \(type.oid), '\(type.name)', -1, 'S', 0, \(type.arrayOID) WHERE \(type.isUsed) \
+        UNION ALL SELECT \(type.arrayOID), '_\(type.name)', -1, 'A', \(type.oid), 0 WHERE \(type.isUsed)
+        """
+    }.joined(separator: " ")
 
     static let types = PostgresType.Kind.allCases.flatMap { kind -> [String] in
         let numbers = kind.numbers

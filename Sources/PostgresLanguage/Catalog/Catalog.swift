@@ -82,7 +82,7 @@ enum Catalog {
             """
             attrelid oid pg_name_oid(t.name)
             attname name c.name
-            atttypid oid pg_type_oid(\(declaration))
+            atttypid oid pg_column_type_oid(\(declaration))
             attstattarget int4 -1
             attlen int2 -1
             attnum int2 c.cid + 1
@@ -197,8 +197,19 @@ enum Catalog {
             """,
             """
             FROM (VALUES \(types) UNION ALL SELECT pg_name_oid('type ' || name), name, 4, 'E', 0, 0 FROM main.sqlite_schema \
-            WHERE \(isEnumeration))
+            WHERE \(isEnumeration) \(textualTypes))
             """),
+        "pg_extension": Relation(
+            """
+            oid oid 16384
+            extname name '\(TextualType.citext.name)'
+            extowner oid 10
+            extnamespace oid pg_schema_oid('\(TextualType.citext.name)')
+            extrelocatable bool 1
+            extversion text '1.6'
+            extconfig text NULL
+            extcondition text NULL
+            """, "WHERE \(TextualType.citext.isUsed)"),
         "pg_enum": Relation(
             """
             oid oid pg_name_oid('label ' || name || '.' || value)

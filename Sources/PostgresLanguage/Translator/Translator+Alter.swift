@@ -353,7 +353,7 @@ extension Translator {
                 isOwnKey = true
                 return
             }
-            column.type = type.declaration
+            column.type = Self.declaration(of: type, named: change.type_name.pointee)
             column.constraints.removeAll {
                 $0.name?.hasPrefix("type ") ?? false || $0.tokens.first?.uppercased() == "COLLATE"
             }

@@ -46,6 +46,9 @@ extension Translator {
                 action: .run(writes: true), sql: names.map { "DROP TRIGGER \(condition)\(quoted($0))" },
                 tag: "DROP TRIGGER", columns: [])
         case PG_QUERY__OBJECT_TYPE__OBJECT_TYPE: return try self.dropTypes(statement)
+        // Like CREATE EXTENSION. `pg_dump --clean` writes it.
+        case PG_QUERY__OBJECT_TYPE__OBJECT_EXTENSION where statement.behavior != PG_QUERY__DROP_BEHAVIOR__DROP_CASCADE:
+            return Statement(action: .nothing, tag: "DROP EXTENSION", columns: [])
         case PG_QUERY__OBJECT_TYPE__OBJECT_SCHEMA: return try self.dropSchemas(statement)
         default: throw LanguageError.unsupported("DROP of this kind of object")
         }

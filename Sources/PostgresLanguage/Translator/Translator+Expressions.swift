@@ -425,6 +425,12 @@ extension Translator {
         }
     }
 
+    /// Of a column in SQLite.
+    static func declaration(of type: PostgresType, named name: PgQuery__TypeName) -> String {
+        TextualType.declaration(of: strings(name.names, name.n_names).last ?? "", isArray: type.isArray)
+            ?? type.declaration
+    }
+
     func type(_ name: PgQuery__TypeName) throws -> PostgresType {
         let words = strings(name.names, name.n_names)
         let modifiers = list(name.typmods, name.n_typmods).compactMap(\.constantInteger)

@@ -312,7 +312,8 @@ extension Translator {
             sql += drawn ?? (isNumbered ? " AUTOINCREMENT" : "")
             if isNumbered, drawn == nil, identity == nil { sql += " " + NumberSequence.serialClause }
         } else {
-            sql += type.column + (isDeclared ? " NOT NULL PRIMARY KEY" : isPart || key != nil ? " NOT NULL" : "")
+            sql += Self.declaration(of: type, named: column.type_name.pointee) + type.collation
+            sql += isDeclared ? " NOT NULL PRIMARY KEY" : isPart || key != nil ? " NOT NULL" : ""
             if let drawn { sql += " NOT NULL" + drawn }
         }
         for constraint in constraints {

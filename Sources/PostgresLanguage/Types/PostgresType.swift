@@ -201,7 +201,8 @@ package struct PostgresType: Hashable, Sendable {
     }
 
     /// The declaration, and by what a column is compared.
-    var column: String { self.declaration + (self.order.map { " COLLATE \($0)" } ?? "") }
+    var column: String { self.declaration + self.collation }
+    var collation: String { self.order.map { " COLLATE \($0)" } ?? "" }
 
     /// SQLite's name for the order of its values, where that is not their own.
     var order: String? { self.isLong ? DecimalOrder.name : self.isCaseless ? "NOCASE" : nil }

@@ -1,0 +1,221 @@
+"""Imports through faults, partial exports, and SQL dumps."""
+
+import socket
+import sqlite3
+import subprocess
+import threading
+import time
+from contextlib import closing, contextmanager, suppress
+
+import psycopg
+import pytest
+import redis
+from conftest import BINARY, PORT, Command
+
+from harness.nodes import ENVIRONMENT, HOST, TIMEOUT, Cluster
+
+RELAY = PORT + 9
+
+
+class Relay:
+    """Stands before the node. `intercept` may answer a request in its place, as a node in a failover would."""
+
+    def __init__(self):
+        self.intercept = lambda words: None
+        self._listener = socket.create_server((HOST, RELAY))
+        threading.Thread(target=self._accept, daemon=True).start()
+
+    def close(self):
+        self._listener.shutdown(socket.SHUT_RDWR)
+        self._listener.close()
+
+    def _accept(self):
+        with suppress(OSError):
+            while True:
+                threading.Thread(target=self._serve, args=[self._listener.accept()[0]], daemon=True).start()
+
+    def _serve(self, client):
+        with suppress(OSError, EOFError), client, socket.create_connection((HOST, PORT + 1)) as node:
+            requests, replies = client.makefile("rb"), node.makefile("rb")
+            is_refused = None
+            while True:
+                request, words = self._read(requests)
+                reply = self.intercept(words)
+                if words == [b"MULTI"]:
+                    is_refused = False
+                elif words == [b"EXEC"]:
+                    if is_refused:
+                        node.sendall(b"DISCARD\r\n")
+                        self._read(replies)
+                        reply = b"-EXECABORT Transaction discarded\r\n"
+                    is_refused = None
+                elif reply and is_refused is not None:
+                    is_refused = reply.startswith(b"-") or is_refused
+                if not reply:
+                    node.sendall(request)
+                    reply = self._read(replies)[0]
+                client.sendall(reply)
+
+    def _read(self, stream):
+        line = stream.readline()
+        if not line:
+            raise EOFError
+        if line.startswith(b"*"):
+            parts = [self._read(stream) for _ in range(int(line[1:]))]
+            return line + b"".join(raw for raw, _ in parts), [value for _, value in parts]
+        if line.startswith(b"$") and int(line[1:]) >= 0:
+            body = stream.read(int(line[1:]) + 2)
+            return line + body, body[:-2]
+        return line, line
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory):
+    relay = Relay()
+    with Cluster(BINARY, tmp_path_factory.mktemp("node"), PORT, ["--redis-advertise", f"{HOST}:{RELAY}"]) as cluster:
+        cluster.founders = [1]
+        try:
+            cluster.start(1)
+            yield cluster, relay
+        finally:
+            relay.close()
+
+
+@pytest.fixture
+def relay(node):
+    yield node[1]
+    node[1].intercept = lambda words: None
+
+
+def cache(number=0):
+    return redis.Redis(HOST, PORT + 1, number, socket_timeout=TIMEOUT)
+
+
+def kintsugi(*words, port=PORT + 1):
+    words = [BINARY, *map(str, words), "--connect", f"{HOST}:{port}"]
+    return subprocess.run(words, env=ENVIRONMENT, capture_output=True, text=True, timeout=TIMEOUT, check=False)
+
+
+def load(file):
+    return kintsugi("space", "import", "default", file, "--replace", port=RELAY)
+
+
+@contextmanager
+def exported(file):
+    cache().flushall()
+    yield cache()
+    assert kintsugi("space", "export", "default", file).returncode == 0
+
+
+def once(condition, reply):
+    pending = [reply]
+    return lambda words: pending.pop() if pending and condition(words) else None
+
+
+def test_a_stream_keeps_the_entries_that_were_refused_at_first(relay, tmp_path):
+    with exported(tmp_path / "file") as source:
+        for number in range(1, 46):
+            source.xadd("log", {"body": "x" * 100_000}, id=f"{number}-0")
+        source.xgroup_create("log", "readers", "0")
+        source.xreadgroup("readers", "ada", {"log": ">"}, count=3)
+        source.xdel("log", "2-0")
+        entries = source.xrange("log")
+    relay.intercept = once(lambda words: words[:3] == [b"XADD", b"log", b"4-0"], b"-NOQUORUM nothing was written\r\n")
+    done = load(tmp_path / "file")
+    assert done.returncode == 0, done.stderr
+    assert [name for name, _ in cache().xrange("log")] == [name for name, _ in entries]
+    assert cache().xpending("log", "readers")["pending"] == 2
+
+
+@pytest.fixture(scope="module")
+def every_type(node, tmp_path_factory):
+    file = tmp_path_factory.mktemp("export") / "file"
+    with exported(file) as source:
+        source.set("string", "value", ex=3600)
+        source.set("brief", "value", px=1500)
+        source.rpush("list", "a", "b", "a")
+        source.sadd("set", 1, "b")
+        source.hset("hash", mapping={"a": 1, "b": ""})
+        source.zadd("ranks", {"a": 0.1, "b": float("inf"), "c": -3})
+        source.xadd("stream", {"a": 1}, id="1-1")
+        source.xgroup_create("stream", "readers", "0")
+        source.xreadgroup("readers", "ada", {"stream": ">"})
+        source.hset("large", mapping={number: "x" * 100_000 for number in range(25)})
+        cache(5).set("elsewhere", 1)
+        source.function_load("#!lua name=lib\nredis.register_function('one', function() return 1 end)", replace=True)
+    return file
+
+
+def test_acknowledged_writes_that_are_lost_are_made_again(relay, every_type):
+    keys = [b"string", b"list", b"set", b"hash", b"ranks", b"stream", b"large", b"elsewhere", b"LOAD"]
+    losses = [once(lambda words, key=key: words[1:2] == [key], b"+OK\r\n") for key in keys]
+    relay.intercept = lambda words: next(filter(None, (lose(words) for lose in losses)), None)
+    done = load(every_type)
+    assert done.returncode == 0, done.stderr
+    assert cache().exists("string", "list", "set", "hash", "ranks", "stream") == 6
+    assert (cache().hlen("large"), cache(5).get("elsewhere"), cache().fcall("one", 0)) == (25, b"1", 1)
+
+
+@pytest.mark.long
+def test_a_key_that_never_arrives_fails_the_import(relay, every_type):
+    relay.intercept = lambda words: b"+OK\r\n" if words[:2] == [b"RESTORE", b"list"] else None
+    done = load(every_type)
+    assert done.returncode == 1
+    assert '"list"' in done.stderr
+
+
+def test_a_restore_is_compared_too(relay, tmp_path):
+    cache().flushall()
+    cache().mset({"a": 1, "b": 2})
+    assert kintsugi("backup", "create", tmp_path / "backups").returncode == 0
+    relay.intercept = once(lambda words: words[:2] == [b"RESTORE", b"a"], b"+OK\r\n")
+    done = kintsugi("backup", "restore", tmp_path / "backups", "--space", "default", "--replace", port=RELAY)
+    assert done.returncode == 0, done.stderr
+    assert cache().mget("a", "b") == [b"1", b"2"]
+
+
+def test_expired_and_evicted_keys_are_no_failure(node, tmp_path):
+    with exported(tmp_path / "file") as source:
+        source.mset({number: "x" * 50_000 for number in range(60)})
+        source.set("brief", 1, px=1000)
+    time.sleep(1)
+    number = Command("--connect", f"{HOST}:{PORT + 1}")("space", "create", "small")["spaces"][0]["number"]
+    cache(number).execute_command("CONFIG", "SET", "maxmemory", "1mb", "maxmemory-policy", "allkeys-lru")
+    done = kintsugi("space", "import", "small", tmp_path / "file")
+    assert done.returncode == 0, done.stderr
+    assert 0 < cache(number).dbsize() < 60
+    assert "evicted" in done.stderr
+
+
+def test_an_sql_dump_keeps_the_types_that_are_stored_as_text(node, tmp_path):
+    def connect(name):
+        return psycopg.connect(host=HOST, port=PORT + 201, dbname=name, user="test", autocommit=True)
+
+    types = {"email": "citext", "aliases": "citext[]", "ip": "inet", "net": "cidr", "mac": "macaddr", "page": "xml"}
+    assert kintsugi("space", "create", "people", "--kind", "database").returncode == 0
+    with connect("people") as people:
+        people.execute("create table person (email citext unique default 'Nobody', aliases citext[], ip text)")
+        people.execute("alter table person alter ip type inet, add net cidr, add mac macaddr, add page xml")
+        people.execute("insert into person (email, ip) values ('Ada@example.com', '192.0.2.1')")
+    assert kintsugi("database", "export", "people", tmp_path / "dump", "--sql").returncode == 0
+    assert "CREATE EXTENSION IF NOT EXISTS citext WITH SCHEMA public" in (tmp_path / "dump").read_text()
+    done = kintsugi("database", "import", "copy", tmp_path / "dump")
+    assert done.returncode == 0, done.stderr
+    with connect("copy") as copy:
+        assert copy.execute("select ip from person where email = 'ADA@EXAMPLE.COM'").fetchall() == [("192.0.2.1",)]
+        with pytest.raises(psycopg.errors.UniqueViolation):
+            copy.execute("insert into person (email) values ('ada@example.com')")
+        columns = (
+            "select attname, format_type(atttypid, atttypmod) from pg_attribute where attrelid = 'person'::regclass"
+        )
+        assert dict(copy.execute(columns).fetchall()) == types
+
+
+def test_an_sql_dump_warns_of_a_collation_that_it_omits(node, tmp_path):
+    with closing(sqlite3.connect(tmp_path / "file")) as file:
+        file.executescript("create table caseless (name text collate nocase); create table exact (name text)")
+    assert kintsugi("database", "import", "old", tmp_path / "file").returncode == 0
+    done = kintsugi("database", "export", "old", tmp_path / "dump", "--sql")
+    assert done.returncode == 0, done.stderr
+    assert "table caseless" in done.stderr
+    assert "table exact" not in done.stderr
