@@ -155,8 +155,12 @@ package final class PeerTransport {
                 .recvAllocator, value: AdaptiveRecvByteBufferAllocator(minimum: 4096, initial: 65536, maximum: 1 << 20)
             )
             .childChannelOption(Self.userTimeout, value: Self.maxUnacknowledged)
+            .serverChannelInitializer { channel in channel.eventLoop.makeCompletedFuture { try channel.closeOnExec() } }
             .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try bound.value.accept(channel) }
+                channel.eventLoop.makeCompletedFuture {
+                    try channel.closeOnExec()
+                    try bound.value.accept(channel)
+                }
             }
         return bootstrap.bind(address: host, port: port)
             .map { channel in
@@ -297,6 +301,7 @@ package final class PeerTransport {
             .channelOption(Self.userTimeout, value: Self.maxUnacknowledged)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
+                    try channel.closeOnExec()
                     let transport = bound.value
                     if let at = transport.index(of: node), transport.peers[at].dial.number == number {
                         transport.peers[at].dial.channel = channel

@@ -110,6 +110,16 @@ private final class Cluster: Sendable {
         for node in nodes { try await node.node.stop() }
     }
 
+    @Test func aChildProcessKeepsNoPortOfAStoppedNode() async throws {
+        let cluster = try Cluster(nodes: 2)
+        let nodes = try await cluster.start(1...2)
+        // It lives until its input is closed.
+        let child = try #require(popen("cat", "we"))
+        defer { pclose(child) }
+        for node in nodes { try await node.node.stop() }
+        for node in try await cluster.start(1...2) { try await node.node.stop() }
+    }
+
     @Test func aCancelledStartThrowsAndReleasesTheDirectory() async throws {
         let cluster = try Cluster(nodes: 3)
         for _ in 0..<2 {
