@@ -2,6 +2,19 @@ import Foundation
 import Glibc
 import Testing
 
+extension Trait where Self == ConditionTrait {
+    fileprivate static var needsMounts: Self {
+        .enabled("no tmpfs can be mounted here: run as root") {
+            let directory = try TemporaryDirectory()
+            return withExtendedLifetime(directory) {
+                mount("tmpfs", directory.path, "tmpfs", 0, "size=1m") == 0 && umount(directory.path) == 0
+            }
+        }
+    }
+
+    fileprivate static var needsCompiler: Self { .enabled(if: Shim.compiler != nil, "there is no C compiler") }
+}
+
 /// Real processes on disks that refuse.
 @Suite(.serialized)
 struct SickDiskTests {
@@ -62,25 +75,19 @@ struct SickDiskTests {
         let cluster: TestCluster
         private let mounted: [String]
 
-        /// Nil where no file system can be mounted.
-        init?(megabytes: Int = 48) throws {
+        init(megabytes: Int = 48) throws {
             var mounted: [String] = []
-            do {
-                self.cluster = try TestCluster(environment: ["KINTSUGI_JOURNAL_SEGMENT_BYTES": "1mb"]) { directory in
-                    for node in 1...3 {
-                        let path = "\(directory)/\(node)"
-                        mkdir(path, 0o700)
-                        guard mount("tmpfs", path, "tmpfs", 0, "size=\(megabytes)m") == 0 else {
-                            throw Failure("no file system can be mounted here: \(String(cString: strerror(errno)))")
-                        }
-                        mounted.append(path)
+            self.cluster = try TestCluster(environment: ["KINTSUGI_JOURNAL_SEGMENT_BYTES": "1mb"]) { directory in
+                for node in 1...3 {
+                    let path = "\(directory)/\(node)"
+                    mkdir(path, 0o700)
+                    guard mount("tmpfs", path, "tmpfs", 0, "size=\(megabytes)m") == 0 else {
+                        throw Failure("\(path) cannot be mounted: \(String(cString: strerror(errno)))")
                     }
+                    mounted.append(path)
                 }
-                self.mounted = mounted
-            } catch let failure as Failure where mounted.isEmpty {
-                print("skipped: \(failure)")
-                return nil
             }
+            self.mounted = mounted
         }
 
         deinit {
@@ -101,9 +108,9 @@ struct SickDiskTests {
         private func ballast(_ node: Int) -> String { "\(self.cluster.path)/\(node)/ballast" }
     }
 
-    @Test("a full disk: leadership goes, the node serves on, and resumes when there is space")
+    @Test("a full disk: leadership goes, the node serves on, and resumes when there is space", .needsMounts)
     func full() throws {
-        guard let disks = try SmallDisks() else { return }
+        let disks = try SmallDisks()
         let cluster = disks.cluster
         let leader = try cluster.leader()
         disks.fill(leader)
@@ -121,9 +128,11 @@ struct SickDiskTests {
         #expect(FileManager.default.fileExists(atPath: "\(cluster.path)/\(leader)/journal/reserve"))
     }
 
-    @Test("all disks full: reads go on through every node, writes are refused with the reason, until there is space")
+    @Test(
+        "all disks full: reads go on through every node, writes are refused with the reason, until there is space",
+        .needsMounts)
     func allFull() throws {
-        guard let disks = try SmallDisks(megabytes: 192) else { return }
+        let disks = try SmallDisks(megabytes: 192)
         let cluster = disks.cluster
         #expect(try Program.redisCLI(cluster.port(1), "set", "a", "1") == "OK")
         #expect(try Program.kintsugi("space", "create", "photos", "--kind", "files", "--dir", cluster.path).code == 0)
@@ -162,9 +171,9 @@ struct SickDiskTests {
         #expect(try Program.redisCLI(cluster.port(2), "get", "a") == "1")
     }
 
-    @Test("all disks full, and all nodes killed again and again: each time they serve reads")
+    @Test("all disks full, and all nodes killed again and again: each time they serve reads", .needsMounts)
     func startsOnFullDisks() throws {
-        guard let disks = try SmallDisks(megabytes: 192) else { return }
+        let disks = try SmallDisks(megabytes: 192)
         let cluster = disks.cluster
         #expect(try Program.redisCLI(cluster.port(1), "set", "a", "1") == "OK")
         var number = 0
@@ -182,9 +191,9 @@ struct SickDiskTests {
         }
     }
 
-    @Test("objects that fill all disks: the log goes on, and they can be removed")
+    @Test("objects that fill all disks: the log goes on, and they can be removed", .needsMounts)
     func fullOfObjects() throws {
-        guard let disks = try SmallDisks(megabytes: 192) else { return }
+        let disks = try SmallDisks(megabytes: 192)
         let cluster = disks.cluster
         #expect(try Program.kintsugi("space", "create", "photos", "--kind", "files", "--dir", cluster.path).code == 0)
         let key = try Program.kintsugi("files", "env", "--json", "--dir", cluster.path).json()
@@ -218,9 +227,9 @@ struct SickDiskTests {
         }
     }
 
-    @Test("writes that fail: as a full disk, and nothing is retried on the same pages")
+    @Test("writes that fail: as a full disk, and nothing is retried on the same pages", .needsCompiler)
     func failing() throws {
-        guard let shim = try Shim() else { return }
+        let shim = try Shim()
         let cluster = try TestCluster(environment: shim.environment)
         let leader = try cluster.leader()
         try shim.set("eio \(cluster.path)/\(leader)/")
@@ -231,9 +240,11 @@ struct SickDiskTests {
         try self.checkRecovery(cluster, of: leader, cause: "i/o error")
     }
 
-    @Test("a write that never returns: another leads, the node resumes when it does, and ends in time when it does not")
+    @Test(
+        "a write that never returns: another leads, the node resumes when it does, and ends in time when it does not",
+        .needsCompiler)
     func stuck() throws {
-        guard let shim = try Shim() else { return }
+        let shim = try Shim()
         let cluster = try TestCluster(
             environment: shim.environment.merging(["KINTSUGI_SICK_AFTER": "500ms"]) { $1 })
         let first = try cluster.leader()
@@ -306,18 +317,16 @@ private final class Shim {
         ssize_t pwrite64(int fd, const void *bytes, size_t count, off64_t at) { REFUSE(fd); return NEXT(pwrite64)(fd, bytes, count, at); }
         """#
 
-    init?() throws {
+    static let compiler = ["clang", "cc"].first { (try? Program.run($0, ["--version"]))?.code == 0 }
+
+    init() throws {
         self.directory = try TemporaryDirectory()
         let (source, library) = (self.directory.path + "/shim.c", self.directory.path + "/shim.so")
         try Self.source.write(toFile: source, atomically: true, encoding: .utf8)
-        for compiler in ["clang", "cc"] {
-            let made = try? Program.run(compiler, ["-shared", "-fPIC", "-O1", "-o", library, source, "-ldl"])
-            guard made?.code == 0 else { continue }
-            try self.set("")
-            return
-        }
-        print("skipped: there is no C compiler")
-        return nil
+        let made = try Program.run(
+            try #require(Self.compiler), ["-shared", "-fPIC", "-O1", "-o", library, source, "-ldl"])
+        try #require(made.code == 0, "\(made)")
+        try self.set("")
     }
 
     var environment: [String: String] {
