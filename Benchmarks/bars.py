@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures every bar that Kintsugi is held to, on this machine, and writes the table into docs/performance.md. `make bars`.
+"""Measures every bar that Kintsugi is held to, on this machine, and writes the table into .build/bars.md. `make bars`.
 
 It always exits 0: the table says what was met. A row that cannot be measured says why. Rows are measured one after another, with
 nothing else running; all of them take about an hour, --quick some ten minutes with smaller counts (and is no measure of a bar)."""
@@ -20,7 +20,7 @@ import time
 from arrangements import (ROOT, Client, NotMeasured, Steal, Throughput, bench, bench_command, busy, cluster, directory, end, machine,
                           output, preload, pss, raise_on_signals, redis, redis_programs, redis_versions, say)
 
-PAGE = os.path.join(ROOT, "docs/performance.md")
+PAGE = os.path.join(ROOT, ".build/bars.md")
 BEGIN, END = "<!-- bars: begin -->", "<!-- bars: end -->"
 HEAD = ["row", "what", "measured", "bar", "aim", "ratio to the bar's reference", "met", "steal", "measured on"]
 

@@ -127,7 +127,7 @@ def large(cluster, count):
     gap("the leader's death", 2, lambda: cluster.run("kill", "--node", str(leader)))
     cluster.run("restart", "--node", str(leader))
     time.sleep(30)
-    # No longer: a virtual machine may stand still 2 s after much memory was freed (docs/performance.md).
+    # No longer: a virtual machine may stand still 2 s after much memory was freed (docs/internals/benchmarking.md).
     gap("DEL", 2, lambda: redis.Redis(port=other).delete("z"))
 
 
