@@ -19,6 +19,7 @@ unshare --net --pid --fork --mount-proc="$root/proc" sh -ec 'ip link set lo up; 
   runuser -u kintsugi -- $(sed -n "s/^ExecStart=//p" /lib/systemd/system/kintsugi.service) > /root/ready &
   timeout 60 sh -c "until grep ready /root/ready; do sleep 1; done"
   kintsugi status --check --dir /var/lib/kintsugi
+  test -s /etc/kintsugi/served-*
   kill $!
   wait
 

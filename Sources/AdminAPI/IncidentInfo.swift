@@ -10,6 +10,8 @@ package struct IncidentInfo: Decodable, Equatable, Sendable {
         package var to: Int
         package var writes_lost: Int?
         package var writes_lost_max: Int?
+        /// An operator has accepted a loss that has no bound.
+        package var loss_unknown: Bool?
     }
 
     /// 0 if only the node that was asked knows of it.

@@ -439,8 +439,12 @@ package final class CatalogMachine: StateMachine, DigestedState {
         func loss(_ group: GroupID, _ term: Term) -> DiagnosedFault.Loss {
             walLosses[group]?.first { $0.term == term }.map { DiagnosedFault.Loss($0) } ?? self.loss(group, term)
         }
-        let rows = self.faults(latest: latest, seenHere: seenHere).map {
-            $0.json(name: { self.spaces[$0]?.name ?? "\($0)" }, loss: loss)
+        let accepted = self.incidents.compactMap(AcceptedLoss.init)
+        let rows = self.faults(latest: latest, seenHere: seenHere).map { fault in
+            fault.json(name: { self.spaces[$0]?.name ?? "\($0)" }) { change in
+                let isAccepted = accepted.contains { $0.includes(change, detected: fault.timing.authority.detected) }
+                return isAccepted ? .unknown : loss(change.group, change.term)
+            }
         }
         out.append(contentsOf: "{\"incidents\":[\(rows.joined(separator: ","))]}".utf8)
     }

@@ -10,13 +10,18 @@ extension DiagnosedFault {
         var quarantine: UInt64?
         var wal: WALLoss?
 
+        /// Neither the number nor a bound will ever be known.
+        var isUnknown = false
+
         static var none: Loss { Loss(writes: 0) }
+        /// Programs that read only the bound must not take it for a small loss.
+        static var unknown: Loss { Loss(max: UInt64(UInt32.max), isUnknown: true) }
     }
 
     /// - Parameters:
     ///   - name: of a group.
-    ///   - loss: of a group's change to a term.
-    func json(name: (GroupID) -> String, loss: (GroupID, Term) -> Loss) -> String {
+    ///   - loss: of a group's change of leader.
+    func json(name: (GroupID) -> String, loss: (Incident.GroupChange) -> Loss) -> String {
         let authority = self.timing.authority
         let (repair, closed, changes, samples) = (self.repair, self.closed, self.timing.changes, self.timing.samples)
         let detected = authority.detected.nanoseconds
@@ -31,11 +36,12 @@ extension DiagnosedFault {
             "\"\(name)\":" + (sample.map { ratio($0.serving, $0.all) } ?? "null")
         }
         let groups = changes.map { change in
-            let loss = loss(change.group, change.term)
+            let loss = loss(change)
+            let unknown = loss.isUnknown ? ",\"loss_unknown\":true" : ""
             return """
                 {"group":"\(name(change.group))","from":\(change.from),"to":\(change.to),"era":\(change.term.era),\
                 "term":\(change.term.numberInEra),"writes_lost":\(loss.writes.map { "\($0)" } ?? "null"),\
-                "writes_lost_max":\(loss.max)\(loss.walJSON),"quarantine":\(loss.quarantine.map { "\"q-\($0)\"" } ?? "null")}
+                "writes_lost_max":\(loss.max)\(loss.walJSON)\(unknown),"quarantine":\(loss.quarantine.map { "\"q-\($0)\"" } ?? "null")}
                 """
         }
         let recovery = self.outage.map { "[\(milliseconds($0)),\(milliseconds($0 &+ authority.window))]" } ?? "null"

@@ -1,3 +1,4 @@
+import FoundationEssentials
 import Telemetry
 
 /// Turns the ledger, whose entries change and expire, into counters that only grow.
@@ -9,6 +10,12 @@ struct IncidentMetrics {
     /// D of this node's clients.
     private(set) var delays = DurationHistogram()
     private(set) var writesLost = 0
+    /// When the incidents with a loss of unknown size were detected.
+    private var unknownLosses: [Date] = []
+    /// For how long `recentUnknownLosses` counts one. A counter would miss the loss that a recovered cluster starts with.
+    private static let unknownLossSeconds = 3600.0
+
+    var recentUnknownLosses: Int { self.unknownLosses.count { Date().timeIntervalSince($0) < Self.unknownLossSeconds } }
 
     private struct Counted {
         var recovery = false
@@ -38,6 +45,8 @@ struct IncidentMetrics {
             counted.writesLost = max(counted.writesLost, entry.writesLost)
             self.counted[entry.id] = counted
         }
+        let format = Date.ISO8601FormatStyle(includingFractionalSeconds: true)
+        self.unknownLosses = ledger.filter(\.hasUnknownLoss).compactMap { try? format.parse($0.detected) }
         if let oldest = ledger.first?.id { self.counted = self.counted.filter { $0.key >= oldest } }
     }
 }

@@ -16,6 +16,8 @@ package struct LedgerEntry: Codable, Equatable, Sendable {
         package var writes_lost: Int?
         package var writes_lost_max: Int
         package var quarantine: String?
+        /// An operator has accepted a loss that has no bound.
+        package var loss_unknown: Bool?
     }
 
     /// 0 if no majority has recorded it yet.
@@ -43,6 +45,8 @@ package struct LedgerEntry: Codable, Equatable, Sendable {
 
     package var isClosed: Bool { self.state == "closed" }
     package var blamed: [Int] { self.nodes ?? [self.node] }
+    /// Acknowledged writes may be lost, and will never be counted.
+    var hasUnknownLoss: Bool { self.cause == "rolled back" }
     var writesLost: Int { self.groups.reduce(0) { $0 + ($1.writes_lost ?? 0) } }
 
     /// Oldest first; empty if the text is malformed.

@@ -45,6 +45,8 @@ extension PrometheusText {
         self.histogram(incidents.delays)
         self.family("writes_lost_total", .counter, "Acknowledged writes that the cluster's incidents list as lost.")
         self.sample(incidents.writesLost)
+        self.gauge(
+            "unknown_losses", incidents.recentUnknownLosses, "Incidents of the last hour with a loss of unknown size.")
     }
 
     private mutating func addReplication(_ snapshot: NodeSnapshot) {

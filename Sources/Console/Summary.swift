@@ -123,6 +123,10 @@ struct Situation {
             return Answer(
                 title: "Unknown", detail: "The lost data of \(named(self.lostDisks)) may have held the newest writes.")
         }
+        if let rollback = self.incidents.last(where: { $0.cause == "rolled back" }) {
+            return Answer(
+                title: "Unknown", detail: "The cluster continued from older disks in incident \(rollback.id).")
+        }
         let known = self.incidents.reduce(0) { $0 + $1.writesLost }
         let possible = self.incidents.flatMap(\.groups).filter { $0.writes_lost == nil }.reduce(0) {
             $0 + $1.writes_lost_max
@@ -131,10 +135,6 @@ struct Situation {
             return Answer(
                 title: "Up to \(counted(known + possible, "write"))",
                 detail: "A primary-backup space failed over. Only its former primary's disk can give the count.")
-        }
-        if let rollback = self.incidents.last(where: { $0.cause == "rolled back" }) {
-            return Answer(
-                title: "Unknown", detail: "The cluster continued from older disks in incident \(rollback.id).")
         }
         if self.quarantined > known {
             return Answer(

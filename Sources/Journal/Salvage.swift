@@ -13,7 +13,9 @@ package struct Survivor: Sendable {
     package let address: (host: String, port: Int)
     package let groups: [RecoveredGroup]
     /// With which `default` was founded.
-    fileprivate let strategy: Strategy
+    package let strategy: Strategy
+    /// Of the seed that it was formatted from; nil if that cannot be read.
+    package let clusterKey: [UInt8]?
     /// What it knew of all nodes' starts, its own too; of some no more than that there were any.
     fileprivate let runs: PeerRuns
 
@@ -28,6 +30,7 @@ package struct Survivor: Sendable {
             self.path = path
             self.identity = identity
             self.strategy = seed?.strategy ?? .consensus
+            self.clusterKey = seed?.key
             self.address = (own?.host ?? "127.0.0.1", own?.port ?? 7100 + Int(identity.node.rawValue))
             self.groups = try Journal.recover(directory: path + "/journal", identity: identity.journal).0.groups
                 .filter { !$0.isDropped }
@@ -73,12 +76,33 @@ extension RecoveredGroup {
 package enum Salvage {
     fileprivate static let runFiles = [NodeFile.peerRunsA.rawValue, NodeFile.peerRunsB.rawValue]
 
+    /// The new node's directory before its journal is written.
+    package struct Draft {
+        package let path: String
+        package let identity: NodeIdentity
+        /// The most recent copy of each group that any survivor has.
+        package let groups: [RecoveredGroup]
+        /// Commands for a group's state machine, which go behind its log.
+        package var decisions: [GroupID: [[UInt8]]] = [:]
+
+        /// Its blocks; empty if the group has no snapshot.
+        package func snapshot(of group: RecoveredGroup) throws -> [[UInt8]] {
+            guard let mark = group.snapshot else { return [] }
+            var blocks: [[UInt8]] = []
+            try SnapshotFile.read("\(self.path)/snapshots/\(SnapshotFormat.name(group.group, mark.index))") {
+                blocks.append($0)
+            }
+            return blocks
+        }
+    }
+
     /// - Parameters:
     ///   - path: an empty directory, or one that is not there yet.
     ///   - others: count for each group of which they have more.
+    ///   - complete: adds what the logs alone do not carry over.
     package static func make(
         at path: String, of survivor: Survivor, beside others: [Survivor] = [], key: [UInt8], segmentBytes: Int,
-        random: () -> UInt64
+        random: () -> UInt64, complete: (inout Draft) throws -> Void
     ) throws(DirectoryRefused) {
         do {
             try Files.makeDirectory(path)
@@ -105,11 +129,14 @@ package enum Salvage {
             // Chunks do not pass through the log, so any survivor may have the only copy. Of two copies the later one counts.
             let rest = all.map(\.path).filter { !sources.contains($0) }
             try Self.copyContents(from: (rest + sources).map { $0 + "/chunks" }, to: path + "/chunks")
+            var draft = Draft(path: path, identity: identity, groups: groups)
+            try complete(&draft)
             let (journal, _) = try Journal.open(
                 directory: path + "/journal", identity: identity.journal, segmentBytes: segmentBytes
             ) { _ in }
             for (ticket, group) in groups.enumerated() {
-                journal.submit(Self.records(of: group, for: identity), ticket: UInt64(ticket) + 1)
+                let records = Self.records(of: group, deciding: draft.decisions[group.group] ?? [], for: identity)
+                journal.submit(records, ticket: UInt64(ticket) + 1)
             }
             guard journal.close() else { throw DirectoryRefused("The disk under \(path) does not answer.") }
             // What is there is what counts.
@@ -150,19 +177,24 @@ package enum Salvage {
         return (runs, last)
     }
 
-    private static func records(of group: RecoveredGroup, for identity: NodeIdentity) -> [JournalRecord] {
-        let readable = group.readable
-        let term = max(group.hardState.term, readable.last?.term ?? 0, group.snapshot?.term ?? 0) + 1
-        let last = Entry(
-            group: group.group, index: (readable.last?.index ?? group.snapshot?.index ?? 0) + 1, term: term,
-            time: readable.last?.time ?? group.snapshot?.time ?? WallTime(nanoseconds: 0), kind: .membership,
-            payload: Membership(voters: [identity.member]).encoded(),
-            previousHash: readable.last?.hash ?? group.snapshot?.hash ?? .zero, key: HashKey(identity.cluster))
+    private static func records(
+        of group: RecoveredGroup, deciding decisions: [[UInt8]], for identity: NodeIdentity
+    ) -> [JournalRecord] {
+        var entries = Array(group.readable)
+        let term = max(group.hardState.term, entries.last?.term ?? 0, group.snapshot?.term ?? 0) + 1
+        func append(_ kind: EntryKind, _ payload: [UInt8]) {
+            let last = entries.last
+            entries.append(
+                Entry(
+                    group: group.group, index: (last?.index ?? group.snapshot?.index ?? 0) + 1, term: term,
+                    time: last?.time ?? group.snapshot?.time ?? WallTime(nanoseconds: 0), kind: kind, payload: payload,
+                    previousHash: last?.hash ?? group.snapshot?.hash ?? .zero, key: HashKey(identity.cluster)))
+        }
+        for decision in decisions { append(.decision, decision) }
+        append(.membership, Membership(voters: [identity.member]).encoded())
         var records: [JournalRecord] = [.hardState(group.group, HardState(term: term, votedFor: nil))]
         if let mark = group.snapshot { records.append(.snapshot(group.group, mark, .confirmed)) }
-        records += readable.map { .entry($0) }
-        records.append(.entry(last))
-        return records
+        return records + entries.map { .entry($0) }
     }
 
     private static func copySnapshot(
@@ -227,18 +259,20 @@ package enum Salvage {
         try Files.syncDirectory(to)
     }
 
-    private static func copy(_ from: String, to path: String) throws {
+    private static let zeros = [UInt8](repeating: 0, count: 1 << 20)
+
+    /// Durably, but for the file's name.
+    package static func copy(_ from: String, to path: String) throws {
         let source = try Files.open(from, O_RDONLY)
         defer { close(source) }
         let target = try Files.open(path, O_WRONLY | O_CREAT | O_TRUNC)
         defer { close(target) }
-        let zeros = [UInt8](repeating: 0, count: 1 << 20)
         var offset = 0
         while true {
-            let bytes = try Files.read(source, at: offset, count: zeros.count, path: from)
+            let bytes = try Files.read(source, at: offset, count: Self.zeros.count, path: from)
             guard !bytes.isEmpty else { break }
             // Much of a segment of chunks can be holes.
-            if memcmp(bytes, zeros, bytes.count) != 0 { try Files.write(target, bytes, at: offset, path: path) }
+            if memcmp(bytes, Self.zeros, bytes.count) != 0 { try Files.write(target, bytes, at: offset, path: path) }
             offset += bytes.count
         }
         guard ftruncate(target, off_t(offset)) == 0 else { throw FileError(call: "truncate", path: path, code: errno) }

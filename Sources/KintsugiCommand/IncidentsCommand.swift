@@ -53,15 +53,18 @@ struct IncidentsCommand: ParsableCommand {
             + text(incident.recovery_ms?.last).leftPadded(to: 10)
             + text(incident.delay_ms.values.max()).leftPadded(to: 14)
             + rates.leftPadded(to: 16) + "  " + incident.state + (isToldByOne ? ", seen by this node alone" : "")
-            + Self.summary(of: (incident.groups ?? []).filter { $0.group != "system" })
+            + Self.summary(of: incident)
     }
 
     private static let maxFailoversShown = 3
 
-    private static func summary(of failovers: [IncidentInfo.Failover]) -> String {
-        guard !failovers.isEmpty else { return "" }
+    private static func summary(of incident: IncidentInfo) -> String {
+        let failovers = (incident.groups ?? []).filter { $0.group != "system" }
+        let isUnknown = incident.cause == "rolled back" || failovers.contains { $0.loss_unknown == true }
+        guard !failovers.isEmpty else { return isUnknown ? "  writes lost: unknown" : "" }
         var moves = failovers.prefix(Self.maxFailoversShown).map { "\($0.group): \($0.from) -> \($0.to)" }
         if failovers.count > moves.count { moves.append("\(failovers.count - moves.count) more") }
+        guard !isUnknown else { return "  \(moves.joined(separator: ", ")); writes lost: unknown" }
         let most = failovers.reduce(0) { $0 &+ ($1.writes_lost ?? $1.writes_lost_max ?? 0) }
         let bound = failovers.contains { $0.writes_lost == nil } ? "up to " : ""
         return "  \(moves.joined(separator: ", ")); \(most == 0 ? "nothing lost" : "writes lost: \(bound)\(most)")"

@@ -2,7 +2,9 @@ import ArgumentParser
 import Catalog
 import Formats
 import Journal
+import Node
 import Replication
+import StockPostgres
 import Terminal
 
 struct RecoverCommand: ParsableCommand {
@@ -15,7 +17,8 @@ struct RecoverCommand: ParsableCommand {
               kintsugi serve --dir /var/lib/new
 
             The most recent replica of each space is used; the survivors are not changed. The new cluster has one node and a new \
-            key: no node of the old one can rejoin. Writes that only the lost nodes had are missing.
+            key: no node of the old one can rejoin. Users and S3 keys stay. Writes that only the lost nodes had are missing, \
+            and the command names each space or shard that no survivor has.
             """)
 
     @Option(help: ArgumentHelp("An empty directory for the new cluster's node.", valueName: "path"))
@@ -36,20 +39,55 @@ struct RecoverCommand: ParsableCommand {
             var generator = SystemRandomNumberGenerator()
             var key: [UInt8] = []
             for _ in 0..<32 { key.append(UInt8.random(in: 0...255, using: &generator)) }
-            try Salvage.make(at: self.dir, of: best, beside: found, key: key, segmentBytes: 16 << 20) {
-                generator.next()
-            }
+            var findings = Findings()
+            try Salvage.make(
+                at: self.dir, of: best, beside: found, key: key, segmentBytes: 16 << 20, random: { generator.next() },
+                complete: { findings = try Self.complete(&$0, of: best, beside: found) })
             // Applications find it where they had it. What was put aside within a directory left its settings there.
             let settings = [best.path, best.path + "/.."].map(KeptSettings.read).first { !$0.isEmpty } ?? [:]
             KeptSettings.write(settings, to: self.dir)
-            self.report(best, address: settings[.redisListen])
+            self.report(best, findings, address: settings[.redisListen])
         } catch let refused as DirectoryRefused {
             throw CommandFailure(code: 73, message: refused.description)
         }
     }
 
+    private struct Findings {
+        /// The spaces and shards that no survivor has.
+        var missing: [String] = []
+        var warnings: [String] = []
+    }
+
+    private static func complete(_ draft: inout Salvage.Draft, of best: Survivor, beside all: [Survivor]) throws
+        -> Findings
+    {
+        var findings = Findings()
+        let catalog = try CatalogSalvage(draft, of: best, beside: all)
+        catalog.complete(&draft)
+        if !catalog.keepsMasterKey {
+            findings.warnings.append(
+                "No survivor's seed can be read, so the S3 master key changes: see `kintsugi files env`.")
+        }
+        for space in catalog.spaces {
+            if !draft.has(space.group.id) {
+                findings.missing.append(space.name)
+            } else if space.kind == .postgres {
+                guard let postgres = PostgresSalvage(space.group.id, among: all) else {
+                    findings.missing.append(space.name)
+                    continue
+                }
+                try postgres.complete(&draft)
+                if postgres.isDamaged {
+                    findings.warnings.append("The copy of \(space.name) in \(postgres.source) has a corrupt page.")
+                }
+            }
+        }
+        return findings
+    }
+
     /// The receipt: up to where the data are whole, and what nobody can know.
-    private func report(_ survivor: Survivor, address: String?) {
+    private func report(_ survivor: Survivor, _ findings: Findings, address: String?) {
+        for warning in findings.warnings { note("Warning: \(warning)") }
         let node = survivor.identity.node
         let (term, index) = survivor.end(of: .default)
         let group = survivor.groups.first { $0.group == .default }
@@ -59,6 +97,7 @@ struct RecoverCommand: ParsableCommand {
             print(
                 """
                 {"node":\(node),"dir":\(Self.quoted(self.dir)),"from":\(Self.quoted(survivor.path)),\
+                "missing":[\(findings.missing.map(Self.quoted).joined(separator: ","))],\
                 "groups":[{"group":"default","term":\(term),"index":\(index),"time":"\(time)","unreadable":\(missing)}]}
                 """)
             return
@@ -70,8 +109,11 @@ struct RecoverCommand: ParsableCommand {
             print("From there on \(missing) entries were unreadable: they, and what came after them, are missing.")
         }
         print("Writes that only the lost nodes had are missing.")
-        print("A space that none of these nodes had a copy of has no leader: `kintsugi space drop` removes it.")
-        print("If a cache lacks only some shards, `kintsugi space export --partial` saves the others.")
+        if !findings.missing.isEmpty {
+            print("No survivor has a copy of: \(findings.missing.joined(separator: ", ")).")
+            print("Restore these from a backup, or remove them with `kintsugi space drop`.")
+            print("If a cache lacks only some shards, `kintsugi space export --partial` saves the others.")
+        }
         print("Objects whose contents none of these disks had are lost: `kintsugi files check` lists them.")
         let place = address.map { ", which serves at \($0) as before" } ?? ""
         print("Start it: kintsugi serve --dir \(self.dir)\(place)")

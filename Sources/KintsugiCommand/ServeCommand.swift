@@ -38,7 +38,9 @@ struct ServeCommand: AsyncParsableCommand {
     func run() async throws {
         Self.raiseDescriptorLimit()
         let settings = try self.flags.settings()
-        let configuration = try Self.configuration(from: settings)
+        var configuration = try Self.configuration(from: settings)
+        let record = Self.serviceRecord(configuration, settings)
+        if let record, record.exists { configuration.foundingRefusal = Self.foundingRefusal(configuration, record) }
         // The log comes and goes in such blocks. Else the allocator keeps what one stretch of it took, and a state that is as large
         // as that would take twice its size. Each costs some microseconds more: not worth it where there is plenty.
         if configuration.maxMemory <= 256 << 20 { kintsugi_return_blocks(64 << 10) }
@@ -62,6 +64,13 @@ struct ServeCommand: AsyncParsableCommand {
                 if let directory = settings.text(.dir) {
                     KeptSettings.keep(settings, in: directory, onRepair: ready.noteRewritten)
                 }
+                do { try record?.write() } catch {
+                    note(
+                        """
+                        Warning: cannot record beside the seed that this node has served (\(error)). If all nodes start \
+                        without their data, they found an empty cluster. Make that file writable, as `kintsugi setup` does.
+                        """)
+                }
                 print(Self.readyLine(ready))
                 fflush(nil)
                 ServiceManager.serving()
@@ -69,6 +78,22 @@ struct ServeCommand: AsyncParsableCommand {
         } catch let error as ServerError {
             throw CommandFailure(code: error.code, message: error.message)
         }
+    }
+
+    /// A record within the data directory would be missing whenever the data is.
+    private static func serviceRecord(_ configuration: ServerConfiguration, _ settings: Settings) -> ServiceRecord? {
+        guard let seed = configuration.seed, let path = settings.text(.seed),
+            let record = ServiceRecord(of: configuration.node, in: seed, at: path)
+        else { return nil }
+        return record.isIn(configuration.directory) ? nil : record
+    }
+
+    private static func foundingRefusal(_ configuration: ServerConfiguration, _ record: ServiceRecord) -> String {
+        """
+        the data directory \(configuration.directory) is empty, but this node has served before: it waits to rejoin its \
+        cluster, and founds none. If the volume is not mounted, stop the node and mount it. To found an empty cluster on \
+        purpose, stop all nodes, and on each empty or delete its file like \(record.path)
+        """
     }
 
     private static func readyLine(_ ready: ReadyAddresses) -> String {

@@ -15,7 +15,8 @@ struct SetupCommand: ParsableCommand {
             Run it as root on every machine, with the same seed:
               kintsugi setup --seed cluster.seed
 
-            It finds this machine's address in the seed, and writes node.yaml, cluster.seed and password to /etc/kintsugi. \
+            It finds this machine's address in the seed, and writes node.yaml, cluster.seed and password to /etc/kintsugi, \
+            with a file served-... in which the node records that it has served. \
             The password is derived from the seed, so it is the same on every machine. Existing files are kept.
             """)
 
@@ -45,6 +46,10 @@ struct SetupCommand: ParsableCommand {
         ]
         print("This machine is node \(me.node), \(me.host).")
         for (name, text) in files { try Self.install(text, at: "\(directory)/\(name)", for: owner) }
+        // Empty until the node has served. The service may write this file, but create none.
+        if let record = ServiceRecord(of: me.node.rawValue, in: seed, at: directory + "/cluster.seed") {
+            try Self.install("", at: record.path, for: owner)
+        }
         if self.into == nil { try Self.startService() }
     }
 

@@ -281,6 +281,7 @@ package struct LocalCluster: Codable, Sendable {
         let log = "\(Self.absolute(directory))/\(node.id).log"
         let join = Self.joinFile(of: node.id, in: directory)
         let seed = access(join, F_OK) == 0 ? join : "\(Self.absolute(directory))/cluster.seed"
+        ServiceRecord.remove(of: node.id, besideSeedAt: seed)
         let tls = Self.tlsFiles(in: directory)
         let arguments =
             [

@@ -115,6 +115,7 @@ extension Runtime {
     /// A space that is unavailable is no reason: it is so on every node, and the others still serve.
     private func whyNotReady(hasMajority: Bool) -> String? {
         if self.monitoring.isStopping { return "the node is stopping" }
+        if self.core.refusesToFound { return "the node has served before, and its data directory is empty" }
         if let advice = self.rollbackAdvice { return "the node's disk is an older copy: \(advice)" }
         guard hasMajority else { return "the node cannot reach a majority" }
         return self.hasServed ? nil : "the node is loading its data"

@@ -118,6 +118,7 @@ final class Runtime {
         core.mayPlaceDefault = core.makeShard != nil
         core.strategy = parts.nodes.strategy
         core.register = NodeRegister(parts.nodes)
+        core.mayFound = parts.configuration.foundingRefusal == nil
         core.peerRuns = parts.peerRuns
         core.openIncidents = parts.openIncidents
         core.keptTails = parts.keptTails

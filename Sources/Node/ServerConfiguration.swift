@@ -13,6 +13,8 @@ package struct ServerConfiguration: Sendable {
     package var directory: String
     /// What an empty directory is formatted from; nil where none was given.
     package var seed: ClusterSeed?
+    /// Why the node may not found its cluster on an empty directory, and what to do; nil: it may.
+    package var foundingRefusal: String?
     /// Under which clients are told to reach this node.
     package var redisAdvertised: (host: String, port: Int)
     package var peerHost: String

@@ -13,6 +13,8 @@ package struct NodeConfiguration: Sendable {
     package var version = WireCodec.highestVersion
     /// The members of every group at the cluster's birth; where a group's log or snapshot says otherwise, that counts.
     package var founders: [MemberID]
+    /// False if the node is known to have served: its empty disk is then no sign that the cluster is new.
+    package var mayFound = true
     /// The cluster's nodes as this one last knew them; nil: as at its birth.
     package var register: NodeRegister?
     /// What the file of that name held; not complete where there was none, or it could not be read.

@@ -282,6 +282,7 @@ components:
         term: {type: integer}
         writes_lost: {type: integer, description: Absent while unknown}
         writes_lost_max: {type: integer}
+        loss_unknown: {type: boolean, description: An operator has accepted a loss that has no bound}
         quarantine: {type: string}
     Nodes:
       type: object

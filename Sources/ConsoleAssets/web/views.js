@@ -76,7 +76,8 @@ const longestDelay = (incident) => Object.values(incident.delay_ms).sort((a, b) 
 /** An incident has no id until a majority has recorded it. */
 const incidentLink = (incident, text) => incident.id ? html`<a href="#incidents/${incident.id}">${text}</a>` : text;
 
-function writesLost({ groups }) {
+function writesLost({ cause, groups }) {
+  if (cause === "rolled back" || groups.some((group) => group.loss_unknown)) return "unknown";
   const most = number(sum(groups.map((group) => group.writes_lost ?? group.writes_lost_max)));
   return groups.some((group) => group.writes_lost == null) ? `≤ ${most}` : most;
 }

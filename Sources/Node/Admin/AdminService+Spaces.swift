@@ -163,6 +163,10 @@ extension AdminService {
         do throws(CatalogRefusal) { recovery = try self.core.recovery(of: space, compared: compared) } catch {
             return completion(.failure(.refused(error.description)))
         }
+        self.recordAcceptedLoss(self.core.change(by: recovery), completion) { self.carryOut(recovery, completion) }
+    }
+
+    private func carryOut(_ recovery: Recovery, _ completion: @escaping AdminCompletion) {
         self.node.write(CatalogCommand.recover(recovery).encoded(), to: .system) { outcome in
             guard case .reply(let bytes) = outcome else {
                 return completion(.failure(.timedOut("no leader accepted the request: try again")))

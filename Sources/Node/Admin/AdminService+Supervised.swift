@@ -1,5 +1,6 @@
 import AdminAPI
 import Catalog
+import Formats
 import NodeCore
 import Replication
 
@@ -24,9 +25,21 @@ extension AdminService {
             completion(.success(.spaceCopy(supervisor.copy(of: space.group.id))))
         case .recover(let name, _):
             guard let space = space(name) else { return false }
-            supervisor.recover(space.group.id, completion)
+            self.recover(space.group.id, with: supervisor, completion)
         }
         return true
+    }
+
+    private func recover(
+        _ group: GroupID, with supervisor: any SupervisingService, _ completion: @escaping AdminCompletion
+    ) {
+        let copy = supervisor.copy(of: group)
+        // The supervisor refuses such a request, or the space has never served.
+        guard copy.whole, !copy.leads, let last = self.core.supervision(of: group), let former = last.primary else {
+            return supervisor.recover(group, completion)
+        }
+        let change = Incident.GroupChange(group: group, from: former, to: self.node.identity.node, term: last.term + 1)
+        self.recordAcceptedLoss(change, completion) { supervisor.recover(group, completion) }
     }
 
     private static func refusePostgresOptions(_ settings: SpaceSettings, _ completion: AdminCompletion) -> Bool {

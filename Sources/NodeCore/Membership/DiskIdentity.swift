@@ -7,6 +7,8 @@ struct DiskIdentity {
     let beganEmpty: Bool
     /// A founder on an empty disk: the cluster is new, or the disk was wiped.
     let isNewborn: Bool
+    /// A founder on an empty disk that has served before. It only waits for a peer that remembers its former disk.
+    let refusesToFound: Bool
     /// Enough peers have recorded this run, so it may vote, acknowledge and open sessions.
     private(set) var isProven = false
     /// This run must end. Nothing reverses that.
@@ -17,6 +19,7 @@ struct DiskIdentity {
         self.beganEmpty = beganEmpty
         self.isNewborn =
             beganEmpty && !configuration.peerRuns.isComplete && configuration.founders.contains(configuration.me)
+        self.refusesToFound = self.isNewborn && !configuration.mayFound
     }
 
     mutating func prove() {

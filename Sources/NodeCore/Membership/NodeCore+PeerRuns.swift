@@ -16,6 +16,8 @@ extension NodeCore {
     /// What is remembered of others' runs, for a hello to be judged by.
     package func isRetired(_ member: MemberID) -> Bool { self.runMemory.runs.isRetired(member) }
 
+    package var refusesToFound: Bool { self.identity.refusesToFound }
+
     /// Whether any group counts this node's incarnation as a voter.
     var isMember: Bool {
         let me = self.configuration.me
@@ -138,7 +140,8 @@ extension NodeCore {
 
     /// Once a turn: what is new goes to the file; what is there, to the peers.
     func settleRuns() {
-        guard !self.identity.isLost else { return }
+        // Founders wait for all others to note their runs, so one that refuses keeps the rest from founding too.
+        guard !self.identity.isLost, !self.identity.refusesToFound else { return }
         self.considerProof()
         for at in self.peers.indices where self.peers[at].isConnected {
             guard let owed = self.peers[at].owesVersion, owed <= self.runMemory.durableVersion else { continue }

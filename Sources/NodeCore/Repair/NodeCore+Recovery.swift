@@ -29,6 +29,14 @@ extension NodeCore {
             && self.catalog.records.ofAppointed(group.id)?.counting.contains(where: self.isAway) ?? false
     }
 
+    /// For the ledger.
+    package func change(by recovery: Recovery) -> Incident.GroupChange {
+        let record = self.catalog.records[recovery.group] ?? .ofVotingGroup
+        let node = recovery.primary.member.node
+        let former = record.primary?.member ?? record.former ?? recovery.lost.first
+        return record.changeByRecovery(of: recovery.group, from: former?.node ?? node, to: node)
+    }
+
     /// This node's copy is to be the first of a new era.
     /// - Parameter compared: nodes whose copies are no better.
     package func recovery(of space: Space, compared: [NodeID]) throws(CatalogRefusal) -> Recovery {

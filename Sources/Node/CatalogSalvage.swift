@@ -1,0 +1,62 @@
+import Accounts
+package import Catalog
+import Formats
+package import Journal
+import NodeCore
+package import Replication
+
+/// What `kintsugi recover` reads in the old cluster's catalog, and adds to it.
+package struct CatalogSalvage {
+    private let catalog: CatalogMachine
+    private let survivors: [Survivor]
+
+    /// With each shard as a space of its own.
+    package var spaces: [Space] { self.catalog.spaces.spaces }
+
+    /// - Parameter survivor: whose number and seed the new node takes.
+    package init(_ draft: Salvage.Draft, of survivor: Survivor, beside others: [Survivor]) throws {
+        self.survivors = [survivor] + others
+        self.catalog = CatalogMachine(
+            hashKey: HashKey(draft.identity.cluster), strategy: survivor.strategy, founders: [draft.identity.member])
+        try draft.replay(.system, into: self.catalog)
+    }
+
+    /// Whether applications can keep the S3 master key. It derives from the old cluster's key, unless it was ever replaced.
+    package var keepsMasterKey: Bool { self.catalog.accounts.table.masterKey != nil || self.derivedMasterKey != nil }
+
+    private var derivedMasterKey: S3Key? { self.survivors.compactMap(\.clusterKey).first.map(S3Key.init(clusterKey:)) }
+
+    /// Keeps the S3 master key, and enters the loss in the ledger.
+    package func complete(_ draft: inout Salvage.Draft) {
+        let node = draft.identity.node
+        let now = Clock.wall
+        // The other commands need this version. No older node is left that could hold it back.
+        var commands: [CatalogCommand] = [.raise(to: WireCodec.recoveryVersion)]
+        let table = self.catalog.accounts.table
+        if table.masterKey == nil, let key = self.derivedMasterKey {
+            let event = AuditEvent(
+                time: now.nanoseconds / 1_000_000, node: node.rawValue, user: "", address: "", action: "RECOVER",
+                outcome: .done)
+            commands.append(.accounts(.change(AccountChange(masterKey: key), basedOn: table.generation, event)))
+        }
+        let unsettled = self.catalog.records.all.compactMap { group, record in
+            record.silent.first.map { record.changeByRecovery(of: group, from: $0.member.node, to: node) }
+        }
+        let incident = AcceptedLoss(unsettled, at: now).incident(
+            at: node, run: draft.identity.run,
+            action: "recovered from the surviving disks: writes that only the lost nodes had are missing")
+        commands.append(.report(incident))
+        draft.decisions[.system] = commands.map { $0.encoded() }
+    }
+}
+
+extension Salvage.Draft {
+    package func has(_ group: GroupID) -> Bool { self.groups.contains { $0.group == group } }
+
+    /// Brings an empty machine to the state that the new node will have before the draft's decisions.
+    package func replay(_ id: GroupID, into machine: any StateMachine) throws {
+        guard let group = self.groups.first(where: { $0.group == id }) else { return }
+        var replay = try LogReplay(machine, snapshot: self.snapshot(of: group))
+        for entry in group.readable where entry.index > group.snapshot?.index ?? 0 { replay.apply(entry) }
+    }
+}
