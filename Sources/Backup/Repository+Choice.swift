@@ -38,7 +38,7 @@ extension Repository {
             try RedisFile.forEach(reading: reader.next) { part in
                 switch part {
                 case .function, .value: holdsData = true
-                case .time, .space: break
+                case .time, .space, .missingShard: break
                 }
             }
             return holdsData
