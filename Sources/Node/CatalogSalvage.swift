@@ -26,7 +26,22 @@ package struct CatalogSalvage {
 
     private var derivedMasterKey: S3Key? { self.survivors.compactMap(\.clusterKey).first.map(S3Key.init(clusterKey:)) }
 
-    /// Keeps the S3 master key, and enters the loss in the ledger.
+    /// The new node cannot tell where the old ones were, so a join file that named them would be unusable.
+    private func removals(ofAllBut survivor: NodeID) -> [CatalogCommand] {
+        var register = self.catalog.register
+        var changes: [NodeRegister.Change] = register.isAside(survivor) ? [.drain(survivor, false)] : []
+        for other in register.nodes where other.node != survivor {
+            changes += [.remove(other.node), .forget(other.member)]
+        }
+        return changes.compactMap { change in
+            let version = register.version
+            // A node that is leaving already refuses the first step.
+            guard (try? register.apply(change, madeOf: version)) != nil else { return nil }
+            return .changeNodes(change, madeOf: version)
+        }
+    }
+
+    /// Keeps the S3 master key, removes the other nodes, and enters the loss in the ledger.
     package func complete(_ draft: inout Salvage.Draft) {
         let node = draft.identity.node
         let now = Clock.wall
@@ -39,6 +54,7 @@ package struct CatalogSalvage {
                 outcome: .done)
             commands.append(.accounts(.change(AccountChange(masterKey: key), basedOn: table.generation, event)))
         }
+        commands += self.removals(ofAllBut: node)
         let unsettled = self.catalog.records.all.compactMap { group, record in
             record.silent.first.map { record.changeByRecovery(of: group, from: $0.member.node, to: node) }
         }

@@ -1,5 +1,6 @@
 """Imports through faults, partial exports, and SQL dumps."""
 
+import os
 import socket
 import sqlite3
 import subprocess
@@ -12,7 +13,7 @@ import pytest
 import redis
 from conftest import BINARY, PORT, Command
 
-from harness.nodes import ENVIRONMENT, HOST, TIMEOUT, Cluster
+from harness.nodes import ENVIRONMENT, HOST, TIMEOUT, Cluster, eventually
 
 RELAY = PORT + 9
 
@@ -219,3 +220,37 @@ def test_an_sql_dump_warns_of_a_collation_that_it_omits(node, tmp_path):
     assert done.returncode == 0, done.stderr
     assert "table caseless" in done.stderr
     assert "table exact" not in done.stderr
+
+
+@pytest.mark.long
+def test_a_file_of_redis_is_compared_in_a_sharded_cache(node, tmp_path):
+    words = ["redis-server", "--port", "0", "--unixsocket", "socket", "--save", ""]
+    with subprocess.Popen(words, cwd=tmp_path, stdout=subprocess.DEVNULL) as server:
+        try:
+            eventually("redis-server", (tmp_path / "socket").exists)
+            source = redis.Redis(unix_socket_path=str(tmp_path / "socket"))
+            for size in 3, 12_000:
+                members = [os.urandom(16).hex() for _ in range(size)]
+                source.set(f"string{size}", os.urandom(size * 200))
+                source.rpush(f"list{size}", *members, 7, -70000)
+                source.sadd(f"set{size}", *members)
+                source.sadd(f"numbers{size}", *range(size))
+                source.hset(f"hash{size}", mapping=dict(enumerate(members)))
+                source.zadd(f"ranks{size}", {member: at / 7 for at, member in enumerate(members)} | {"zero": -0.0})
+                for number in range(1, min(size, 50) + 1):
+                    source.xadd(f"log{size}", {"body": os.urandom(size * 10), "n": number}, id=f"{number}-1")
+                for group in "writers", "readers":
+                    source.xgroup_create(f"log{size}", group, "0")
+                    source.xreadgroup(group, "ada", {f"log{size}": ">"}, count=2)
+                source.xdel(f"log{size}", "1-1")
+                source.expire(f"hash{size}", 3600)
+            source.xgroup_create("empty", "readers", "$", mkstream=True)
+            source.set("nothing", "")
+            source.function_load("#!lua name=lib\nredis.register_function('one', function() return 1 end)")
+            source.save()
+            keys = source.dbsize()
+        finally:
+            server.terminate()
+    done = kintsugi("space", "import", "sharded", tmp_path / "dump.rdb", "--shards", 3)
+    assert done.returncode == 0, done.stderr
+    assert f"imported {keys} keys" in done.stdout

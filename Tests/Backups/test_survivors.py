@@ -160,3 +160,26 @@ def test_a_recovered_postgres_admits_its_loss(tmp_path):
         eventually("the recovery", lambda: run(*words)[0] == 0)
         eventually("both incidents", lambda: failovers(command, "shop") == [None, None])
         assert json.dumps(command("incidents")).count('"loss_unknown": true') >= 2
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("strategy", ["in-sync", "primary-backup"])
+def test_postgres_is_recovered_from_snapshots_and_gets_a_standby_again(tmp_path, strategy):
+    with Cluster(BINARY, tmp_path, PORT, ["--checkpoint-seconds", "1"]) as cluster:
+        cluster.start(*NODES)
+        command = Command("--connect", cluster.address(1, "redis"))
+        command("space", "create", "shop", "--kind", "postgres", "--strategy", strategy)
+        command("user", "add", "ada", "--can", "read", "--space", "shop")
+        key = command("files", "env")
+        sql(1, "create table item as select 1 as id")
+        eventually("three copies", lambda: space(command, "shop")["survives"] >= 1)
+        eventually("snapshots", lambda: len(list((tmp_path / "3" / "snapshots").glob("*.snapshot"))) >= 2)
+    with recovered(tmp_path, 3):
+        assert command("files", "env")["secret_key"] == key["secret_key"]
+        eventually("a primary", lambda: attempt(lambda: sql(1, "insert into item values (2)")))
+        (tmp_path / "joining").mkdir()
+        with Cluster(BINARY, tmp_path / "joining", PORT) as joining:
+            command("node", "add", "4=" + joining.address(4, "peer"), "--out", joining.folder / "cluster.seed")
+            joining.start(4)
+            eventually("a standby", lambda: "standby" in json.dumps(space(command, "shop")["postgres"]["copies"]))
+            assert sql(4, "select distinct id from item order by id") == [(1,), (2,)]
