@@ -13,7 +13,7 @@ extension AdminRequest {
         case .status, .report, .incidents, .latestIncidents, .scrub(now: false), .space(.list), .node(.list),
             .files(.usage):
             .anyUser
-        case .backup: .administrator
+        case .backup, .space(.swap), .space(.protect): .administrator
         case .balance(let mode): mode == nil ? .anyUser : .administrator
         // A user gets the key of the password that it logged in with.
         case .files(.environment): .anyUser
@@ -40,7 +40,7 @@ extension AdminRequest {
             false
         case .node(.change(_, _, let isDryRun)), .quarantine(.replay(_, let isDryRun)): !isDryRun
         case .backup(.spaces), .backup(.status), .backup(.report): false
-        case .backup(.schedule): true
+        case .backup(.schedule), .space(.swap), .space(.protect): true
         case .balance(let mode): mode != nil
         case .scrub(now: true), .resume, .transfer, .rotateKey, .space(.create), .space(.alter), .space(.drop),
             .space(.recover), .node(.add), .quarantine(.show), .quarantine(.drop), .files(.environment),

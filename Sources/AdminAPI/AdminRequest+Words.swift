@@ -56,13 +56,16 @@ extension AdminRequest {
 
 extension SpaceRequest {
     package static let usage = AdminError.refused(
-        "usage: KINTSUGI SPACE LIST | DROP name | COPY name | RECOVER name nodes | ALTER name [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds] | CREATE name [KIND k] [SHARDS n] [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds]; the last two with [MAXMEMORY bytes] [MAXMEMORY-POLICY p] [EXTENSION name]… [SET name=value]…"
+        "usage: KINTSUGI SPACE LIST | DROP name | PROTECT name | UNPROTECT name | SWAP name… | COPY name | RECOVER name nodes | ALTER name [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds] | CREATE name [KIND k] [SHARDS n] [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds]; the last two with [MAXMEMORY bytes] [MAXMEMORY-POLICY p] [EXTENSION name]… [SET name=value]…"
     )
 
     fileprivate init(words: [String]) throws(AdminError) {
         switch (words.first?.uppercased(), words.count) {
         case ("LIST", 1): self = .list
         case ("DROP", 2): self = .drop(name: words[1])
+        case ("SWAP", 2...): self = .swap(staged: Array(words.dropFirst()))
+        case ("PROTECT", 2): self = .protect(name: words[1], isOn: true)
+        case ("UNPROTECT", 2): self = .protect(name: words[1], isOn: false)
         case ("COPY", 2): self = .copy(name: words[1])
         case ("RECOVER", 3):
             self = .recover(name: words[1], compared: words[2].split(separator: ",").compactMap { Int($0) })
@@ -71,7 +74,9 @@ extension SpaceRequest {
             self = .create(name: words[1], kind: kind, settings: settings)
         case ("ALTER", 4...):
             let (kind, settings) = try Self.options(words.dropFirst(2))
-            guard kind == nil, settings.number == nil else { throw Self.usage }
+            guard kind == nil, settings.number == nil, settings.postgresVersion == nil, settings.replaces == nil else {
+                throw Self.usage
+            }
             self = .alter(name: words[1], settings: settings)
         default: throw Self.usage
         }
@@ -84,6 +89,8 @@ extension SpaceRequest {
             switch (option, Int(value)) {
             case ("KIND", _): kind = value
             case ("NUMBER", let number?): settings.number = number
+            case ("POSTGRES-VERSION", let version?): settings.postgresVersion = version
+            case ("REPLACES", _): settings.replaces = value
             case ("SHARDS", let shards?): settings.shards = shards
             case ("STRATEGY", _): settings.strategy = value
             case ("COPIES", let copies?): settings.copies = copies
@@ -106,6 +113,8 @@ extension SpaceRequest {
         switch self {
         case .list: ["LIST"]
         case .drop(let name): ["DROP", name]
+        case .swap(let staged): ["SWAP"] + staged
+        case .protect(let name, let isOn): [isOn ? "PROTECT" : "UNPROTECT", name]
         case .copy(let name): ["COPY", name]
         case .recover(let name, let compared): ["RECOVER", name, compared.map { "\($0)" }.joined(separator: ",")]
         case .create(let name, nil, let settings): ["CREATE", name] + settings.words
@@ -120,6 +129,8 @@ extension SpaceSettings {
         var words: [String] = []
         if let strategy { words += ["STRATEGY", strategy] }
         if let number { words += ["NUMBER", "\(number)"] }
+        if let postgresVersion { words += ["POSTGRES-VERSION", "\(postgresVersion)"] }
+        if let replaces { words += ["REPLACES", replaces] }
         if let shards { words += ["SHARDS", "\(shards)"] }
         if let copies { words += ["COPIES", "\(copies)"] }
         if let minCopies { words += ["MIN-COPIES", "\(minCopies)"] }

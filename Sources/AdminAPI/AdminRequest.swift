@@ -30,6 +30,10 @@ package enum SpaceRequest: Codable, Equatable, Sendable {
     case create(name: String, kind: String?, settings: SpaceSettings)
     case alter(name: String, settings: SpaceSettings)
     case drop(name: String)
+    /// Spaces that were created with `replaces` take their places, all or none. It may be repeated.
+    case swap(staged: [String])
+    /// A protected space cannot be dropped or replaced.
+    case protect(name: String, isOn: Bool)
     /// How far the asked node's copy has come.
     case copy(name: String)
     /// Continue with the asked node's copy, which the caller has compared with those of `compared`.
@@ -66,6 +70,10 @@ package struct SpaceSettings: Codable, Equatable, Sendable {
     package var extensions: [String]?
     /// For the kind `postgres`: each is `name=value`, or `name=` for the default.
     package var parameters: [String]?
+    /// The major version of PostgreSQL that a restored space had. If too few nodes have it, it gets the next newer one.
+    package var postgresVersion: Int?
+    /// The space whose name it takes at its swap. It gets `number` only then. Only when it is created.
+    package var replaces: String?
 
     package init(
         strategy: String? = nil, copies: Int? = nil, minCopies: Int? = nil, maxLag: Lag? = nil, maxMemory: Int? = nil,

@@ -34,6 +34,9 @@ package struct SpaceDefinition: Codable, Equatable, Sendable {
     package var name: String
     package var kind: String
     package var settings: SpaceSettings
+    package var isProtected: Bool?
+    /// Its size as `space list` shows it, by which a restore judges whether it fits.
+    package var bytes: Int?
 
     package init(name: String, kind: String, settings: SpaceSettings) {
         self.name = name

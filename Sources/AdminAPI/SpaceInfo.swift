@@ -52,6 +52,10 @@ package struct SpaceInfo: Codable, Equatable, Sendable {
     package var shards: [SpaceInfo]?
     /// Of a shard: its first and last slot.
     package var slots: [Int]?
+    /// True if it cannot be dropped or replaced, and otherwise missing.
+    package var protected: Bool?
+    /// While a restore builds it: the space whose place it is to take.
+    package var replaces: String?
 
     package init(
         name: String, kind: String, number: Int? = nil, strategy: String, copies: Int, min_copies: Int, nodes: [Int],

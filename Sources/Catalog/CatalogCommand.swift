@@ -31,9 +31,21 @@ package enum CatalogCommand: Sendable {
     case backups(BackupRecord)
     /// From version 7 on.
     case layout(Layout.Change)
+    /// From version 8 on: staged spaces take the places that they were built for, all or none. Answered with the first.
+    case swap(staged: [String])
+    /// From version 8 on. Answered with the space.
+    case protect(name: String, isOn: Bool)
 
-    /// Told by the first byte.
-    static func drops(_ command: UnsafeRawBufferPointer) -> Bool { command.first == 3 }
+    /// The first bytes of the commands that need `SpaceTable.swapVersion`.
+    enum Tag {
+        /// A `create` whose wish replaces another space.
+        static let stage: UInt8 = 20
+        static let swap: UInt8 = 21
+        static let protect: UInt8 = 22
+    }
+
+    /// Whether it drops a space, or may be needed before a drop. Told by the first byte.
+    static func drops(_ command: UnsafeRawBufferPointer) -> Bool { [3, Tag.swap, Tag.protect].contains(command.first) }
 
     package func encoded() -> [UInt8] {
         switch self {
@@ -41,8 +53,20 @@ package enum CatalogCommand: Sendable {
             return [1] + incident.encoded()
         case .create(let wish):
             var out = FieldWriter()
-            out.put(UInt8(2))
+            out.put(wish.replaces == nil ? 2 : Tag.stage)
             out.put(wish)
+            if let name = wish.replaces { out.put(name) }
+            return out.bytes
+        case .swap(let staged):
+            var out = FieldWriter()
+            out.put(Tag.swap)
+            out.list(staged) { $0.put($1) }
+            return out.bytes
+        case .protect(let name, let isOn):
+            var out = FieldWriter()
+            out.put(Tag.protect)
+            out.put(name)
+            out.put(UInt8(isOn ? 1 : 0))
             return out.bytes
         case .drop(let name):
             var out = FieldWriter()

@@ -67,6 +67,8 @@ package final class CatalogMachine: StateMachine, DigestedState {
         case 13 where self.version >= 7: call.reply.append(contentsOf: self.changeAccounts(command))
         case 14 where self.version >= 7: call.reply.append(contentsOf: self.backups.apply(command))
         case 15 where self.version >= 7: self.changeLayout(command)
+        case CatalogCommand.Tag.stage, CatalogCommand.Tag.swap, CatalogCommand.Tag.protect:
+            if self.version >= SpaceTable.swapVersion { call.reply.append(contentsOf: self.changeSpaces(command)) }
         default: break
         }
         return .done
@@ -212,7 +214,8 @@ package final class CatalogMachine: StateMachine, DigestedState {
         do throws(CatalogRefusal) {
             var spaces = self.spaces
             let space: Space
-            if command[0] == 2, var wish = reader.wish() {
+            if command[0] == 2 || command[0] == CatalogCommand.Tag.stage, var wish = reader.wish() {
+                if command[0] == CatalogCommand.Tag.stage { wish.replaces = reader.text() ?? "" }
                 if wish.isPlaced { wish.members.removeAll { self.register.isLeaving($0.node) } }
                 space = try spaces.create(wish, version: self.version, layout: self.layout)
                 for part in spaces.parts(of: space) where part.strategy.isAppointed {
@@ -223,6 +226,13 @@ package final class CatalogMachine: StateMachine, DigestedState {
             } else if command[0] == 3, let name = reader.text() {
                 space = try spaces.drop(name)
                 for part in self.spaces.parts(of: space) { self.records[part.group.id] = nil }
+            } else if command[0] == CatalogCommand.Tag.swap, let staged = reader.list({ $0.text() }) {
+                space = try spaces.swap(staged)
+                for old in self.spaces.spaces where spaces[old.group.id] == nil { self.records[old.group.id] = nil }
+            } else if command[0] == CatalogCommand.Tag.protect, let name = reader.text(),
+                let isOn = reader.take(UInt8.self)
+            {
+                space = try spaces.protect(name, isOn: isOn == 1)
             } else if command[0] == 12, let name = reader.text(), let bytes = reader.take(UInt64.self) {
                 space = try spaces.setQuota(of: name, to: bytes)
             } else if command[0] == 8, let name = reader.text(), let minCopies = reader.take(UInt8.self),

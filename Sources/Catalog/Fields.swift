@@ -94,7 +94,14 @@ struct FieldWriter {
         self.record { record in
             record.put(space.group.id.rawValue)
             record.put(space.group.members)
-            if let quota = space.quota { record.put(UInt64(quota)) }
+            let hasMarks = space.isProtected || space.succession != nil
+            if space.quota != nil || hasMarks { record.put(UInt64(space.quota ?? 0)) }
+            if hasMarks { record.put(UInt8(space.isProtected ? 1 : 0)) }
+            if let succession = space.succession {
+                record.put(succession.stagedName)
+                record.put(succession.name)
+                record.put(succession.number ?? .max)
+            }
         }
     }
 }
@@ -204,12 +211,15 @@ struct FieldReader {
         guard var record = self.record(), let name = record.text(),
             let kind = record.take(UInt8.self).flatMap(SpaceKind.init), let number = record.take(UInt32.self),
             let strategy = record.take(UInt8.self).flatMap(Strategy.init), let copies = record.take(UInt8.self),
-            let minCopies = record.take(UInt8.self), let maxLag = record.maxLag(), let (group, quota) = self.group()
+            let minCopies = record.take(UInt8.self), let maxLag = record.maxLag(), var rest = self.record(),
+            let group = rest.group()
         else { return nil }
         var space = Space(
             name: name, kind: kind, number: number == .max ? nil : number, strategy: strategy, copies: copies,
             minCopies: minCopies, maxLag: maxLag, group: group)
-        space.quota = quota
+        space.quota = rest.take(UInt64.self).flatMap { $0 == 0 ? nil : Int(clamping: $0) }
+        space.isProtected = rest.take(UInt8.self) == 1
+        space.succession = rest.succession()
         guard !record.isAtEnd else { return space }
         space.placement = SpacePlacement(&record)
         guard space.placement != nil else { return nil }
@@ -218,11 +228,15 @@ struct FieldReader {
         return space.shard == nil ? nil : space
     }
 
-    private mutating func group() -> (GroupConfiguration, quota: Int?)? {
-        guard var record = self.record(), let id = record.take(UInt64.self), let members = record.members() else {
+    private mutating func group() -> GroupConfiguration? {
+        guard let id = self.take(UInt64.self), let members = self.members() else { return nil }
+        return GroupConfiguration(id: GroupID(rawValue: id), members: members)
+    }
+
+    private mutating func succession() -> Succession? {
+        guard let stagedName = self.text(), let name = self.text(), let number = self.take(UInt32.self) else {
             return nil
         }
-        let quota = record.take(UInt64.self).map { Int(clamping: $0) }
-        return (GroupConfiguration(id: GroupID(rawValue: id), members: members), quota)
+        return Succession(stagedName: stagedName, name: name, number: number == .max ? nil : number)
     }
 }

@@ -19,6 +19,10 @@ package struct Space: Equatable, Sendable {
     package var quota: Int?
     /// Set for each shard of a sharded cache. The first has the cache's name and number.
     package var shard: SpaceShard?
+    /// It cannot be dropped or replaced.
+    package var isProtected = false
+    /// Set if a restore has built it beside another space, or is doing so.
+    package var succession: Succession?
 
     package init(
         name: String, kind: SpaceKind, number: UInt32? = nil, strategy: Strategy = .consensus, copies: UInt8 = 3,
@@ -40,6 +44,12 @@ package struct Space: Equatable, Sendable {
     /// A shard other than the first.
     package var isHidden: Bool { self.parent != self.group.id }
 
+    /// It is being built under a temporary name, and no application uses it yet.
+    package var isStaged: Bool { self.succession?.stagedName == self.name }
+
+    /// The name that applications know it by, or will after its swap.
+    package var lastingName: String { self.succession?.name ?? self.name }
+
     /// Of so many copies: below which writes stop.
     package func needed(of copies: Int) -> Int {
         switch self.strategy {
@@ -47,6 +57,15 @@ package struct Space: Equatable, Sendable {
         case .inSync, .primaryBackup: self.minCopies == 0 ? (copies + 1) / 2 : Int(self.minCopies)
         }
     }
+}
+
+/// How a space takes the place of another (docs/decisions/0054-restore-beside-and-swap.md).
+package struct Succession: Equatable, Sendable {
+    /// Its name until the swap. It is kept afterwards, so that a repeated swap is recognized.
+    package var stagedName: String
+    package var name: String
+    /// Of a cache. Nil keeps the number of the space that it replaces.
+    package var number: UInt32?
 }
 
 /// A space's group, as it began. Who leads and counts its own log says, or the catalog's `GroupRecords`.

@@ -6,6 +6,8 @@ package struct SpaceTable: Equatable, Sendable {
     /// Databases 0 to 15 are `default`'s.
     package static let firstNumber: UInt32 = 16
     static let requestableNumbers = Self.firstNumber...1_000_000_000
+    /// From this version on spaces can be staged, swapped and protected.
+    package static let swapVersion: UInt16 = 8
 
     /// In the order of their creation, which is that of their groups.
     package private(set) var spaces = [
@@ -56,6 +58,8 @@ package struct SpaceTable: Equatable, Sendable {
         package var number: UInt32?
         /// Of a placed cache, from version 7 on.
         package var shards: UInt16?
+        /// Makes it a staged space, which gets this name and `number` at its swap.
+        package var replaces: String?
 
         package init(name: String, kind: SpaceKind, members: [MemberID]) {
             self.name = name
@@ -72,7 +76,10 @@ package struct SpaceTable: Equatable, Sendable {
             throw CatalogRefusal("there is a space '\(wish.name)' already")
         }
         guard wish.kind != .postgres || version >= 7 else { throw CatalogRefusal("the command does not read") }
-        guard Self.isName(wish.name, of: wish.kind) else {
+        guard wish.replaces != wish.name, wish.replaces != self.spaces[0].name else {
+            throw CatalogRefusal("a space replaces neither itself nor 'default'")
+        }
+        guard Self.isName(wish.name, of: wish.kind), Self.isName(wish.replaces ?? wish.name, of: wish.kind) else {
             throw CatalogRefusal(
                 wish.kind == .files
                     ? "the name of a space of files has 3 to 63 of a-z 0-9 . -"
@@ -91,7 +98,7 @@ package struct SpaceTable: Equatable, Sendable {
             guard wish.kind == .cache, Self.requestableNumbers.contains(requested) else {
                 throw CatalogRefusal("only a cache has a number, from 16 to 1,000,000,000")
             }
-            if let owner = self[number: requested] {
+            if wish.replaces == nil, let owner = self[number: requested] {
                 throw CatalogRefusal("the number \(requested) belongs to the space '\(owner.name)'")
             }
         }
@@ -102,10 +109,20 @@ package struct SpaceTable: Equatable, Sendable {
             strategy: wish.strategy, copies: wish.copies, minCopies: wish.minCopies, maxLag: wish.maxLag,
             group: GroupConfiguration(id: GroupID(space: self.nextGroup, shard: 0), members: wish.members))
 
-        if let number = space.number { self.nextNumber = max(self.nextNumber, number + 1) }
+        if let name = wish.replaces {
+            space.succession = Succession(stagedName: wish.name, name: name, number: requested)
+            // No space had this number or will have it, so a restore that was given up cannot write into another.
+            if wish.kind == .cache { space.number = Self.requestableNumbers.upperBound &+ self.nextGroup }
+        } else if let number = space.number {
+            self.nextNumber = max(self.nextNumber, number + 1)
+        }
         let (parent, first) = (space.group.id, self.spaces.count)
         for position in 0..<(shards ?? 1) {
-            if position > 0 { (space.name, space.number) = ("\(wish.name)/\(position + 1)", nil) }
+            space.name = Self.name(ofShard: position, of: wish.name)
+            if position > 0 {
+                space.number = nil
+                space.succession = nil
+            }
             // Each takes a number of its own, which `hasDropped` relies on.
             space.group.id = GroupID(space: self.nextGroup, shard: 0)
             space.shard = shards.map { SpaceShard(position, of: $0, parent: parent) }
@@ -117,6 +134,11 @@ package struct SpaceTable: Equatable, Sendable {
             self.spaces.append(space)
         }
         return self.spaces[first]
+    }
+
+    /// - Parameter position: from 0.
+    private static func name(ofShard position: Int, of name: String) -> String {
+        position == 0 ? name : "\(name)/\(position + 1)"
     }
 
     private func check(shards: Int, of wish: Wish) throws(CatalogRefusal) {
@@ -264,8 +286,60 @@ package struct SpaceTable: Equatable, Sendable {
             throw CatalogRefusal("the space 'default' stays: FLUSHALL empties it")
         }
         let space = self.spaces[at]
+        guard !space.isProtected else { throw CatalogRefusal(Self.refusal(ofProtected: name)) }
         self.spaces.removeAll { $0.parent == space.parent }
         return space
+    }
+
+    /// Why the space is neither dropped nor replaced.
+    package static func refusal(ofProtected name: String) -> String {
+        "'\(name)' is protected: to drop or replace it, run `kintsugi space alter \(name) --no-protect` first"
+    }
+
+    mutating func protect(_ name: String, isOn: Bool) throws(CatalogRefusal) -> Space {
+        let at = try self.position(of: name)
+        guard !self.spaces[at].isStaged else { throw CatalogRefusal("'\(name)' belongs to an unfinished restore") }
+        self.spaces[at].isProtected = isOn
+        return self.spaces[at]
+    }
+
+    /// Drops the spaces that the staged ones were built for, and gives those their names and numbers. Caches that exchange
+    /// numbers have to be swapped together. Repeating a swap changes nothing.
+    mutating func swap(_ stagedNames: [String]) throws(CatalogRefusal) -> Space {
+        var successors: [Space] = []
+        for name in stagedNames {
+            guard let space = self.spaces.first(where: { $0.succession?.stagedName == name }) else {
+                throw CatalogRefusal("no restore is building '\(name)': it was dropped, perhaps by another restore")
+            }
+            successors.append(space)
+        }
+        guard let first = successors.first, Set(successors.map(\.lastingName)).count == successors.count else {
+            throw CatalogRefusal("a swap needs one staged space for each name")
+        }
+        var table = self
+        let staged = successors.filter(\.isStaged)
+        for space in staged where self[space.lastingName] != nil { _ = try table.drop(space.lastingName) }
+        for space in staged {
+            try table.rename(space, number: space.succession?.number ?? self[space.lastingName]?.number)
+        }
+        self = table
+        return self[first.group.id] ?? first
+    }
+
+    private mutating func rename(_ staged: Space, number: UInt32?) throws(CatalogRefusal) {
+        let first = try self.position(of: staged.name)
+        if staged.kind == .cache {
+            let number = number ?? self.nextNumber
+            if let owner = self[number: number] {
+                throw CatalogRefusal("the number \(number) belongs to the space '\(owner.name)'")
+            }
+            self.spaces[first].number = number
+            self.nextNumber = max(self.nextNumber, number + 1)
+        }
+        let parts = self.spaces.indices.filter { self.spaces[$0].parent == staged.parent }
+        for (position, at) in parts.enumerated() {
+            self.spaces[at].name = Self.name(ofShard: position, of: staged.lastingName)
+        }
     }
 
     package static func isName(_ name: String, of kind: SpaceKind) -> Bool {

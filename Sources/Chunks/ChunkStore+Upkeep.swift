@@ -11,6 +11,8 @@ final class SpaceUpkeep: Sendable {
     let alarm = Alarm()
     /// A copy was found damaged since the reconciler's last step.
     let isDamaged = Atomic(false)
+    /// The space's latest name, which the swap of a restore changes.
+    let name = Mutex<String?>(nil)
 
     init(_ reconciler: ChunkReconciler) { self.reconciler = Mutex(reconciler) }
 }
@@ -41,6 +43,7 @@ extension ChunkStore {
                 ]
             }
             for space in spaces {
+                self.upkeep(of: space.group).name.withLock { $0 = space.name }
                 if hasChanged { self.upkeep(of: space.group).alarm.ring() }
                 if tasks[space.group] == nil { tasks[space.group] = Task { await self.keepUp(space) } }
             }
@@ -113,7 +116,8 @@ extension ChunkStore {
         while true {
             try Task.checkCancellation()
             let progress = upkeep.reconciler.withLock { $0.progress }
-            self.log(progress, after: reported, of: space.name)
+            let name = upkeep.name.withLock { $0 } ?? space.name
+            self.log(progress, after: reported, of: name)
             reported = progress
             let hasRung = upkeep.alarm.take()
             let view = try await client.exchange(progress, of: group)
@@ -131,7 +135,7 @@ extension ChunkStore {
             do { try await self.carryOut(step, view, in: group, upkeep) } catch {
                 upkeep.reconciler.withLock { $0.failed() }
             }
-            await self.reportRepairs(in: group, space.name)
+            await self.reportRepairs(in: group, name)
         }
     }
 

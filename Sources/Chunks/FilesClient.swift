@@ -108,6 +108,12 @@ package struct FilesClient: Sendable {
         try await self.onCore { node, answer in answer(node.spaces.isDropped(group)) }
     }
 
+    /// Includes every change that was acknowledged before this call.
+    package func isProtected(_ group: GroupID) async throws -> Bool {
+        _ = try await self.currentSpaces()
+        return try await self.onCore { node, answer in answer(node.spaces.isProtected(group)) }
+    }
+
     /// Makes a space, or drops it.
     package func change(
         _ change: @escaping @Sendable (any SpaceDirectory, @escaping (SpaceRefusal?) -> Void) -> Void

@@ -67,11 +67,19 @@ package final class PostgresClient {
 
     /// Runs `COPY … TO STDOUT`.
     package func copyOut(_ text: String, _ take: (ArraySlice<UInt8>) throws -> Void) throws {
-        try self.send("Q", Array(text.utf8) + [0])
+        try self.beginCopyOut(text)
+        while let data = try self.nextCopied() { try take(data) }
+    }
+
+    /// The same, for a caller that then asks for the data.
+    package func beginCopyOut(_ text: String) throws(ClientError) { try self.send("Q", Array(text.utf8) + [0]) }
+
+    /// Nil at the end.
+    package func nextCopied() throws(ClientError) -> ArraySlice<UInt8>? {
         while true {
             let (kind, body) = try self.read()
-            if kind == UInt8(ascii: "d") { try take(body) }
-            if kind == UInt8(ascii: "Z") { return }
+            if kind == UInt8(ascii: "d") { return body }
+            if kind == UInt8(ascii: "Z") { return nil }
         }
     }
 

@@ -1,6 +1,7 @@
 import AdminAPI
 import ArgumentParser
 import ByteText
+import Catalog
 import Client
 import Glibc
 import Platform
@@ -125,7 +126,7 @@ struct SpaceCommand: ParsableCommand {
 
     struct Alter: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Change a space's strategy, replicas or limits online.",
+            abstract: "Change a space's strategy, replicas, limits or protection online.",
             discussion: """
                 A change of strategy loses nothing: writes wait for some milliseconds. All replicas must be up.
                   kintsugi space alter clicks --strategy in-sync --dir /tmp/k
@@ -133,6 +134,7 @@ struct SpaceCommand: ParsableCommand {
                   kintsugi space alter clicks --max-lag 100,64kb,20ms --dir /tmp/k
                   kintsugi space alter shop --set work_mem=64MB --dir /tmp/k
                   kintsugi space alter jobs --maxmemory 500mb --dir /tmp/k
+                  kintsugi space alter shop --protect --dir /tmp/k
                 """)
 
         @Argument(help: "The space's name.") var name: String
@@ -142,6 +144,10 @@ struct SpaceCommand: ParsableCommand {
         /// The node refuses it, and says what to do instead.
         @Option(help: .private) var shards: Int?
         @Flag(help: "Proceed even if fault tolerance drops.") var force = false
+        @Flag(
+            inversion: .prefixedNo, exclusivity: .exclusive,
+            help: "Make every command refuse to drop or replace the space.")
+        var protect: Bool?
         @Option(help: "Writes stop below this many replicas.") var minCopies: Int?
         @Option(
             help: ArgumentHelp(
@@ -162,12 +168,16 @@ struct SpaceCommand: ParsableCommand {
                 maxMemoryPolicy: self.limits.maxmemoryPolicy)
             settings.shards = self.shards
             self.postgres.add(to: &settings)
-            guard settings != SpaceSettings() else {
+            var requests: [SpaceRequest] = []
+            if settings != SpaceSettings() { requests.append(.alter(name: self.name, settings: settings)) }
+            if let protect { requests.append(.protect(name: self.name, isOn: protect)) }
+            guard !requests.isEmpty else {
                 throw CommandFailure.usage(
-                    "Say what to change: --strategy, --copies, --min-copies, --max-lag, --set, --extensions, --maxmemory or --maxmemory-policy."
+                    "Say what to change: --strategy, --copies, --min-copies, --max-lag, --set, --extensions, --protect, --maxmemory or --maxmemory-policy."
                 )
             }
-            var answer = try ask(.alter(name: self.name, settings: settings), self.target)
+            var answer = SpaceList(spaces: [])
+            for request in requests { answer = try ask(request, self.target) }
             // Copies are made at 10 MB a second or more.
             let bytes = self.copies == nil ? 0 : UInt64(answer.spaces.first?.bytes ?? 0)
             let deadline = monotonicNow() + 30_000_000_000 + bytes * 100
@@ -274,7 +284,7 @@ struct SpaceCommand: ParsableCommand {
                 + "\(space.copies)".padded(to: 8) + (space.leader.map { "\($0)" } ?? "-").padded(to: 6)
                 + (space.keys.map { "\($0)" } ?? "-").leftPadded(to: 12) + "\(space.bytes)".leftPadded(to: 14)
                 + "\(space.survives)".leftPadded(to: 10)
-                + "  \(space.place)\(space.shards.map { "; shards: \($0.count)" } ?? "")\(space.limits)\(space.postgresProblems)"
+                + "  \(space.place)\(space.shards.map { "; shards: \($0.count)" } ?? "")\(space.limits)\(space.marks)\(space.postgresProblems)"
         }
         return ([heading] + rows + [spaces.zoneTolerance].compactMap { $0 }).joined(separator: "\n")
     }
@@ -283,6 +293,12 @@ struct SpaceCommand: ParsableCommand {
 extension SpaceCommand {
     static func space(named name: String, _ target: Target) throws -> SpaceInfo? {
         try ask(.list, target).spaces.first { $0.name == name }
+    }
+
+    /// For commands that empty a space, which the catalog cannot refuse.
+    static func mustNotBeProtected(_ space: SpaceInfo) throws(CommandFailure) {
+        guard space.protected == true else { return }
+        throw CommandFailure(code: 1, message: "\(SpaceTable.refusal(ofProtected: space.name)).")
     }
 
     /// A space without shards, or one shard.
@@ -312,6 +328,10 @@ extension SpaceInfo {
     fileprivate var limits: String {
         let policy = self.maxmemory_policy.flatMap { $0 == EvictionPolicy.noEviction.rawValue ? nil : "; \($0)" }
         return (self.maxmemory.map { "; quota \($0), used \(self.maxmemory_used ?? 0)" } ?? "") + (policy ?? "")
+    }
+
+    var marks: String {
+        (self.protected == true ? "; protected" : "") + (self.replaces.map { "; unfinished restore of \($0)" } ?? "")
     }
 
     var place: String {

@@ -36,6 +36,7 @@ extension SpaceCommand {
             }
             let space = try self.space(for: contents)
             try SpaceCommand.mustBeCache(space)
+            if self.replace { try SpaceCommand.mustNotBeProtected(space) }
             guard self.shards == nil || self.shards == space.shards?.count else {
                 let reason =
                     space.number == 0 ? "cannot be sharded:" : "exists with another number of shards: drop it first, or"

@@ -27,7 +27,7 @@ extension SpaceCommand {
                 .filter { space.nodes.contains($0.id) }
             guard !self.target.json else { return print(encoded(Output(space: space, nodes: nodes))) }
             let keys = space.keys.map { "\($0) keys, " } ?? ""
-            print("\(space.name): \(space.kind), \(space.strategy), \(keys)\(size(space.bytes))")
+            print("\(space.name): \(space.kind), \(space.strategy), \(keys)\(size(space.bytes))\(space.marks)")
             if let shards = space.shards { print(Self.table(shards)) }
             print("node  state       role      zone")
             for node in nodes {

@@ -59,6 +59,8 @@ extension Runtime: SpaceDirectory {
 
     func isDropped(_ group: GroupID) -> Bool { self.core.hasDropped(group) }
 
+    func isProtected(_ group: GroupID) -> Bool { self.core.space(of: group)?.isProtected == true }
+
     func mayLoseWrites(_ group: GroupID) -> Bool { self.core.mayLoseWrites(group) }
 
     func names(of kind: SpaceKind) -> [String] {

@@ -35,6 +35,9 @@ extension ServiceHost {
     /// Without spares.
     package var voters: [NodeID] { self.node.core.nodes.map(\.node) }
 
+    /// Of a space that a restore is building: the name that it will have.
+    package func lastingName(of group: GroupID) -> String? { self.node.core.space(of: group)?.lastingName }
+
     package func supervise(_ group: GroupID, as space: SupervisedSpace?) { self.input.supervise(group, as: space) }
 
     package func copyFailed(_ cause: Incident.Cause, of group: GroupID, window: Nanoseconds) {

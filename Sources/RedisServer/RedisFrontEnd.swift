@@ -138,7 +138,13 @@ extension RedisFrontEnd: SpaceServer {
         self.server.outage.spaces.formUnion(outage.spaces.map(self.space(of:)))
     }
 
-    func spacesChanged() { self.followShards() }
+    func spacesChanged() {
+        self.followShards()
+        self.server.followNumbers { group, number in
+            // A catalog that is being read anew knows neither.
+            self.node.number(of: group) ?? number != number || self.node.space(numbered: number) ?? group != group
+        }
+    }
 }
 
 extension RedisFrontEnd: CoreLoopClients {

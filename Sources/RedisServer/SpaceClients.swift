@@ -82,6 +82,34 @@ extension RedisServer {
         self.backend?.closed(clients.speaker)
     }
 
+    /// A restore gives a cache's number to another group. Connections that selected it end, so that their clients select it again.
+    ///
+    /// - Parameter haveParted: whether the group has another number now, or the number another group.
+    func followNumbers(haveParted: (GroupID, UInt32) -> Bool) {
+        var verdicts: [Selection: Bool] = [:]
+        func isOutdated(_ space: GroupID, _ number: Int) -> Bool {
+            guard space != .default else { return false }
+            let selection = Selection(space: space, number: UInt32(clamping: number))
+            let verdict = verdicts[selection] ?? haveParted(space, selection.number)
+            verdicts[selection] = verdict
+            return verdict
+        }
+        for clients in self.spaces.values where isOutdated(clients.space, clients.firstDatabase) {
+            self.spaceDropped(clients.space)
+        }
+        for connection in self.connections.values
+        where !connection.isClosing && isOutdated(connection.space, connection.selected) {
+            connection.closeAfterReplies()
+        }
+        // Rights were resolved by the spaces' names.
+        self.users = [:]
+    }
+
+    private struct Selection: Hashable {
+        var space: GroupID
+        var number: UInt32
+    }
+
     private func endListeners(in space: GroupID) {
         for connection in self.connections.values where connection.subscriptions.contains(where: { $0.space == space })
         {

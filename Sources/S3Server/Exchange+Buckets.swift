@@ -56,6 +56,11 @@ extension Exchange {
 
     func deleteBucket(_ bucket: Bucket) async throws {
         guard self.mayManageBuckets else { throw S3Error.accessDenied }
+        // The catalog would refuse too, but only after the bucket was closed.
+        guard try await !self.node.isProtected(bucket.group) else {
+            throw S3Error(
+                .forbidden, "AccessDenied", "The bucket is protected: see `kintsugi space alter --no-protect`.")
+        }
         guard case .usage(0, _, _) = try await self.node.ask(.usage, in: bucket.group) else {
             throw S3Error(.conflict, "BucketNotEmpty", "The bucket you tried to delete is not empty.")
         }

@@ -22,6 +22,8 @@ final class Router: SessionRouter {
     private static let timeout = Nanoseconds.seconds(30)
 
     let spaces = Mutex<[GroupID: PostgresSpace]>([:])
+    /// By the names that clients give. While a restore builds a space, that is not the name of its database.
+    let groups = Mutex<[String: GroupID]>([:])
     /// By their `BackendKeyData`.
     private let sessions = Mutex<[[UInt8]: PostgresSpace]>([:])
 
@@ -31,7 +33,7 @@ final class Router: SessionRouter {
     func routes(_ database: String) -> Bool { self.space(named: database) != nil }
 
     private func space(named name: String) -> PostgresSpace? {
-        self.spaces.withLock { $0.values.first { $0.name == name } }
+        self.groups.withLock { $0[name] }.flatMap { group in self.spaces.withLock { $0[group] } }
     }
 
     func cancel(process: Int32, key: Int32) {

@@ -39,6 +39,7 @@ extension RunningPostgres: SupervisingService {
         if wanted.strategy == .primaryBackup {
             settings.maxLag = SpaceSettings.Lag(writes: 0, bytes: wanted.maxLagBytes, milliseconds: 0)
         }
+        settings.postgresVersion = wanted.version
         settings.extensions = wanted.extensions
         settings.parameters = wanted.settings.map { "\($0.key)=\($0.value)" }.sorted()
         return settings

@@ -62,8 +62,10 @@ final class RunningPostgres {
             self.node.onCoreLoop { $0.host.supervise(group, as: nil) }
         }
         for name in catalog.names(of: .postgres) {
-            guard let group = catalog.group(of: name, .postgres), self.spaces[group] == nil else { continue }
-            let space = PostgresSpace(group, name: name, self.node)
+            guard let group = catalog.group(of: name, .postgres) else { continue }
+            self.route(name, to: group)
+            guard self.spaces[group] == nil else { continue }
+            let space = PostgresSpace(group, name: self.host.lastingName(of: group) ?? name, self.node)
             let interval = Nanoseconds.milliseconds(UInt64(self.node.context.configuration.scrubIntervalMilliseconds))
             self.spaces[group] = space
             self.node.startThread("pg-agent") { Agent(space).run() }
@@ -73,6 +75,16 @@ final class RunningPostgres {
             self.node.startThread("pg-delete") { [node] in CopyDirectory(of: group, in: node.directory).removeAll() }
         }
         self.stored.removeAll { catalog.isDropped($0) || self.spaces[$0] != nil }
+    }
+
+    /// Also forgets the group's former name, and the names of dropped groups.
+    private func route(_ name: String, to group: GroupID) {
+        let catalog = self.host.directory
+        self.router.groups.withLock { groups in
+            guard groups[name] != group else { return }
+            groups = groups.filter { $0.value != group && !catalog.isDropped($0.value) }
+            groups[name] = group
+        }
     }
 
     func refresh(_ space: PostgresSpace) {

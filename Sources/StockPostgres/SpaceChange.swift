@@ -37,12 +37,14 @@ struct SpaceChange {
         let present = surroundings.eligible.filter(surroundings.available.contains)
         let versions = present.flatMap { record.nodes[$0]?.versions ?? [] }
         let wanted = min(specification.copies, present.count)
-        guard let version = versions.filter({ version in versions.count { $0 == version } >= wanted }).max() else {
+        let oldest = self.settings.postgresVersion ?? Installation.oldestVersion
+        let usable = versions.filter { version in version >= oldest && versions.count { $0 == version } >= wanted }
+        guard let version = self.settings.postgresVersion == nil ? usable.max() : usable.min() else {
             let found = present.sorted().map {
                 "node \($0) has \(record.nodes[$0]?.versions.last.map { "\($0)" } ?? "none")"
             }
             throw AdminError.refused(
-                "each copy needs the same major version of PostgreSQL, \(Installation.oldestVersion) or later, but "
+                "each copy needs the same major version of PostgreSQL, \(oldest) or later, but "
                     + "\(found.joined(separator: ", ")): \(Installation.advice)")
         }
         specification.version = version

@@ -11,7 +11,7 @@ extension AdminService {
             let current = BackupStatus(version: record.version, json: record.status)
             switch request {
             case .spaces:
-                let definitions = self.core.spaces.filter { !$0.isHidden }.map(self.definition)
+                let definitions = self.core.spaces.filter { !$0.isHidden && !$0.isStaged }.map(self.definition)
                 if let unknown = definitions.first(where: { $0.settings.strategy == nil }) {
                     return completion(.failure(.timedOut("'\(unknown.name)' is still being created or loaded")))
                 }
@@ -43,10 +43,17 @@ extension AdminService {
         }
     }
 
-    /// A cache's quota and policy are part of its contents.
     private func definition(of space: Space) -> SpaceDefinition {
+        var definition = SpaceDefinition(name: space.name, kind: "\(space.kind)", settings: self.settings(of: space))
+        if space.isProtected { definition.isProtected = true }
+        definition.bytes = self.infos([space]).first?.bytes
+        return definition
+    }
+
+    /// A cache's quota and policy are part of its contents.
+    private func settings(of space: Space) -> SpaceSettings {
         if space.kind == .postgres, let settings = self.node.supervisor?.settings(of: space.group.id) {
-            return SpaceDefinition(name: space.name, kind: "\(space.kind)", settings: settings)
+            return settings
         }
         var settings = SpaceSettings(strategy: space.strategy.name, maxMemory: space.quota)
         settings.number = space.number.map { Int($0) }
@@ -58,6 +65,6 @@ extension AdminService {
             settings.maxLag = SpaceSettings.Lag(
                 writes: lag.writes, bytes: lag.bytes, milliseconds: lag.time / 1_000_000)
         }
-        return SpaceDefinition(name: space.name, kind: "\(space.kind)", settings: settings)
+        return settings
     }
 }

@@ -17,10 +17,22 @@ extension AdminService {
         if case .create(_, let kind?, let settings) = request, kind != "cache", settings.shards != nil {
             return completion(.failure(.refused("only caches have shards")))
         }
+        if case .create(_, _, let settings) = request, let name = settings.replaces {
+            guard self.maySwap else { return completion(.failure(Self.needsSwapVersion)) }
+            guard SpaceTable.isName(name, of: .cache) else { return completion(.failure(SpaceRequest.usage)) }
+        }
         if self.handleSupervised(request, completion) { return }
         switch request {
         case .list: self.list(completion)
         case .drop(let name): self.node.change(.drop(name: name), reply)
+        case .swap(let staged):
+            guard staged.count <= SpaceTable.maxSpaces, staged.allSatisfy({ SpaceTable.isName($0, of: .cache) }) else {
+                return completion(.failure(SpaceRequest.usage))
+            }
+            self.withSwapVersion(completion) { self.node.change(.swap(staged: staged), reply) }
+        case .protect(let name, let isOn):
+            guard name.utf8.count <= UInt8.max else { return completion(.failure(SpaceRequest.usage)) }
+            self.withSwapVersion(completion) { self.node.change(.protect(name: name, isOn: isOn), reply) }
         case .copy(let name): completion(self.copy(of: name))
         case .recover(let name, let compared):
             self.recover(name, compared: compared.compactMap { UInt32(exactly: $0).map { NodeID($0) } }, completion)
@@ -61,12 +73,24 @@ extension AdminService {
             wish.maxLag = chosen.maxLag ?? wish.maxLag
             wish.number = settings.number.map { UInt32(clamping: $0) }
             wish.shards = settings.shards.map { UInt16(clamping: $0) }
+            wish.replaces = settings.replaces
             func create() { self.node.create(wish) { setLimits(settings, after: $0) } }
             if wish.number == nil, !self.spreads(settings, kind) {
                 create()
             } else {
                 self.withAgreedAccounts(completion) { _ in create() }
             }
+        }
+    }
+
+    private var maySwap: Bool { self.core.agreedVersion >= SpaceTable.swapVersion }
+
+    private static let needsSwapVersion = AdminError.refused(
+        "protecting and swapping spaces need all nodes to be upgraded: see `kintsugi node list`")
+
+    private func withSwapVersion(_ completion: @escaping AdminCompletion, _ body: @escaping () -> Void) {
+        self.withAgreedAccounts(completion) { _ in
+            if self.maySwap { body() } else { completion(.failure(Self.needsSwapVersion)) }
         }
     }
 
@@ -86,7 +110,7 @@ extension AdminService {
     /// By this node's copy of the catalog, which may be behind.
     package var knownSpaces: [SpaceInfo] { self.infos(self.core.spaces) }
 
-    private func infos(_ spaces: [Space]) -> [SpaceInfo] {
+    func infos(_ spaces: [Space]) -> [SpaceInfo] {
         let zones = self.core.zones
         return spaces.filter { !$0.isHidden }.map { space in
             let shards = space.shard == nil ? [] : self.core.parts(of: space)
@@ -136,6 +160,8 @@ extension AdminService {
         (info.maxmemory, info.maxmemory_policy) = (cache?.quota ?? space.quota, cache?.policy.rawValue)
         if info.maxmemory != nil { info.maxmemory_used = self.core.quotaUsed(by: space.group.id) }
         info.slots = space.shard.map { [$0.slots.lowerBound, $0.slots.upperBound - 1] }
+        if space.isProtected { info.protected = true }
+        if space.isStaged { info.replaces = space.lastingName }
         if space.kind == .postgres { self.node.supervisor?.amend(&info, of: space.group.id) }
         if let spread { self.amend(&info, by: spread) }
         // Without the cluster's majority no user can log in, and no node is ready, wherever the replicas are.

@@ -11,7 +11,7 @@ extension AdminService {
         guard let supervisor = self.node.supervisor else { return false }
         func space(_ name: String) -> Space? { self.core.spaces.first { $0.name == name && $0.kind == .postgres } }
         switch request {
-        case .list, .drop: return false
+        case .list, .drop, .swap, .protect: return false
         case .create(let name, let kind, let settings):
             guard kind == "\(SpaceKind.postgres)" else { return Self.refusePostgresOptions(settings, completion) }
             self.create(name, settings, with: supervisor, completion)
@@ -53,8 +53,12 @@ extension AdminService {
         _ name: String, _ settings: SpaceSettings, with supervisor: any SupervisingService,
         _ completion: @escaping AdminCompletion
     ) {
-        if let refusal = supervisor.refusal(toCreate: name, settings) { return completion(.failure(.refused(refusal))) }
-        self.node.create(self.node.wish(name, .postgres)) { outcome in
+        if let refusal = supervisor.refusal(toCreate: settings.replaces ?? name, settings) {
+            return completion(.failure(.refused(refusal)))
+        }
+        var wish = self.node.wish(name, .postgres)
+        wish.replaces = settings.replaces
+        self.node.create(wish) { outcome in
             switch outcome {
             case .failure(let refusal): completion(.failure(AdminError(refusal)))
             case .success(let space):

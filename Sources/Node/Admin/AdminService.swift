@@ -20,9 +20,12 @@ package struct AdminService {
         switch request {
         case .status: completion(.success(.status(self.status())))
         case .report:
-            guard let report = self.node.configuration.monitor?.snapshot?.report else {
+            guard var report = self.node.configuration.monitor?.snapshot?.report else {
                 return completion(.failure(.timedOut("the node is starting, and has no report yet")))
             }
+            // A restore plans by these, and the report may be a second old.
+            report.resources.memory_bytes = self.core.usedMemory(with: .system)
+            report.resources.memory_pinned_bytes = self.core.pinnedMemory
             completion(.success(.report(report)))
         case .incidents: completion(.success(.incidents(json: self.core.incidentsJSON(withOwn: true))))
         case .latestIncidents: completion(.success(.incidents(json: self.node.latestIncidents())))
