@@ -73,7 +73,7 @@ let package = Package(
         layer("SQLText", []),
         layer("PostgresLanguage", ["CPgQuery", "SQLText"]),
         layer("AdminAPI", []),
-        layer("BackupFormat", ["AdminAPI", "ByteText", "COpenSSL", "Digests", "Formats"]),
+        layer("BackupFormat", ["AdminAPI", "ByteText", "COpenSSL", "Catalog", "Digests", "Formats"]),
         layer("PostgresFailover", ["AdminAPI", "ByteText", "Replication"]),
         layer("PostgresSimulation", ["PostgresFailover", "Replication"]),
         layer("Linearizability", ["Replication"]),
@@ -171,7 +171,8 @@ let package = Package(
         layer(
             "Backup",
             [
-                "AdminAPI", "BackupFormat", "ByteText", "Cache", "Client", "Digests", "Files", "Mount", "Platform",
+                "AdminAPI", "BackupFormat", "ByteText", "Cache", "Catalog", "Client", "Digests", "Files", "Mount",
+                "Platform",
                 "Replication", "Telemetry", "Terminal", "TLS", logging,
             ]),
         layer("Bench", ["CKintsugi", "Platform", "TLS", .product(name: "Histogram", package: "hdrhistogram-swift")]),

@@ -35,7 +35,7 @@ package struct SpaceDefinition: Codable, Equatable, Sendable {
     package var kind: String
     package var settings: SpaceSettings
     package var isProtected: Bool?
-    /// Its size as `space list` shows it, by which a restore judges whether it fits.
+    /// In a backup: its size as `space list` showed it, by which a restore judges whether it fits.
     package var bytes: Int?
 
     package init(name: String, kind: String, settings: SpaceSettings) {

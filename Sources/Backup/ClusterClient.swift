@@ -88,7 +88,15 @@ package final class ClusterClient {
         throw ClientError(description: reason)
     }
 
-    func definitions() throws -> [SpaceDefinition] { try self.ask(.backup(.spaces), for: [SpaceDefinition].self) }
+    /// With their sizes.
+    func definitions() throws -> [SpaceDefinition] {
+        var definitions = try self.ask(.backup(.spaces), for: [SpaceDefinition].self)
+        let spaces = try self.ask(.space(.list), for: SpaceList.self).spaces
+        for at in definitions.indices {
+            definitions[at].bytes = spaces.first { $0.name == definitions[at].name }?.bytes
+        }
+        return definitions
+    }
 
     func space(named name: String, at node: Node? = nil) throws -> SpaceInfo? {
         try self.askOnce(.space(.list), at: node, for: SpaceList.self).spaces.first { $0.name == name }

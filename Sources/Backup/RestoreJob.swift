@@ -3,70 +3,97 @@ package import BackupFormat
 import Client
 import Terminal
 
-/// Restores a backup into a running cluster.
+/// Restores a backup into a running cluster: checks all of it, then carries out a `RestorePlan`.
 package struct RestoreJob {
-    package let spaces: [Manifest.Space]
+    /// Overwrite spaces, objects and users.
+    package var replaces = false
+    /// Add the objects to the bucket, if it exists.
+    package var merges = false
+    private var sources: [RestoreSource]
     private let users: UserExport?
     private let repository: Repository
     private let cluster: ClusterClient
-    private let replaces: Bool
 
-    /// - Parameter names: the spaces to restore. If empty, all spaces and the users.
+    /// - Parameter manifest: whose users are restored, if any are.
     package init(
-        _ manifest: Manifest, only names: [String], from repository: Repository, into cluster: ClusterClient,
-        replaces: Bool
-    ) throws {
-        let held = manifest.spaces.map(\.definition.name)
-        if let name = names.first(where: { !held.contains($0) }) {
-            throw BackupError("backup \(manifest.id) has no space '\(name)', only \(held.joined(separator: ", "))")
-        }
-        self.spaces = manifest.spaces.filter { names.isEmpty || names.contains($0.definition.name) }
-        self.users = names.isEmpty ? manifest.users : nil
-        (self.repository, self.cluster, self.replaces) = (repository, cluster, replaces)
+        _ sources: [RestoreSource], usersOf manifest: Manifest?, from repository: Repository,
+        into cluster: ClusterClient
+    ) {
+        self.sources = sources
+        self.users = manifest?.users
+        self.repository = repository
+        self.cluster = cluster
     }
 
-    /// Returns the warnings.
-    package func run(progress: @escaping BackupProgress) throws -> [String] {
+    /// Returns what is not as in the backup, as phrases. One space that fails does not cost the others.
+    package mutating func run(progress: @escaping BackupProgress, warn: @escaping (String) -> Void) throws -> [String] {
         let plan: RestorePlan
+        let restorer: SpaceRestorer
         do {
             // Once to fail early, and again because checking may take hours.
             _ = try self.plan()
-            for space in self.spaces {
-                try self.repository.verify(space) { try progress("checking \(space.definition.name)", $0) }
-            }
+            for at in self.sources.indices { try self.check(at, progress) }
             plan = try self.plan()
+            restorer = try SpaceRestorer(from: self.repository, into: self.cluster, progress: progress, warn: warn)
         } catch { throw BackupError("\(error). Nothing was changed") }
+        for warning in plan.warnings + self.sources.compactMap(\.warning) { warn(warning) }
         // First if they can be refused, and last if they may replace the caller's own password.
         if !self.replaces { try self.restoreUsers() }
-        for name in plan.dropped { try self.drop(name) }
-        // One space that fails must not cost the others, which may have been dropped already.
+        for name in plan.leftovers { try restorer.drop(name) }
         var failures: [String] = []
-        for (space, definition) in zip(self.spaces, plan.spaces) {
-            do { try self.restore(space, as: definition, progress) } catch {
-                let reason = (error as? CommandFailure).map { String($0.message.dropLast()) } ?? "\(error)"
-                failures.append("restoring '\(definition.name)': \(reason)")
+        for step in plan.steps {
+            let names = step.spaces.map(\.name)
+            try progress("restoring \(names[0])", 0)
+            do {
+                try self.carryOut(step, by: restorer)
+                failures += self.sources.filter { names.contains($0.name) }.compactMap(\.gap)
+            } catch {
+                failures.append("restoring '\(names.joined(separator: "', '"))': \(phrase(for: error))")
             }
         }
-        if self.replaces { try self.restoreUsers() }
-        guard failures.isEmpty else {
-            let advice = "Other spaces are restored. Remove the cause, and repeat with --replace --space NAME"
-            throw BackupError("\(failures.joined(separator: "; ")). \(advice)")
-        }
-        return plan.warnings
+        do { if self.replaces { try self.restoreUsers() } } catch { failures.append("\(error)") }
+        return failures
     }
 
-    private var defaultCache: CacheSender {
-        CacheContents(cluster: self.cluster, name: RestorePlan.defaultSpace, number: 0).sender
+    private mutating func check(_ at: Int, _ progress: @escaping BackupProgress) throws {
+        let name = self.sources[at].space.definition.name
+        do {
+            let reader = try SpaceReader(self.sources[at].space, in: self.repository) {
+                try progress("checking \(name)", $0)
+            }
+            try self.sources[at].check(reader)
+        } catch { throw BackupError("checking '\(name)': \(error)") }
     }
 
     private func plan() throws -> RestorePlan {
-        for space in self.spaces { _ = try self.cluster.contents(of: space.definition) }
-        var (occupied, cache) = (try self.cluster.definitions(), self.defaultCache)
-        if try !cache.hasKeys(), try !cache.hasFunctions() {
-            occupied.removeAll { $0.name == RestorePlan.defaultSpace }
+        var incomplete: [String: String] = [:]
+        for source in self.sources {
+            _ = try self.cluster.contents(of: source.definition)
+            incomplete[source.name] = source.objection
+        }
+        var existing = try self.cluster.ask(.space(.list), for: SpaceList.self).spaces
+        if self.sources.contains(where: { $0.name == RestorePlan.defaultSpace }) {
+            let cache = CacheContents(cluster: self.cluster, name: RestorePlan.defaultSpace, number: 0).sender
+            if try !cache.hasKeys(), try !cache.hasFunctions() {
+                existing.removeAll { $0.name == RestorePlan.defaultSpace }
+            }
         }
         let nodes = try self.cluster.ask(.node(.list), for: NodeList.self).voters ?? 1
-        return try RestorePlan(self.spaces.map(\.definition), occupied: occupied, nodes: nodes, replaces: self.replaces)
+        return try RestorePlan(
+            self.sources.map(\.definition), existing: existing, nodes: nodes, replaces: self.replaces,
+            merges: self.merges, incomplete: incomplete)
+    }
+
+    private func carryOut(_ step: RestorePlan.Step, by restorer: SpaceRestorer) throws {
+        let orders = step.spaces.flatMap { space in
+            self.sources.filter { $0.name == space.name }.map { SpaceRestorer.Order(source: $0, definition: space) }
+        }
+        switch step {
+        case .create: try restorer.create(orders[0])
+        case .replace: try SpaceReplacement(orders, by: restorer).run()
+        case .fillDefault: try restorer.fillDefault(orders[0], replaces: self.replaces)
+        case .merge: try restorer.merge(orders[0], overwrites: self.replaces)
+        }
     }
 
     private func restoreUsers() throws {
@@ -79,41 +106,9 @@ package struct RestoreJob {
             )
         }
     }
+}
 
-    private func drop(_ name: String) throws {
-        try self.cluster.retrying {
-            guard try self.cluster.space(named: name) != nil else { return }
-            _ = try self.cluster.askOnce(.space(.drop(name: name)), for: SpaceList.self)
-        }
-    }
-
-    private func restore(_ space: Manifest.Space, as definition: SpaceDefinition, _ progress: @escaping BackupProgress)
-        throws
-    {
-        let (name, isDefault) = (definition.name, definition.name == RestorePlan.defaultSpace)
-        // The quota comes last, since a full space would not fit under it again.
-        var (first, last) = (definition.settings, SpaceSettings())
-        last.maxMemory = first.maxMemory.take()
-        if isDefault {
-            last = SpaceSettings(
-                strategy: first.strategy, copies: first.copies, minCopies: first.minCopies, maxLag: first.maxLag)
-        }
-        var isRepeated = false
-        try self.cluster.retrying {
-            defer { isRepeated = true }
-            if isDefault {
-                let cache = self.defaultCache
-                try cache.makeRoom(in: name, replaces: self.replaces || isRepeated)
-            } else {
-                if isRepeated { try self.drop(name) }
-                _ = try self.cluster.askOnce(
-                    .space(.create(name: name, kind: definition.kind, settings: first)), for: SpaceList.self)
-            }
-            let reader = try SpaceReader(space, in: self.repository) { try progress("restoring \(name)", $0) }
-            try self.cluster.contents(of: definition).restore(from: reader)
-        }
-        if last != SpaceSettings() {
-            _ = try self.cluster.ask(.space(.alter(name: name, settings: last)), for: SpaceList.self)
-        }
-    }
+/// Without a full stop.
+func phrase(for error: any Error) -> String {
+    (error as? CommandFailure).map { String($0.message.dropLast()) } ?? "\(error)"
 }

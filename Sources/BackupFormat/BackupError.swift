@@ -1,8 +1,13 @@
 /// Why a backup or a restore failed, in lower case and without a full stop. It never quotes a secret.
 package struct BackupError: Error, Equatable, CustomStringConvertible {
     package var description: String
+    /// A piece is corrupt or missing. The target itself works.
+    package var isDamage: Bool
 
-    package init(_ description: String) { self.description = description }
+    package init(_ description: String, isDamage: Bool = false) {
+        self.description = description
+        self.isDamage = isDamage
+    }
 }
 
 /// The target does not allow a deletion, as one that is protected against intruders should not.

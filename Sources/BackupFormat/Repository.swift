@@ -71,12 +71,12 @@ package struct Repository {
         guard let first = pieces.first, let last = pieces.last else { return [] }
         let (name, range) = (first.pack.name, first.range.lowerBound..<last.range.upperBound)
         guard let bytes = try self.store.get(name, in: .packs, range: range), bytes.count == range.count else {
-            throw BackupError("packs/\(name) is missing or truncated")
+            throw BackupError("packs/\(name) is missing or truncated", isDamage: true)
         }
         return try pieces.map { piece in
             let stored = bytes.dropFirst(piece.range.lowerBound - range.lowerBound).prefix(piece.range.count)
             guard let plain = self.seal.open(Array(stored), tag: piece.tag) else {
-                throw BackupError("packs/\(name) is corrupt near byte \(piece.range.lowerBound)")
+                throw BackupError("packs/\(name) is corrupt near byte \(piece.range.lowerBound)", isDamage: true)
             }
             return plain
         }

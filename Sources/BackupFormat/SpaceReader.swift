@@ -1,72 +1,111 @@
 /// Returns a space's stream, and no byte that it has not checked. It holds at most one pack.
+///
+/// At a corrupt or missing piece it throws an error that `isDamage`, and stays there until it is told to `skip`.
 package final class SpaceReader {
+    let space: Manifest.Space
     private let repository: Repository
     private let progress: (Int) throws -> Void
-    private let index: [Piece]
-    private var indexes: ArraySlice<Piece>
+    private var indexes: ArraySlice<Piece> = []
+    /// The current piece comes first.
     private var pieces: ArraySlice<Piece> = []
+    /// The contents of the first few `pieces`.
     private var loaded: ArraySlice<[UInt8]> = []
-    private var rest: ArraySlice<UInt8> = []
+    /// Within the current piece.
+    private var offset = 0
+    /// Its pieces are loaded one by one, so that the sound ones are not lost with the others.
+    private var damagedPack: Pack?
+    /// How many bytes were returned or skipped.
+    package private(set) var position = 0
 
     /// - Parameter progress: is told the size of each piece.
     package init(_ space: Manifest.Space, in repository: Repository, progress: @escaping (Int) throws -> Void) throws {
+        self.space = space
         self.repository = repository
         self.progress = progress
-        self.index = try Piece.list(in: space.index)
-        self.indexes = self.index[...]
+        try self.rewind()
     }
 
     /// Starts the stream again.
     package func rewind() throws {
-        self.indexes = self.index[...]
+        self.indexes = try Piece.list(in: self.space.index)[...]
         self.pieces = []
         self.loaded = []
-        self.rest = []
+        self.offset = 0
+        self.position = 0
+    }
+
+    /// A second reader, at the start of the stream.
+    func reopened() throws -> SpaceReader {
+        try SpaceReader(self.space, in: self.repository, progress: self.progress)
     }
 
     /// Some bytes, or nil at the end.
-    package func next() throws -> [UInt8]? {
-        guard try self.fill() else { return nil }
-        defer { self.rest = [] }
-        return Array(self.rest)
-    }
+    package func next() throws -> [UInt8]? { try self.take(atMost: .max).map(Array.init) }
 
     package func read(_ count: Int) throws -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(min(count, Pack.maxBytes))
         while bytes.count < count {
-            guard try self.fill() else { throw BackupError("the space's stream ends early") }
-            let part = self.rest.prefix(count - bytes.count)
+            guard let part = try self.take(atMost: count - bytes.count) else { throw Self.earlyEnd }
             bytes += part
-            self.rest = self.rest.dropFirst(part.count)
         }
         return bytes
     }
 
     package func record() throws -> [UInt8] {
-        let count = try self.read(4).reversed().reduce(0) { $0 << 8 | Int($1) }
+        let count = try self.read(SpaceWriter.recordHeaderBytes).reversed().reduce(0) { $0 << 8 | Int($1) }
         guard count <= SpaceWriter.maxRecordBytes else { throw BackupError("the space's stream is malformed") }
         return try self.read(count)
     }
 
-    /// False at the end.
-    private func fill() throws -> Bool {
-        while self.rest.isEmpty {
-            if let bytes = self.loaded.popFirst() {
-                self.rest = bytes[...]
-                try self.progress(bytes.count)
-            } else if !self.pieces.isEmpty {
-                let adjacent = zip(self.pieces, self.pieces.dropFirst()).prefix { one, next in
-                    one.pack == next.pack && one.range.upperBound == next.range.lowerBound
-                }
-                self.loaded = try self.repository.load(Array(self.pieces.prefix(adjacent.count + 1)))[...]
-                self.pieces.removeFirst(adjacent.count + 1)
-            } else if let index = self.indexes.popFirst() {
-                self.pieces = try Piece.list(in: self.repository.load([index])[0])[...]
-            } else {
-                return false
-            }
+    /// Goes forward without loading the pieces on the way.
+    package func skip(to position: Int) throws {
+        while self.position < position {
+            guard let piece = try self.currentPiece() else { throw Self.earlyEnd }
+            try self.advance(by: min(position - self.position, piece.range.count - self.offset))
         }
-        return true
+    }
+
+    private static let earlyEnd = BackupError("the space's stream ends early")
+
+    private func take(atMost count: Int) throws -> ArraySlice<UInt8>? {
+        guard try self.currentPiece() != nil else { return nil }
+        if self.loaded.isEmpty { self.loaded = try self.load()[...] }
+        let part = self.loaded[self.loaded.startIndex].dropFirst(self.offset).prefix(count)
+        try self.advance(by: part.count)
+        return part
+    }
+
+    /// - Parameter count: at most the rest of the current piece.
+    private func advance(by count: Int) throws {
+        self.position += count
+        self.offset += count
+        guard self.offset == self.pieces.first?.range.count else { return }
+        self.offset = 0
+        self.loaded = self.loaded.dropFirst()
+        try self.progress(self.pieces.removeFirst().range.count)
+    }
+
+    private func currentPiece() throws -> Piece? {
+        while self.pieces.isEmpty, let index = self.indexes.first {
+            self.pieces = try Piece.list(in: self.repository.load([index])[0])[...]
+            self.indexes.removeFirst()
+        }
+        return self.pieces.first
+    }
+
+    /// The current piece, and those that follow it in its pack.
+    private func load() throws -> [[UInt8]] {
+        let current = self.pieces[self.pieces.startIndex]
+        guard current.pack != self.damagedPack else { return try self.repository.load([current]) }
+        let adjacent = zip(self.pieces, self.pieces.dropFirst()).prefix { one, next in
+            one.pack == next.pack && one.range.upperBound == next.range.lowerBound
+        }
+        do {
+            return try self.repository.load(Array(self.pieces.prefix(adjacent.count + 1)))
+        } catch let error as BackupError where error.isDamage {
+            self.damagedPack = current.pack
+            return try self.load()
+        }
     }
 }

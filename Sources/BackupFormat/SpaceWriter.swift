@@ -6,6 +6,7 @@ package final class SpaceWriter {
     private static let cutBytes = 16 << 10...256 << 10
     private static let indexBytes = 1024 * Piece.encodedBytes
     static let maxRecordBytes = 1 << 20
+    static let recordHeaderBytes = 4
 
     private let backup: BackupWriter
     private let progress: (Int) throws -> Void
@@ -13,6 +14,8 @@ package final class SpaceWriter {
     private var pending: [UInt8] = []
     private var index: [UInt8] = []
     private var hash: UInt64 = 0
+    /// For `repeatRecords`. A bucket has one for each name, as the nodes' memory has.
+    private var records: [[UInt8]] = []
 
     init(_ definition: SpaceDefinition, in backup: BackupWriter, progress: @escaping (Int) throws -> Void) {
         self.backup = backup
@@ -46,9 +49,21 @@ package final class SpaceWriter {
     /// Up to 1 MiB, which `SpaceReader.record` returns as a whole.
     package func write(record: [UInt8]) throws {
         guard record.count <= Self.maxRecordBytes else { throw BackupError("a name or a setting exceeds 1 MiB") }
+        try self.write(Self.framed(record)[...])
+        self.records.append(record)
+    }
+
+    static func framed(_ record: [UInt8]) -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(littleEndian: UInt32(record.count))
-        try self.write((bytes + record)[...])
+        return bytes + record
+    }
+
+    /// Ends the stream with a second copy of its records: see `RepeatedRecords`.
+    package func repeatRecords() throws {
+        try self.cut()
+        try RepeatedRecords.write(self.records, to: self, at: self.space.bytes)
+        self.records = []
     }
 
     /// Ends the current piece.
@@ -65,7 +80,9 @@ package final class SpaceWriter {
     /// Takes back what `body` has written if it returns false.
     package func tentatively(_ body: () throws -> Bool) rethrows -> Bool {
         let before = (space: self.space, pending: self.pending, index: self.index, hash: self.hash)
+        let recordCount = self.records.count
         if try body() { return true }
+        self.records.removeLast(self.records.count - recordCount)
         self.space = before.space
         self.pending = before.pending
         self.index = before.index

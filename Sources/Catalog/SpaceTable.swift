@@ -303,8 +303,8 @@ package struct SpaceTable: Equatable, Sendable {
         return self.spaces[at]
     }
 
-    /// Drops the spaces that the staged ones were built for, and gives those their names and numbers. Caches that exchange
-    /// numbers have to be swapped together. Repeating a swap changes nothing.
+    /// Drops the spaces that the staged ones were built for, and gives those their names and numbers. Caches that
+    /// exchange numbers have to be swapped together. Repeating a swap changes nothing.
     mutating func swap(_ stagedNames: [String]) throws(CatalogRefusal) -> Space {
         var successors: [Space] = []
         for name in stagedNames {

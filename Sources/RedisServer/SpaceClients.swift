@@ -82,7 +82,8 @@ extension RedisServer {
         self.backend?.closed(clients.speaker)
     }
 
-    /// A restore gives a cache's number to another group. Connections that selected it end, so that their clients select it again.
+    /// A restore gives a cache's number to another group. Connections that selected it end, so that their clients
+    /// select it again.
     ///
     /// - Parameter haveParted: whether the group has another number now, or the number another group.
     func followNumbers(haveParted: (GroupID, UInt32) -> Bool) {

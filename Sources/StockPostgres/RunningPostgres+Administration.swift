@@ -10,7 +10,8 @@ extension RunningPostgres: SupervisingService {
 
     func refusal(toCreate name: String, _ settings: SpaceSettings) -> String? {
         if ["postgres", "template0", "template1"].contains(name) { return "PostgreSQL reserves the name '\(name)'" }
-        if self.spaces.count >= Self.maxSpaces {
+        // A restore needs one more until its swap.
+        if self.spaces.count >= Self.maxSpaces + (settings.replaces == nil ? 0 : 1) {
             return "a cluster has at most \(Self.maxSpaces) spaces of kind postgres"
         }
         do { _ = try Specification(settings, nodes: self.host.voters.count) } catch { return error.message }

@@ -31,25 +31,3 @@ import Testing
         #expect([5, due - 1, due].map { self.claim(idle, by: 1, at: $0) != nil } == [true, false, true])
     }
 }
-
-@Suite struct RestorePlanTests {
-    private func cache(_ name: String, _ number: Int) -> SpaceDefinition {
-        var settings = SpaceSettings(strategy: "in-sync", copies: 5, minCopies: 3)
-        settings.number = number
-        return SpaceDefinition(name: name, kind: "cache", settings: settings)
-    }
-
-    @Test func onlySpacesOfTheSameNameAreDroppedAndOnlyOnRequest() throws {
-        let wanted = [self.cache("a", 16), self.cache("b", 17)]
-        let swapped = [self.cache("b", 16), self.cache("a", 17), self.cache("c", 18)]
-        #expect(try RestorePlan(wanted, occupied: swapped, nodes: 5, replaces: true).dropped == ["b", "a"])
-        #expect(throws: BackupError.self) { try RestorePlan(wanted, occupied: swapped, nodes: 5, replaces: false) }
-        #expect(throws: BackupError.self) { try RestorePlan([wanted[0]], occupied: swapped, nodes: 5, replaces: true) }
-    }
-
-    @Test func aSmallerClusterSaysWhatItCannotGive() throws {
-        let plan = try RestorePlan([self.cache("a", 16)], occupied: [], nodes: 1, replaces: false)
-        #expect(plan.warnings.count == 3)
-        #expect(plan.spaces[0].settings.strategy == "consensus")
-    }
-}

@@ -33,7 +33,7 @@ final class BucketClient: Sendable {
     /// Whether the cluster's agreed version has them.
     func hasInodes() throws -> Bool { try self.reply(to: .capacity, []) != .refused(.malformed) }
 
-    private func reply(to request: MountRequest, _ contents: [UInt8]) throws -> FilesReply {
+    func reply(to request: MountRequest, _ contents: [UInt8]) throws -> FilesReply {
         guard let answer = try? self.store.carryOut(request, contents) else {
             throw ClientError(description: self.complaint.text.withLock { $0 })
         }

@@ -6,7 +6,7 @@ import Platform
 import Replication
 
 /// A bucket, as records: the number of its snapshot; the name and value of each setting; an empty record; each `RestoredEntry`,
-/// followed by its contents; an empty record.
+/// followed by its contents; an empty record; `RepeatedRecords`. `BucketRestorer` restores it.
 struct BucketContents: SpaceContents {
     private static let labelPrefix = "kintsugi-backup."
     private static let abandonedAfter: UInt64 = 24 * 3600 * 1_000_000_000
@@ -36,6 +36,7 @@ struct BucketContents: SpaceContents {
         var saver = try BucketSaver(BucketClient("\(self.name)_\(label)", key: key, in: self.cluster), to: writer)
         try saver.saveTree()
         try writer.write(record: [])
+        try writer.repeatRecords()
     }
 
     /// Those of backups that were killed. If such a backup still runs, it fails.
@@ -48,20 +49,5 @@ struct BucketContents: SpaceContents {
             guard isSuperseded || snapshot.taken.nanoseconds + Self.abandonedAfter < realTime() else { continue }
             _ = try? bucket.call(.send(.dropSnapshot(label: snapshot.label)))
         }
-    }
-
-    func restore(from reader: SpaceReader) throws {
-        let bucket = try BucketClient(self.name, key: self.key(), in: self.cluster)
-        guard let lastNumber = UInt64(String(decoding: try reader.record(), as: UTF8.self)) else {
-            throw BackupError("the bucket's stream is malformed")
-        }
-        while case let name = try reader.record(), !name.isEmpty {
-            try bucket.call(.send(.restoring(setting: name, reader.record())))
-        }
-        var loader = BucketLoader(bucket, lastNumber: lastNumber)
-        while case let record = try reader.record(), !record.isEmpty {
-            try loader.add(RestoredEntry(encoded: record), from: reader)
-        }
-        try loader.commit()
     }
 }

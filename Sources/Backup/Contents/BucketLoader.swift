@@ -24,6 +24,17 @@ struct BucketLoader {
         self.lastNumber = lastNumber
     }
 
+    /// Those of restores that were killed. If such a restore still runs, it fails.
+    func abortEarlierUploads() throws {
+        let query = FilesQuery.uploads(prefix: Self.uploadKey, afterKey: [], afterUpload: 0, limit: 100)
+        guard case .uploads(let uploads, _) = try self.bucket.call(.ask(query)) else {
+            throw BucketClient.unexpectedReply
+        }
+        for upload in uploads where upload.key == Self.uploadKey {
+            try self.bucket.call(.send(.abortUpload(upload.number, key: upload.key)))
+        }
+    }
+
     mutating func add(_ entry: RestoredEntry, from reader: SpaceReader) throws {
         var entry = entry
         let (size, maxParts) = (Int(clamping: entry.file?.size ?? 0), Int(FilesMachine.maxPartNumber))

@@ -5,6 +5,9 @@ import Client
 struct DatabaseContents: SpaceContents {
     /// Eight pages.
     private static let pieceBytes = 32 << 10
+    /// The bytes of the first page that an import changes: the change counter, the schema cookie, and the counter's
+    /// copy.
+    private static let counters = [24..<28, 40..<44, 92..<96]
 
     let cluster: ClusterClient
     let name: String
@@ -32,5 +35,22 @@ struct DatabaseContents: SpaceContents {
         // The node checks the whole database before it answers.
         client.limit(1_800_000)
         try client.copyIn("COPY kintsugi.pages FROM STDIN") { try first.take() ?? reader.next() }
+        try reader.rewind()
+        try self.compare(with: reader)
+    }
+
+    private func compare(with reader: SpaceReader) throws {
+        let differs = BackupError("the database differs from the backup after it was restored")
+        // Each message is one page.
+        try self.connect().copyOut("COPY kintsugi.pages TO STDOUT") { page in
+            let isFirst = reader.position == 0
+            var saved = try reader.read(page.count)
+            let restored = Array(page)
+            for counter in Self.counters where isFirst && counter.upperBound <= restored.count {
+                saved[counter] = restored[counter]
+            }
+            guard saved == restored else { throw differs }
+        }
+        guard try reader.next() == nil else { throw differs }
     }
 }

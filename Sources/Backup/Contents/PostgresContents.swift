@@ -24,6 +24,19 @@ struct PostgresContents: SpaceContents {
             defer { rest = rest.dropFirst(Self.messageBytes) }
             return Array(rest.prefix(Self.messageBytes))
         }
+        try reader.rewind()
+        try self.compare(with: reader)
+    }
+
+    /// Dumps the space again. The check has warned of a format that cannot be compared.
+    private func compare(with reader: SpaceReader) throws {
+        guard let saved = try PostgresArchive(reading: { try reader.next()?[...] }) else { return }
+        let client = try self.connect(Self.timeoutMilliseconds.dump)
+        try client.beginCopyOut("DUMP")
+        guard let restored = try PostgresArchive(reading: { try client.nextCopied() }) else {
+            throw BackupError("it cannot be compared with the backup, because the format of this pg_dump is unknown")
+        }
+        if let difference = saved.difference(from: restored) { throw BackupError("after the restore, \(difference)") }
     }
 
     private func connect(_ timeout: Int) throws -> PostgresClient {

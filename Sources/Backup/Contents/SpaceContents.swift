@@ -1,15 +1,13 @@
 import AdminAPI
 import BackupFormat
 
-/// How one kind of space becomes a stream of bytes, and a space again.
+/// How one kind of space becomes a stream of bytes. `SpaceRestorer` goes the other way.
 protocol SpaceContents {
     /// Writes the space as of one instant, with every write that was acknowledged before the call.
     ///
     /// - Parameter series: of the backup.
     /// - Throws: `ClientError` to be called again with a new writer.
     func save(to writer: SpaceWriter, series: String) throws
-    /// The space exists, and is empty.
-    func restore(from reader: SpaceReader) throws
 }
 
 extension ClusterClient {

@@ -46,7 +46,6 @@ extension AdminService {
     private func definition(of space: Space) -> SpaceDefinition {
         var definition = SpaceDefinition(name: space.name, kind: "\(space.kind)", settings: self.settings(of: space))
         if space.isProtected { definition.isProtected = true }
-        definition.bytes = self.infos([space]).first?.bytes
         return definition
     }
 

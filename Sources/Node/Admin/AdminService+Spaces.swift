@@ -110,7 +110,7 @@ extension AdminService {
     /// By this node's copy of the catalog, which may be behind.
     package var knownSpaces: [SpaceInfo] { self.infos(self.core.spaces) }
 
-    func infos(_ spaces: [Space]) -> [SpaceInfo] {
+    private func infos(_ spaces: [Space]) -> [SpaceInfo] {
         let zones = self.core.zones
         return spaces.filter { !$0.isHidden }.map { space in
             let shards = space.shard == nil ? [] : self.core.parts(of: space)

@@ -1,0 +1,96 @@
+import AdminAPI
+import BackupFormat
+
+/// Replaces live spaces: builds their successors beside them, and swaps
+/// (docs/decisions/0054-restore-beside-and-swap.md).
+final class SpaceReplacement {
+    private let orders: [SpaceRestorer.Order]
+    private let restorer: SpaceRestorer
+    /// The spaces that it may have created beside the live ones.
+    private var temporaries: [String] = []
+
+    init(_ orders: [SpaceRestorer.Order], by restorer: SpaceRestorer) {
+        self.orders = orders
+        self.restorer = restorer
+    }
+
+    func run() throws {
+        // If this fails too, the next restore drops them.
+        defer { try? self.dropTemporaries() }
+        guard self.restorer.canSwap else { return try self.replaceInPlace(because: "not all nodes are upgraded") }
+        guard let staged = try self.sparingLiveSpaces(self.buildBeside) else {
+            return try self.replaceInPlace(because: "the nodes have no room for two copies of it")
+        }
+        do { try self.restorer.swap(staged) } catch {
+            throw BackupError("swapping: \(error). The space is whole, either as it was or as restored")
+        }
+        self.temporaries = []
+        for order in self.orders { try self.restorer.protect(order.definition) }
+    }
+
+    /// Returns the names of the staged spaces, or nil if they do not fit.
+    private func buildBeside() throws -> [String]? {
+        do { return try self.orders.map(self.build) } catch is NoRoom { return nil }
+    }
+
+    private func build(_ order: SpaceRestorer.Order) throws -> String {
+        let need = order.source.need
+        return try self.withTemporary(like: order.definition) { staged in
+            let room = self.restorer.room(for: staged) { $0.fitsBeside(need) && $0.hasMemoryBeside(need) }
+            guard room.fitsBeside(need) else { throw NoRoom(description: "the nodes are too full") }
+            try self.restorer.fill(staged, order, memory: room.quota)
+            return staged.name
+        }
+    }
+
+    private func replaceInPlace(because reason: String) throws {
+        try self.sparingLiveSpaces {
+            try self.dropTemporaries()
+            // An empty trial shows that the nodes take the settings, and have PostgreSQL's version and extensions.
+            for order in self.orders {
+                let live = try self.restorer.space(named: order.definition.name)
+                try self.withTemporary(like: order.definition) {
+                    try self.restorer.checkRoom(for: order, placedLike: $0, insteadOf: live)
+                }
+                try self.dropTemporaries()
+            }
+            for order in self.orders { try self.restorer.announceDeletion(of: order.definition.name, because: reason) }
+        }
+        for order in self.orders { try self.restorer.drop(order.definition.name) }
+        var failures: [String] = []
+        for order in self.orders {
+            do { try self.restorer.create(order) } catch { failures.append(phrase(for: error)) }
+        }
+        guard failures.isEmpty else { throw BackupError(failures.joined(separator: "; ")) }
+    }
+
+    private func sparingLiveSpaces<Value>(_ body: () throws -> Value) throws -> Value {
+        do { return try body() } catch { throw BackupError("\(phrase(for: error)). The live space is as it was") }
+    }
+
+    /// Each attempt gets an empty space of a new name, so that nothing of an earlier one can arrive in it or be swapped
+    /// in.
+    private func withTemporary<Value>(like definition: SpaceDefinition, _ body: (SpaceInfo) throws -> Value) throws
+        -> Value
+    {
+        var temporary = definition
+        if self.restorer.canSwap {
+            temporary.settings.replaces = definition.name
+        } else {
+            temporary.settings.number = nil
+        }
+        return try self.restorer.cluster.retrying {
+            if temporary.name != definition.name { try self.restorer.drop(temporary.name) }
+            temporary.name = "\(definition.name.prefix(40)).restore-\(String(UInt32.random(in: 0 ... .max), radix: 16))"
+            self.temporaries.append(temporary.name)
+            return try body(self.restorer.createEmpty(temporary))
+        }
+    }
+
+    private func dropTemporaries() throws {
+        while let name = self.temporaries.last {
+            try self.restorer.drop(name)
+            self.temporaries.removeLast()
+        }
+    }
+}

@@ -1,0 +1,211 @@
+import AdminAPI
+import BackupFormat
+import Catalog
+import Client
+import Glibc
+import Platform
+
+/// Creates, fills and drops the spaces of one restore.
+final class SpaceRestorer {
+    struct Order {
+        var source: RestoreSource
+        /// As this cluster can have it.
+        var definition: SpaceDefinition
+    }
+
+    /// In which nodes free the memory and the files of a dropped space.
+    private static let freeingTime: UInt64 = 10_000_000_000
+
+    let cluster: ClusterClient
+    /// False during a rolling upgrade.
+    let canSwap: Bool
+    private let repository: Repository
+    private let progress: BackupProgress
+    private let warn: (String) -> Void
+    /// Those that understand a request for a version of PostgreSQL.
+    private let upgradedNodes: [Int]
+    private var lastDrop: UInt64?
+
+    init(
+        from repository: Repository, into cluster: ClusterClient, progress: @escaping BackupProgress,
+        warn: @escaping (String) -> Void
+    ) throws {
+        self.repository = repository
+        self.cluster = cluster
+        self.progress = progress
+        self.warn = warn
+        // It is answered once a new cluster has agreed on its version.
+        _ = try cluster.ask(.backup(.status), for: BackupStatus.self)
+        let list = try cluster.ask(.node(.list), for: NodeList.self)
+        self.canSwap = list.version ?? 0 >= Int(SpaceTable.swapVersion)
+        self.upgradedNodes = list.nodes.filter { $0.version ?? 0 >= Int(SpaceTable.swapVersion) }.map(\.id)
+    }
+
+    // MARK: The steps of a plan
+
+    func create(_ order: Order) throws {
+        let name = order.definition.name
+        var isRepeated = false
+        var exists = false
+        do {
+            try self.cluster.retrying {
+                if isRepeated { try self.drop(name) }
+                isRepeated = true
+                exists = false
+                let space = try self.createEmpty(order.definition)
+                exists = true
+                try self.fill(space, order)
+            }
+        } catch  where exists {
+            throw BackupError(
+                "\(phrase(for: error)). The space is incomplete: remove the cause, and repeat with --replace"
+            )
+        }
+        try self.protect(order.definition)
+    }
+
+    func fillDefault(_ order: Order, replaces: Bool) throws {
+        let name = RestorePlan.defaultSpace
+        let contents = CacheContents(cluster: self.cluster, name: name, number: 0)
+        if replaces, try contents.sender.hasKeys(), let live = try self.space(named: name) {
+            try self.checkRoom(for: order, placedLike: live, insteadOf: live)
+            try self.announceDeletion(of: name, because: "it cannot be swapped")
+        }
+        var isRepeated = false
+        try self.cluster.retrying {
+            defer { isRepeated = true }
+            let contents = CacheContents(cluster: self.cluster, name: name, number: 0)
+            try contents.sender.makeRoom(in: name, replaces: replaces || isRepeated)
+            try contents.restore(from: self.reader(of: order))
+        }
+        let wanted = order.definition.settings
+        try self.alter(
+            name,
+            SpaceSettings(
+                strategy: wanted.strategy, copies: wanted.copies, minCopies: wanted.minCopies, maxLag: wanted.maxLag))
+        try self.protect(order.definition)
+    }
+
+    func merge(_ order: Order, overwrites: Bool) throws {
+        let kept = try self.cluster.retrying {
+            try BucketRestorer(order.definition.name, in: self.cluster, from: self.reader(of: order), of: order.source)
+                .merge(overwrites: overwrites)
+        }
+        guard !kept.isEmpty else { return }
+        let failure = "missing objects are restored, but only --replace overwrites \(listed(keys: kept))"
+        throw BackupError([failure, order.source.gap].compactMap { $0 }.joined(separator: "; "))
+    }
+
+    // MARK: Their parts
+
+    /// Tries once. The quota comes later, since a full space would not fit under it again.
+    func createEmpty(_ definition: SpaceDefinition) throws -> SpaceInfo {
+        var settings = definition.settings
+        settings.maxMemory = nil
+        let node = self.cluster.nodes.first { self.canSwap || self.upgradedNodes.contains($0.id) }
+        if node == nil { settings.postgresVersion = nil }
+        let request = SpaceRequest.create(name: definition.name, kind: definition.kind, settings: settings)
+        guard let space = try self.cluster.askOnce(.space(request), at: node, for: SpaceList.self).spaces.first else {
+            throw ClientError(description: "the new space is not listed")
+        }
+        if let wanted = definition.settings.postgresVersion, let version = space.postgres?.version, version < wanted {
+            try self.drop(space.name)
+            throw BackupError("it needs PostgreSQL \(wanted) or later, and the nodes have \(version)")
+        }
+        return space
+    }
+
+    /// Tries once, and compares the result with the backup.
+    ///
+    /// - Parameter memory: the most that a cache may take. It then evicts nothing, and throws `NoRoom` instead.
+    func fill(_ space: SpaceInfo, _ order: Order, memory: Int? = nil) throws {
+        let reader = try self.reader(of: order)
+        switch space.kind {
+        case "cache":
+            guard let number = space.number else { throw BackupError("the new cache has no number") }
+            var contents = CacheContents(cluster: self.cluster, name: space.name, number: number)
+            contents.room = memory
+            try contents.restore(from: reader)
+        case "database": try DatabaseContents(cluster: self.cluster, name: space.name).restore(from: reader)
+        case "postgres": try PostgresContents(cluster: self.cluster, name: space.name).restore(from: reader)
+        case "files":
+            try BucketRestorer(space.name, in: self.cluster, from: reader, of: order.source)
+                .fill(withAccessKeys: !order.source.isRenamed)
+        default: throw BackupError("this program cannot restore the kind \(space.kind)")
+        }
+        let wanted = order.definition.settings
+        try self.alter(space.name, SpaceSettings(maxMemory: wanted.maxMemory))
+        if let old = wanted.postgresVersion, let new = space.postgres?.version, new != old {
+            self.warn("\(order.definition.name) gets PostgreSQL \(new), because too few nodes have \(old)")
+        }
+    }
+
+    /// The last moment at which an interruption costs nothing.
+    func announceDeletion(of name: String, because reason: String) throws {
+        try self.progress("restoring \(name)", 0)
+        self.warn("\(name) is replaced in place, because \(reason)")
+    }
+
+    func protect(_ definition: SpaceDefinition) throws {
+        guard definition.isProtected == true else { return }
+        guard self.canSwap else {
+            return self.warn("\(definition.name) cannot be protected until all nodes are upgraded")
+        }
+        _ = try self.cluster.ask(.space(.protect(name: definition.name, isOn: true)), for: SpaceList.self)
+    }
+
+    func drop(_ name: String) throws {
+        try self.cluster.retrying {
+            guard try self.cluster.space(named: name) != nil else { return }
+            self.lastDrop = monotonicNow()
+            _ = try self.cluster.askOnce(.space(.drop(name: name)), for: SpaceList.self)
+        }
+    }
+
+    /// Repeats it if the outcome is unknown. When it returns, every node that answers serves the new spaces.
+    func swap(_ staged: [String]) throws {
+        _ = try self.cluster.ask(.space(.swap(staged: staged)), for: SpaceList.self)
+        self.lastDrop = monotonicNow()
+        self.awaitCatalogs()
+    }
+
+    func space(named name: String) throws -> SpaceInfo? {
+        try self.cluster.retrying { try self.cluster.space(named: name) }
+    }
+
+    /// Waits for what a recent drop will free, unless there `isEnough` already.
+    func room(for space: SpaceInfo, isEnough: (RestoreRoom) -> Bool) -> RestoreRoom {
+        self.awaitCatalogs()
+        while true {
+            var resources: [Int: NodeReport.Resources] = [:]
+            for node in self.cluster.nodes {
+                resources[node.id] = try? self.cluster.askOnce(.report, at: node, for: NodeReport.self).resources
+            }
+            let room = RestoreRoom(for: space, on: resources)
+            guard !isEnough(room), let lastDrop, monotonicNow() < lastDrop + Self.freeingTime else { return room }
+            usleep(200_000)
+        }
+    }
+
+    func checkRoom(for order: Order, placedLike space: SpaceInfo, insteadOf live: SpaceInfo?) throws {
+        func fits(_ room: RestoreRoom) -> Bool { room.fitsInPlace(order.source.need, of: live) }
+        guard !fits(self.room(for: space, isEnough: fits)) else { return }
+        throw BackupError("the nodes lack the memory or the disk space for it, even in place of the live space")
+    }
+
+    /// A node brings its catalog up to date before it lists the spaces.
+    private func awaitCatalogs() {
+        for node in self.cluster.nodes { _ = try? self.cluster.askOnce(.space(.list), at: node, for: SpaceList.self) }
+    }
+
+    private func alter(_ name: String, _ settings: SpaceSettings) throws {
+        guard settings != SpaceSettings() else { return }
+        _ = try self.cluster.ask(.space(.alter(name: name, settings: settings)), for: SpaceList.self)
+    }
+
+    private func reader(of order: Order) throws -> SpaceReader {
+        try SpaceReader(order.source.space, in: self.repository) { [progress] in
+            try progress("restoring \(order.definition.name)", $0)
+        }
+    }
+}
