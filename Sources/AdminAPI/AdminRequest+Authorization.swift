@@ -39,7 +39,7 @@ extension AdminRequest {
             .user(.list):
             false
         case .node(.change(_, _, let isDryRun)), .quarantine(.replay(_, let isDryRun)): !isDryRun
-        case .backup(.spaces), .backup(.status), .backup(.report): false
+        case .backup(.spaces), .backup(.allSpaces), .backup(.status), .backup(.report): false
         case .backup(.schedule), .space(.swap), .space(.protect): true
         case .balance(let mode): mode != nil
         case .scrub(now: true), .resume, .transfer, .rotateKey, .space(.create), .space(.alter), .space(.drop),

@@ -1,6 +1,8 @@
 package enum BackupRequest: Codable, Equatable, Sendable {
     /// The definitions of all spaces.
     case spaces
+    /// The same, but it does not fail for a space whose settings are not known. That one has no strategy.
+    case allSpaces
     case status
     /// Replaces the status, unless it has changed since its `version`.
     case report(BackupStatus)
@@ -11,10 +13,11 @@ package enum BackupRequest: Codable, Equatable, Sendable {
         let status = words.dropFirst().first.flatMap { AdminJSON.decode(BackupStatus.self, from: $0) }
         switch (words.first?.uppercased(), words.count, status) {
         case ("SPACES", 1, _): self = .spaces
+        case ("SPACES", 2, _) where words[1].uppercased() == "ALL": self = .allSpaces
         case ("STATUS", 1, _): self = .status
         case ("REPORT", 2, let status?): self = .report(status)
         case ("SCHEDULE", 3, let status?): self = .schedule(status, secrets: words[2])
-        default: throw .refused("usage: KINTSUGI BACKUP SPACES | STATUS | REPORT json | SCHEDULE json secrets")
+        default: throw .refused("usage: KINTSUGI BACKUP SPACES [ALL] | STATUS | REPORT json | SCHEDULE json secrets")
         }
     }
 
@@ -22,6 +25,7 @@ package enum BackupRequest: Codable, Equatable, Sendable {
         func text(_ status: BackupStatus) -> String { String(decoding: AdminJSON.encode(status), as: UTF8.self) }
         switch self {
         case .spaces: return ["SPACES"]
+        case .allSpaces: return ["SPACES", "ALL"]
         case .status: return ["STATUS"]
         case .report(let status): return ["REPORT", text(status)]
         case .schedule(let status, let secrets): return ["SCHEDULE", text(status), secrets]

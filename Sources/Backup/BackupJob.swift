@@ -43,7 +43,7 @@ package struct BackupJob {
 
     /// Finds a wrong space, bucket, credentials or key, and writes nothing. A directory may be open to the nodes only.
     package func check() throws {
-        try self.selection.check(against: self.cluster.definitions().map(\.name))
+        try self.selection.check(against: self.cluster.retrying(self.spaces).map(\.name))
         guard !self.target.isDirectory || access(self.target.location, R_OK) == 0 else { return }
         let repository = try self.target.open()
         _ = try repository.backups().last(where: \.isFinished).flatMap(repository.intactManifest)
@@ -51,7 +51,7 @@ package struct BackupJob {
 
     package func run(progress: @escaping BackupProgress) throws -> Manifest {
         let started = secondsSince1970()
-        let spaces = try self.cluster.definitions()
+        let spaces = try self.cluster.retrying(self.spaces)
         let existing = spaces.map(\.name)
         // A schedule goes on when one of its spaces is dropped.
         if !self.isScheduled { try self.selection.check(against: existing) }
@@ -125,7 +125,7 @@ package struct BackupJob {
             watch.beginAttempt(with: self.cluster.nodes)
             do {
                 return try Impatience.with({ [cancellation] in cancellation() ?? watch.objection() }) {
-                    try backup.add(space, progress: advance) {
+                    try backup.add(self.completeDefinition(of: space), progress: advance) {
                         try self.cluster.contents(of: space).save(to: $0, series: self.series)
                     }
                 }
@@ -144,10 +144,22 @@ package struct BackupJob {
 
     /// False in doubt.
     private func isDropped(_ space: SpaceDefinition) -> Bool {
-        let spaces = try? Impatience.after(seconds: 2) {
-            try self.cluster.askOnce(.backup(.spaces), for: [SpaceDefinition].self)
+        (try? Impatience.after(seconds: 2, self.spaces))?.contains { $0.name == space.name } == false
+    }
+
+    private func spaces() throws -> [SpaceDefinition] {
+        do { return try self.cluster.askOnce(.backup(.allSpaces), for: [SpaceDefinition].self) } catch is BackupError {
+            // A node of an earlier release.
+            return try self.cluster.askOnce(.backup(.spaces), for: [SpaceDefinition].self)
         }
-        return spaces?.contains { $0.name == space.name } == false
+    }
+
+    /// A `postgres` space keeps its settings in its own log, which a node may not have yet.
+    private func completeDefinition(of space: SpaceDefinition) throws -> SpaceDefinition {
+        guard space.settings.strategy == nil else { return space }
+        guard let known = try self.spaces().first(where: { $0.name == space.name }), known.settings.strategy != nil
+        else { throw ClientError(description: "it is still being created or loaded") }
+        return known
     }
 }
 

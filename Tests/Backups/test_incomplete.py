@@ -3,14 +3,15 @@
 import os
 import random
 import signal
+import subprocess
 import time
 
 import every_kind
 import pytest
 import redis
-from conftest import PORT, one_node, run, s3_client, three_nodes
+from conftest import BINARY, PORT, one_node, run, s3_client, three_nodes
 
-from harness.nodes import HOST, NODES, eventually
+from harness.nodes import ENVIRONMENT, HOST, NODES, eventually
 
 
 def incomplete(kintsugi, target):
@@ -91,3 +92,18 @@ def test_a_damaged_object_and_a_locked_table_cost_nothing_else(tmp_path):
         assert code == 1
         assert all(name in str(answer) for name in ["film", "shop"])
         assert every_kind.objects(s3_client(PORT + 301, new("files", "env")), "photos") == every_kind.PHOTOS
+
+
+@pytest.mark.long
+def test_a_space_whose_creation_was_cut_short_does_not_cost_the_others(tmp_path):
+    with three_nodes(tmp_path / "k") as (cluster, kintsugi):
+        node = redis.Redis(HOST, cluster.port(1, "redis"), socket_timeout=60)
+        words = [BINARY, "space", "create", "shop", "--kind", "postgres", "--connect", cluster.address(1, "redis")]
+        with subprocess.Popen(words, env=ENVIRONMENT) as creation:
+            while b"shop" not in node.execute_command("KINTSUGI", "SPACE", "LIST"):
+                assert creation.poll() is None
+            cluster.kill(1)
+            creation.kill()
+        code, made = run("backup", "create", tmp_path / "b", *kintsugi.flags)
+        # The kill may come too late, and then the space is saved too.
+        assert (code, made.get("spaces")) in [(1, ["default"]), (0, ["default", "shop"])], made

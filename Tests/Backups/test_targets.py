@@ -243,6 +243,7 @@ def interrupt_everywhere(s3, words, seed):
             return
 
 
+@pytest.mark.long
 def test_create_and_prune_may_be_interrupted_at_every_step(kintsugi, s3):
     seed = int(os.environ.get("SEED", "1"))
     first = kintsugi("backup", "create", VAULT)["id"]

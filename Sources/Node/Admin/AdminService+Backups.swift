@@ -10,9 +10,9 @@ extension AdminService {
             let record = self.core.backups
             let current = BackupStatus(version: record.version, json: record.status)
             switch request {
-            case .spaces:
+            case .spaces, .allSpaces:
                 let definitions = self.core.spaces.filter { !$0.isHidden && !$0.isStaged }.map(self.definition)
-                if let unknown = definitions.first(where: { $0.settings.strategy == nil }) {
+                if request == .spaces, let unknown = definitions.first(where: { $0.settings.strategy == nil }) {
                     return completion(.failure(.timedOut("'\(unknown.name)' is still being created or loaded")))
                 }
                 completion(.success(.definitions(definitions)))
