@@ -68,7 +68,7 @@ struct RecoverCommand: ParsableCommand {
             findings.warnings.append(
                 "No survivor's seed can be read, so the S3 master key changes: see `kintsugi files env`.")
         }
-        for space in catalog.spaces {
+        for space in catalog.spaces where !space.isStaged {
             if !draft.has(space.group.id) {
                 findings.missing.append(space.name)
             } else if space.kind == .postgres {
