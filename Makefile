@@ -34,7 +34,7 @@ help:
 	@echo "make eviction     write ten times max-memory to an evicting cache, through leader kills (MIB=128)"
 	@echo "make soak         run all protocols under mixed faults, for 20 minutes under each strategy"
 	@echo "make zones        grow a cluster under load from 3 to 9 nodes, kill a zone, and shrink it to 5"
-	@echo "make postgres     test stock PostgreSQL's repairs; postgres-soak runs 100 kills and partitions (needs root)"
+	@echo "make postgres     test stock PostgreSQL's repairs; postgres-soak runs 100 kills and 100 mixed faults (needs root)"
 	@echo "make upgrade      test a rolling upgrade under load (FROM=commit or binary; TO=binary)"
 	@echo "make example      build the library's example outside the checkout, and kill its nodes"
 	@echo "make docs         build the libraries' API reference with DocC"
@@ -112,8 +112,8 @@ processes: units $(PYTHON)
 	tools/swift-test.sh --skip-build --no-parallel --filter KintsugiCommandTests
 	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Quotas
 	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Scale
-	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Backups --ignore Tests/Backups/test_disaster.py
-	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Postgres/test_failover.py
+	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Backups --ignore Tests/Backups/test_disaster.py -m 'not long'
+	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Postgres/test_failover.py Tests/Postgres/test_damage.py -m 'not long'
 	@$(MAKE) --no-print-directory console
 
 # Two tests at a time. If all start at once, one that waits for a socket or a timer also waits minutes for a thread.
@@ -181,7 +181,7 @@ postgres: setup $(PYTHON)
 POSTGRES_SOAK = $(HARNESS) tools/soak/postgres.py --kintsugi '$(or $(BINARY),$(BUILD)/kintsugi)'
 postgres-soak: setup $(if $(BINARY),,build) $(PYTHON)
 	for strategy in consensus in-sync primary-backup; do \
-		$(POSTGRES_SOAK) --strategy $$strategy --faults kill && $(POSTGRES_SOAK) --strategy $$strategy --rounds 30 || exit; \
+		$(POSTGRES_SOAK) --strategy $$strategy --faults kill && $(POSTGRES_SOAK) --strategy $$strategy || exit; \
 	done
 
 .PHONY: eviction

@@ -74,7 +74,7 @@ let package = Package(
         layer("PostgresLanguage", ["CPgQuery", "SQLText"]),
         layer("AdminAPI", []),
         layer("BackupFormat", ["AdminAPI", "ByteText", "COpenSSL", "Catalog", "Digests", "Formats"]),
-        layer("PostgresFailover", ["AdminAPI", "ByteText", "Replication"]),
+        layer("PostgresFailover", ["AdminAPI", "ByteText", "Formats", "Replication"]),
         layer("PostgresSimulation", ["PostgresFailover", "Replication"]),
         layer("Linearizability", ["Replication"]),
         layer(
@@ -220,7 +220,7 @@ let package = Package(
                 logging,
             ] + nio),
         tests(of: "PostgresLanguage"),
-        tests(of: "PostgresFailover", ["Replication"]),
+        tests(of: "PostgresFailover", ["Formats", "Replication"]),
         tests(of: "Journal", ["Eventually", "Formats", "PageStore", "Platform", "Replication", "CKintsugi"]),
         tests(of: "Node", ["Cache", "Client", "Formats", "PostgresServer", "RedisServer", "Replication", "S3Server"]),
         tests(of: "TLS"),

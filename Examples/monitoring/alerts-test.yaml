@@ -29,3 +29,16 @@ tests:
         exp_alerts:
           - exp_labels: {job: kintsugi, severity: page}
             exp_annotations: {summary: "kintsugi: the last good backup is older than two intervals."}
+  - interval: 1m
+    input_series:
+      - {series: 'kintsugi_unknown_losses{job="kintsugi",instance="1"}', values: '0 1 0x30'}
+      - {series: 'kintsugi_postgres_wal_lost_bytes{job="kintsugi",space="shop",instance="1"}', values: '0x4 512x30'}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: KintsugiWritesLost
+        exp_alerts: &lost
+          - exp_labels: {job: kintsugi, severity: page}
+            exp_annotations: {summary: "kintsugi: writes were lost, or may have been. Run kintsugi incidents."}
+      - {eval_time: 3m, alertname: KintsugiWritesLost, exp_alerts: []}
+      - {eval_time: 6m, alertname: KintsugiWritesLost, exp_alerts: *lost}
+      - {eval_time: 30m, alertname: KintsugiWritesLost, exp_alerts: []}

@@ -15,10 +15,13 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: no node answers."
       - alert: KintsugiWritesLost
-        expr: max by (job) (increase(kintsugi_writes_lost_total[10m])) > 0
+        expr: >-
+          max by (job) (increase(kintsugi_writes_lost_total[10m])) > 0
+          or max by (job) (delta(kintsugi_postgres_wal_lost_bytes[10m])) > 0
+          or max by (job) (kintsugi_unknown_losses) > 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.job }}: a failover lost writes. Run kintsugi quarantine list."
+          summary: "{{ $labels.job }}: writes were lost, or may have been. Run kintsugi incidents."
       - alert: KintsugiWritesQuarantined
         expr: max by (job) (kintsugi_quarantined_writes) > 0
         labels: {severity: ticket}

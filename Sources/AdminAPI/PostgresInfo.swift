@@ -4,8 +4,11 @@ package struct PostgresInfo: Codable, Equatable, Sendable {
         package var node: Int
         /// primary, standby, recovering, damaged or down.
         package var state: String
-        /// Why its latest step failed.
+        /// What keeps it from full service.
         package var problem: String?
+        /// Of a standby that streams: the primary's WAL that it has yet to flush, and to replay.
+        package var flush_lag_bytes: UInt64?
+        package var replay_lag_bytes: UInt64?
 
         package init(node: Int, state: String, problem: String?) {
             self.node = node
@@ -20,6 +23,8 @@ package struct PostgresInfo: Codable, Equatable, Sendable {
     package var extensions: [String] = []
     package var settings: [String: String] = [:]
     package var copies: [Copy] = []
+    /// In the latest 1,000 failovers that lost any.
+    package var wal_bytes_lost: UInt64?
 
     package init() {}
 }

@@ -1,6 +1,6 @@
 package import Replication
 
-/// What a failover of PostgreSQL under `primary-backup` cost.
+/// What a failover of PostgreSQL cost, under `primary-backup` or after damage.
 package struct WALLoss: Equatable, Sendable {
     /// For each space and node.
     package static let maxQuarantined = 16
@@ -10,21 +10,24 @@ package struct WALLoss: Equatable, Sendable {
     package var maxBytes: UInt64
     /// Nil until the old primary has returned.
     package var bytes: UInt64?
-    /// The old primary, and where in its directory it keeps the lost WAL.
+    /// In the lost WAL, if they were counted.
+    package var commits: UInt64?
+    /// The node that keeps the lost WAL, and where in its directory. No path if no copy has it.
     package var node: NodeID
-    package var path: String
+    package var path: String?
 
-    package init(term: Term, maxBytes: UInt64, bytes: UInt64?, node: NodeID, path: String) {
+    package init(term: Term, maxBytes: UInt64, bytes: UInt64?, commits: UInt64?, node: NodeID, path: String?) {
         self.term = term
         self.maxBytes = maxBytes
         self.bytes = bytes
+        self.commits = commits
         self.node = node
         self.path = path
     }
 
     func quarantineJSON(space: String) -> String? {
-        guard let bytes, bytes > 0 else { return nil }
-        return #"{"space":"\#(space)","bytes":\#(bytes),"node":\#(self.node),"path":"\#(self.path)"}"#
+        guard let bytes, bytes > 0, let path else { return nil }
+        return #"{"space":"\#(space)","bytes":\#(bytes),"node":\#(self.node),"path":"\#(path)"}"#
     }
 }
 
@@ -32,8 +35,9 @@ extension DiagnosedFault.Loss {
     private static let smallestCommitRecord: UInt64 = 32
 
     init(_ wal: WALLoss) {
-        self.init(
-            writes: wal.bytes == 0 ? 0 : nil, max: (wal.bytes ?? wal.maxBytes) / Self.smallestCommitRecord, wal: wal)
+        let writes = wal.bytes == 0 ? 0 : wal.commits
+        let most = Swift.max(1, (wal.bytes ?? wal.maxBytes) / Self.smallestCommitRecord)
+        self.init(writes: writes, max: writes ?? most, wal: wal)
     }
 
     /// More fields of a JSON object.

@@ -45,8 +45,8 @@ package struct LedgerEntry: Codable, Equatable, Sendable {
 
     package var isClosed: Bool { self.state == "closed" }
     package var blamed: [Int] { self.nodes ?? [self.node] }
-    /// Acknowledged writes may be lost, and will never be counted.
-    var hasUnknownLoss: Bool { self.cause == "rolled back" }
+    /// Acknowledged writes may be lost, and are not counted, or not yet.
+    var hasUnknownLoss: Bool { self.cause == "rolled back" || self.groups.contains { $0.writes_lost == nil } }
     var writesLost: Int { self.groups.reduce(0) { $0 + ($1.writes_lost ?? 0) } }
 
     /// Oldest first; empty if the text is malformed.

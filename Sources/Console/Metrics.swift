@@ -15,6 +15,7 @@ extension PrometheusText {
         self.addReplication(snapshot)
         self.addStorage(snapshot, uptimeSeconds: uptimeSeconds)
         self.addQuotas(of: snapshot.report.spaces)
+        self.addPostgres(of: snapshot.report)
         self.add(snapshot.backupStatus, now: Int(realTime() / 1_000_000_000))
         self.gauge(
             "certificate_expiry_timestamp_seconds", snapshot.certificateExpiry,
@@ -73,6 +74,22 @@ extension PrometheusText {
             "Time since the last good backup began; before the first, since it was scheduled.")
         self.gauge("backup_interval_seconds", backups.schedule?.every_seconds ?? 0, "Of the schedule; 0 without one.")
         self.gauge("backup_failing", backups.last_failure == nil ? 0 : 1, "1 if the last scheduled backup failed.")
+    }
+
+    private mutating func addPostgres(of report: NodeReport) {
+        let standbys = Overview.spaces(of: report).flatMap { space in
+            (space.standbys ?? []).map {
+                (labels: ["space": space.name, "replica": "\($0.node)"] as KeyValuePairs, lag: $0)
+            }
+        }
+        self.family("postgres_flush_lag_bytes", .gauge, "The primary's WAL that a standby has yet to flush.")
+        for (labels, lag) in standbys { self.sample(lag.flush_lag_bytes, labels) }
+        self.family("postgres_replay_lag_bytes", .gauge, "The primary's WAL that a standby has yet to replay.")
+        for (labels, lag) in standbys { self.sample(lag.replay_lag_bytes, labels) }
+        self.family("postgres_wal_lost_bytes", .gauge, "WAL that the space's latest 1,000 failovers have lost.")
+        for space in report.spaces {
+            if let bytes = space.postgres?.wal_bytes_lost { self.sample(bytes, ["space": space.name]) }
+        }
     }
 
     private mutating func addQuotas(of spaces: [SpaceInfo]) {

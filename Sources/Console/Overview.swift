@@ -27,6 +27,22 @@ package struct Overview: Encodable, Sendable {
         var bytes: Int
         var failures_tolerated: Int
         var critical_zones: [String]?
+        /// Of a space of kind `postgres`.
+        var standbys: [Standby]?
+    }
+
+    struct Standby: Encodable, Equatable, Sendable {
+        var node: Int
+        var flush_lag_bytes: UInt64
+        var replay_lag_bytes: UInt64
+
+        /// Nil unless the copy streams.
+        init?(_ copy: PostgresInfo.Copy) {
+            guard let flush = copy.flush_lag_bytes, let replay = copy.replay_lag_bytes else { return nil }
+            self.node = copy.node
+            self.flush_lag_bytes = flush
+            self.replay_lag_bytes = replay
+        }
     }
 
     var cluster: String
@@ -84,7 +100,7 @@ package struct Overview: Encodable, Sendable {
                 name: space.name, kind: space.kind, strategy: space.strategy, nodes: space.nodes, leader: space.leader,
                 keys: space.keys, bytes: space.bytes,
                 failures_tolerated: space.parts.contains { unserved.contains($0.name) } ? -1 : space.survives,
-                critical_zones: space.critical_zones)
+                critical_zones: space.critical_zones, standbys: space.postgres?.copies.compactMap(Standby.init))
         }
     }
 

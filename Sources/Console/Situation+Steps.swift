@@ -14,6 +14,16 @@ extension Situation {
                         "\(name) uses \(size(used)) of its quota of \(size(quota)). Delete data, or raise the quota.",
                     command: "kintsugi space alter \(space.name) --maxmemory SIZE"))
         }
+        for space in self.own.spaces {
+            for copy in space.postgres?.copies ?? [] where copy.state != "down" && copy.problem != nil {
+                // The problem may quote PostgreSQL's log, which the console does not show.
+                steps.append(
+                    Answer(
+                        title: "Check the copy of \(space.name) on node \(copy.node)",
+                        detail: "It hangs, lacks room or has failed. This command says which.",
+                        command: "kintsugi space show \(space.name)"))
+            }
+        }
         if self.lostChunks > 0 {
             steps.append(
                 Answer(

@@ -1,5 +1,6 @@
 import AdminAPI
 import ArgumentParser
+import ByteText
 import Client
 import Glibc
 import Terminal
@@ -37,7 +38,13 @@ struct IncidentsCommand: ParsableCommand {
         "id    detected                  node  cause              T_r ms    T_c ms      R ms  D ms (worst)  P_r 1s / close  state"
 
     static func table(_ incidents: [IncidentInfo]) -> String {
-        ([Self.heading] + incidents.map(Self.row)).joined(separator: "\n")
+        ([Self.heading] + incidents.flatMap { [Self.row($0)] + Self.notes(on: $0) }).joined(separator: "\n")
+    }
+
+    /// What the node has said of a fault of PostgreSQL that lasts, such as how much room a copy needs.
+    private static func notes(on incident: IncidentInfo) -> [String] {
+        guard incident.cause == "postgres failed", incident.state != "closed" else { return [] }
+        return (incident.actions ?? []).map { "      " + $0.escapedForTerminal() }
     }
 
     static func row(_ incident: IncidentInfo) -> String {

@@ -35,8 +35,21 @@ extension SpaceCommand {
                 let role = space.parts.map(\.leader).contains(node.id) ? "leader" : isLeaving ? "leaving" : "replica"
                 print("\(node.id)".padded(to: 6) + node.state.padded(to: 12) + role.padded(to: 10) + (node.zone ?? "-"))
             }
+            if let copies = space.postgres?.copies { print(Self.table(copies)) }
             let leaderless = space.leaderless.joined(separator: ", ")
             print(leaderless.isEmpty ? space.survival : "unavailable: no leader for \(leaderless)")
+        }
+
+        private static func table(_ copies: [PostgresInfo.Copy]) -> String {
+            func line(_ node: String, _ state: String, _ flush: String, _ replay: String) -> String {
+                node.padded(to: 6) + state.padded(to: 12) + flush.leftPadded(to: 10) + replay.leftPadded(to: 12)
+            }
+            func text(_ lag: UInt64?) -> String { lag.map { size(Int(clamping: $0)) } ?? "-" }
+            let rows = copies.map {
+                line("\($0.node)", $0.state, text($0.flush_lag_bytes), text($0.replay_lag_bytes))
+                    + ($0.problem.map { "  \($0)" } ?? "")
+            }
+            return (["", line("node", "PostgreSQL", "flush lag", "replay lag")] + rows + [""]).joined(separator: "\n")
         }
 
         private static func table(_ shards: [SpaceInfo]) -> String {

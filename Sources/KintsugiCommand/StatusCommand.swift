@@ -148,6 +148,12 @@ struct StatusCommand: ParsableCommand {
             let name = shard.map { "The shard \($0)" } ?? space.name
             lines.append("\(name) uses \(size(used)) of its quota of \(size(quota)). Delete data, or raise it.")
         }
+        for space in spaces {
+            for copy in space.postgres?.copies ?? [] where copy.state != "down" {
+                guard let problem = copy.problem else { continue }
+                lines.append("The copy of \(space.name) on node \(copy.node): \(problem).")
+            }
+        }
         lines += statuses.flatMap(Self.missingChunks)
         let refusing = statuses.filter { $0.state == "refused" }.map { "\($0.id)" }
         if !refusing.isEmpty {

@@ -44,9 +44,10 @@ extension ServiceHost {
         self.input.supervisedCopyFailed(cause, of: group, window: window)
     }
 
-    package func copyRepaired(_ cause: Incident.Cause, action: String) {
-        self.input.supervisedCopyRepaired(cause, action: action)
-    }
+    /// Adds a line to the open incident.
+    package func noteOnCopy(_ cause: Incident.Cause, action: String) { self.input.noteOnSupervisedCopy(cause, action) }
+
+    package func copyRepaired(_ cause: Incident.Cause) { self.input.supervisedCopyRepaired(cause) }
 
     /// A client has waited this long for the space's primary.
     package func noteWaiting(for group: GroupID, _ wait: Nanoseconds) {

@@ -18,5 +18,5 @@ package struct CommitQuorum: Codable, Equatable, Sendable {
 
     var isValid: Bool { self.size >= 1 && self.size <= self.members.count }
 
-    func isMet(by has: (Int) -> Bool) -> Bool { self.members.count(where: has) >= self.size }
+    package func isMet(by has: (Int) -> Bool) -> Bool { self.members.count(where: has) >= self.size }
 }

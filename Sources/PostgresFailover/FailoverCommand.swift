@@ -9,32 +9,52 @@ package enum FailoverCommand: Codable, Equatable, Sendable {
     case handOver(term: Int, successor: Int)
     case depose(term: Int)
     /// The node accepts no more WAL of earlier terms. The appointment also waits for those in `awaited`.
-    case fenced(term: Int, node: Int, end: WALPosition, awaited: [Int])
+    case fenced(term: Int, node: Int, end: WALPosition, awaited: [Int], testimony: Testimony? = nil)
     case promoted(term: Int, ancestors: [WALPosition])
-    case lost(term: Int, bytes: LSN)
+    /// A copy has this much WAL of that term which the primary lacks.
+    case lost(term: Int, bytes: LSN, surplus: Surplus? = nil)
     /// The operator accepts the loss of what only other copies had.
     case recover(term: Int, node: Int)
+    case diagnose(node: Int, condition: Condition)
+
+    /// As a node of version 7 reads it.
+    var forVersion7: FailoverCommand? {
+        switch self {
+        case .report(let node, let report): .report(node: node, report: report.forVersion7)
+        case .fenced(let term, let node, let end, let awaited, _):
+            .fenced(term: term, node: node, end: end, awaited: awaited)
+        case .lost(let term, let bytes, _): .lost(term: term, bytes: bytes)
+        case .diagnose: nil
+        case .create, .alter, .place, .count, .handOver, .depose, .promoted, .recover: self
+        }
+    }
 }
 
 extension FailoverRecord {
     /// Returns whether the command took effect.
     @discardableResult
     package mutating func apply(_ command: FailoverCommand) -> Bool {
+        guard let command = self.knowsSickness == true ? command : command.forVersion7 else { return false }
         switch command {
-        case .report(let node, let report): self.nodes[node] = report
+        case .report(let node, let report): self.take(report, of: node)
         case .create(let specification, let holders, let founder):
             guard self.specification == nil else { return false }
-            (self.specification, self.holders, self.primary) = (specification, holders, founder)
+            self.specification = specification
+            self.holders = holders
+            self.primary = founder
             self.quorum = CommitQuorum(members: [founder], size: 1)
         case .alter(let old, let new):
             guard self.specification == old else { return false }
             self.specification = new
         case .place(let epoch, let holders):
             guard epoch == self.epoch else { return false }
-            (self.holders, self.epoch) = (holders, epoch + 1)
+            self.holders = holders
+            self.epoch += 1
         case .count(let epoch, let quorum):
             guard epoch == self.epoch, self.hasPrimary, quorum.isValid else { return false }
-            (self.quorum, self.epoch, self.phase) = (quorum, epoch + 1, .serving)
+            self.quorum = quorum
+            self.epoch += 1
+            self.phase = .serving
             self.lastService = Service(primary: self.primary, term: self.term)
         case .handOver(let term, let successor):
             guard term == self.term, self.phase == .serving else { return false }
@@ -42,53 +62,45 @@ extension FailoverRecord {
         case .depose(let term):
             guard term == self.term, self.phase != .fencing else { return false }
             self.open(term + 1)
-        case .fenced(let term, let node, let end, let awaited):
+        case .fenced(let term, let node, let end, let awaited, let testimony):
             guard term == self.term, self.phase == .fencing, end.timeline < Int32.max else { return false }
-            self.fenced[node] = end
-            // After all disks were restored from copies, the data may be ahead of the record.
-            if end.timeline >= term { self.open(end.timeline + 1) }
-            if awaited.allSatisfy({ self.fenced[$0] != nil }), let best = self.bestWitness { self.appoint(best) }
+            self.hear(node, endingAt: end, testimony ?? Testimony(), awaited: awaited)
         case .promoted(let term, let ancestors):
             guard term == self.term, self.phase == .promoting else { return false }
-            (self.ancestors, self.phase) = (ancestors.suffix(Self.maxAncestors), .gathering)
+            self.ancestors = ancestors.suffix(Self.maxAncestors)
+            self.phase = .gathering
             self.expectLoss()
-        case .lost(let term, let bytes):
-            guard let at = self.losses.firstIndex(where: { $0.ended.term == term && $0.bytes == nil }) else {
-                return false
-            }
-            self.losses[at].bytes = bytes
+        case .lost(let term, let bytes, let surplus):
+            guard self.measureLoss(in: term, bytes: bytes, surplus) else { return false }
         case .recover(let term, let node):
             guard term == self.term, self.phase == .fencing, self.fenced[node] != nil else { return false }
-            (self.quorum, self.holders) = (CommitQuorum(members: [node], size: 1), [node])
+            self.quorum = CommitQuorum(members: [node], size: 1)
+            self.holders = [node]
+            self.acknowledged = nil
             self.appoint(node)
+        case .diagnose(let node, let condition):
+            var conditions = self.conditions ?? [:]
+            conditions[node] = condition
+            self.conditions = conditions
         }
         self.revision += 1
         return true
     }
 
-    private mutating func open(_ term: Int) {
-        (self.term, self.phase, self.fenced) = (term, .fencing, [:])
+    private mutating func take(_ report: CopyReport, of node: Int) {
+        // A change of the quorum that was planned before could still count the node.
+        if report.isWithdrawn == true, self.nodes[node]?.isWithdrawn != true { self.epoch += 1 }
+        if let mark = report.acknowledged, mark.timeline == self.term {
+            self.acknowledged = max(mark, self.acknowledged ?? mark)
+        }
+        self.nodes[node] = report
+    }
+
+    mutating func open(_ term: Int) {
+        self.term = term
+        self.phase = .fencing
+        self.fenced = [:]
+        self.continuous = nil
         self.epoch += 1
-    }
-
-    private mutating func appoint(_ node: Int) { (self.primary, self.phase, self.successor) = (node, .promoting, nil) }
-
-    /// The greatest position (rule 2), once enough members are fenced (rule 1) or the last primary is (rule 8).
-    private var bestWitness: Int? {
-        let witnesses = self.quorum.members.filter { self.fenced[$0] != nil }
-        guard witnesses.count >= self.quorum.witnesses || witnesses.contains(self.primary) else { return nil }
-        let end = witnesses.compactMap { self.fenced[$0] }.max()
-        let best = witnesses.filter { self.fenced[$0] == end }
-        return best.first { $0 == self.successor }
-            ?? best.first { self.holders.contains($0) && self.nodes[$0]?.isDamaged != true } ?? best.first
-    }
-
-    private mutating func expectLoss() {
-        guard self.quorum.lag > 0, let ended = self.lastService else { return }
-        // The terms since then have not served. A loss that was already measured is rewound, and stays lost.
-        let measured = self.losses.last?.ended == ended ? self.losses.removeLast().bytes : nil
-        let bytes = measured ?? 0 > 0 ? measured : ended.primary == self.primary ? 0 : nil
-        self.losses.append(Loss(ended: ended, nextTerm: self.term, maxBytes: self.quorum.lag, bytes: bytes))
-        self.losses = self.losses.suffix(Self.maxLosses)
     }
 }

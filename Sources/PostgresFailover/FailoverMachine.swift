@@ -18,6 +18,7 @@ package final class FailoverMachine: StateMachine {
 
     package func apply(_ command: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {
         let command = AdminJSON.decode(FailoverCommand.self, from: String(decoding: command, as: UTF8.self))
+        if call.version >= FailoverRecord.sicknessVersion { self.record.knowsSickness = true }
         let tookEffect = command.map { self.record.apply($0) } ?? false
         call.reply.append(tookEffect ? 1 : 0)
         if tookEffect { self.onChange() }

@@ -19,15 +19,32 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
         package var term: Int
     }
 
-    /// A failover under `primary-backup`.
+    /// WAL that a failover has given up, and that clients may have heard of.
     package struct Loss: Codable, Equatable, Sendable {
         package var ended: Service
         package var nextTerm: Int
         package var maxBytes: LSN
         /// Nil until the old primary has returned.
         package var bytes: LSN?
+        /// From version 8 on: what a copy has found of it.
+        package var surplus: Surplus?
+        /// No copy has it any more.
+        package var isUntraceable: Bool?
+
+        /// WAL without a client's commit is no loss.
+        package var lostBytes: LSN? { self.surplus?.commits == 0 ? 0 : self.bytes }
     }
 
+    /// How a term that served has ended.
+    package struct Ending: Codable, Equatable, Sendable {
+        package var service: Service
+        package var nextTerm: Int
+        /// Too few of the witnesses had run throughout to rule out damage.
+        package var isDoubtful: Bool
+    }
+
+    /// The entry version from which the record knows damaged WAL, hangs and full disks.
+    package static let sicknessVersion: UInt16 = 8
     /// A copy that is more timelines behind is cloned.
     package static let maxAncestors = 64
     package static let maxLosses = 1000
@@ -56,6 +73,18 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
     package var lastService: Service?
     package var losses: [Loss] = []
 
+    // From version 8 on. Until then these are nil, so that older nodes store the same bytes.
+
+    /// Set by the first entry of `sicknessVersion`.
+    package var knowsSickness: Bool?
+    /// While fencing: the witnesses that have run throughout (rule 9).
+    package var continuous: [Int]?
+    /// A quorum has had the WAL up to here (rule 10).
+    package var acknowledged: WALPosition?
+    /// The latest `maxAncestors`.
+    package var endings: [Ending]?
+    package var conditions: [Int: Condition]?
+
     package init() {}
 
     package var hasPrimary: Bool { self.phase == .gathering || self.phase == .serving }
@@ -80,12 +109,17 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
     /// Whether the node's copy is sound, current and counted, if the node is up.
     package func isInService(_ node: Int) -> Bool {
         guard let report = self.nodes[node], self.quorum.members.contains(node) else { return false }
-        return report.term == self.term && !report.isDamaged
+        return report.term == self.term && !report.isDamaged && !self.condition(of: node).isHung
     }
 
-    /// The standbys that could take over.
+    package func condition(of node: Int) -> Condition { self.conditions?[node] ?? Condition() }
+
+    /// The standbys that could take over, those with the most room first.
     package func successors(in surroundings: Surroundings) -> [Int] {
-        self.holders.filter { $0 != self.primary && self.isInService($0) && surroundings.available.contains($0) }
+        let standbys = self.holders.filter {
+            $0 != self.primary && self.isInService($0) && surroundings.available.contains($0)
+        }
+        return [Room.ample, .tight, .scarce].flatMap { room in standbys.filter { self.condition(of: $0).room == room } }
     }
 
     /// New copies go to other zones. One that exists moves only to a less crowded zone, and not while any is away.
@@ -95,12 +129,15 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
         }
         let bytes = self.nodes[self.primary]?.bytes ?? 0
         let isWhole = self.holders.allSatisfy(surroundings.available.contains)
-        var (chosen, rest) = ([Int](), candidates)
-        func rank(_ node: Int) -> (Int, Int, Int, Int) {
-            let (isNew, isAway) = (!self.holders.contains(node), !surroundings.available.contains(node))
+        var chosen: [Int] = []
+        var rest = candidates
+        func rank(_ node: Int) -> PlacementRank {
+            let isNew = !self.holders.contains(node)
             let mayReplace = isWhole && surroundings.room[node] ?? -1 >= 2 * bytes
-            let crowding = surroundings.zone(of: node).crowding(beside: chosen.map(surroundings.zone))
-            return (node == self.primary ? 0 : isNew && !mayReplace ? 2 : 1, isAway ? 1 : 0, crowding, isNew ? 1 : 0)
+            return PlacementRank(
+                claim: node == self.primary ? .primary : isNew && !mayReplace ? .lastResort : .ordinary,
+                isAway: !surroundings.available.contains(node),
+                crowding: surroundings.zone(of: node).crowding(beside: chosen.map(surroundings.zone)), isNew: isNew)
         }
         while chosen.count < specification.copies, let best = rest.indices.min(by: { rank(rest[$0]) < rank(rest[$1]) })
         {
@@ -110,39 +147,21 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
     }
 }
 
-/// What a node says about itself. Safety does not depend on it.
-package struct CopyReport: Codable, Equatable, Sendable {
-    /// Where its peers connect.
-    package var host = ""
-    package var port = 0
-    /// The major versions of PostgreSQL that it has.
-    package var versions: [Int] = []
-    /// In which its copy streams or leads.
-    package var term: Int?
-    package var isDamaged = false
-    /// It leads, but its standbys have stopped acknowledging. Reports in older logs lack it.
-    package var isStalled: Bool?
-    /// Of the settings in effect.
-    package var settingsVersion = 0
-    package var bytes = 0
-    package var problem: String?
+/// The least gets the next copy.
+private struct PlacementRank: Comparable {
+    enum Claim: Comparable {
+        case primary, ordinary, lastResort
+    }
 
-    package init() {}
-}
+    var claim: Claim
+    var isAway: Bool
+    var crowding: Int
+    var isNew: Bool
 
-/// The cluster as one node sees it. Safety does not depend on it.
-package struct Surroundings: Equatable, Sendable {
-    package var available: [Int] = []
-    /// The nodes that may keep copies, in the order of preference.
-    package var eligible: [Int] = []
-    package var zones: [Int: Zone] = [:]
-    /// The free bytes of the available nodes that balancing may move copies to.
-    package var room: [Int: Int] = [:]
-
-    func zone(of node: Int) -> Zone { self.zones[node] ?? .unnamed }
-
-    package init(available: [Int] = [], eligible: [Int] = []) {
-        self.available = available
-        self.eligible = eligible
+    static func < (a: Self, b: Self) -> Bool {
+        if a.claim != b.claim { return a.claim < b.claim }
+        if a.isAway != b.isAway { return b.isAway }
+        if a.crowding != b.crowding { return a.crowding < b.crowding }
+        return !a.isNew && b.isNew
     }
 }

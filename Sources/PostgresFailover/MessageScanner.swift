@@ -3,8 +3,8 @@ package struct MessageScanner: Sendable {
     package struct Malformed: Error {}
 
     /// Enough for a command tag, a standby's status and `START_REPLICATION`.
-    private static let keptBytes = 96
-    private static let headerBytes = 5
+    private static let keptBytes = 128
+    static let headerBytes = 5
 
     /// The beginning of the message under way.
     private var head: [UInt8] = []
@@ -38,4 +38,16 @@ package struct MessageScanner: Sendable {
 extension ArraySlice<UInt8> {
     /// The number in at most 8 bytes.
     package var bigEndian: UInt64 { self.reduce(0) { $0 << 8 | UInt64($1) } }
+
+    /// Of a `DataRow`'s body. NULL is empty.
+    package var columns: [String] {
+        var rest = self.dropFirst(2)
+        var columns: [String] = []
+        while rest.count >= 4 {
+            let length = Swift.max(0, Int(Int32(truncatingIfNeeded: rest.prefix(4).bigEndian)))
+            columns.append(String(decoding: rest.dropFirst(4).prefix(length), as: UTF8.self))
+            rest = rest.dropFirst(4 + length)
+        }
+        return columns
+    }
 }

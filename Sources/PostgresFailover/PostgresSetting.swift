@@ -24,6 +24,11 @@ package struct PostgresSetting: Sendable {
         guard name != "shared_preload_libraries" || value.fields(",").map(\.trimmed).allSatisfy(Self.isName) else {
             throw .refused("shared_preload_libraries takes the names of installed libraries, without paths")
         }
+        // A reload accepts less, but a start does not.
+        let isWALSize = ["max_wal_size", "min_wal_size"].contains(name) && !value.isEmpty
+        guard !isWALSize || DiskBudget.megabytes(value) ?? 0 >= DiskBudget.leastWALMegabytes else {
+            throw .refused("\(name) takes a size of at least \(DiskBudget.leastWALMegabytes)MB")
+        }
         self.name = name
         self.value = value.isEmpty ? nil : value
     }

@@ -28,6 +28,9 @@ package struct Primacy: Sendable {
     private var change: Change?
     /// Of the standbys that stream this term's timeline.
     private var flushed: [Int: LSN] = [:]
+    private var replayed: [Int: LSN] = [:]
+    /// The end of a record that the quorum has flushed. `released` may lie within a record.
+    package private(set) var acknowledged: WALPosition?
     /// Beyond the fork from the start, so that the term serves only when a quorum has a record of it (rule 4).
     private var released: LSN
     /// The greatest position that a reply has waited for: now, at the last sample, and at the one before.
@@ -41,10 +44,32 @@ package struct Primacy: Sendable {
 
     /// A standby counts once it has replayed a record of this term, because only then does it report this term when fenced.
     package mutating func standby(_ node: Int, flushed: LSN, replayed: LSN) {
-        if replayed > self.fork { self.flushed[node] = flushed }
+        guard replayed > self.fork else { return }
+        self.flushed[node] = flushed
+        self.replayed[node] = replayed
+        self.noteAcknowledged(replayed)
     }
 
-    package mutating func standbyLeft(_ node: Int) { self.flushed[node] = nil }
+    package mutating func standbyLeft(_ node: Int) {
+        self.flushed[node] = nil
+        self.replayed[node] = nil
+    }
+
+    /// Of the standbys that count, when the primary has flushed up to `end`.
+    package func lags(behind end: LSN) -> [Int: CopyReport.Lag] {
+        self.flushed.reduce(into: [:]) { lags, standby in
+            let replayed = self.replayed[standby.key] ?? 0
+            lags[standby.key] = CopyReport.Lag(flush: end - min(end, standby.value), replay: end - min(end, replayed))
+        }
+    }
+
+    package func backlog(behind end: LSN) -> Backlog {
+        let lags = self.lags(behind: end)
+        let members = self.quorum.members.compactMap { lags[$0]?.flush }.sorted()
+        let needed = members.prefix(self.quorum.size - 1)
+        return Backlog(ofQuorum: needed.last ?? 0, ofSlowest: lags.values.map(\.flush).max() ?? 0)
+    }
+
     package func counts(_ node: Int) -> Bool { self.flushed[node] != nil }
     package var isChanging: Bool { self.change != nil }
 
@@ -53,7 +78,10 @@ package struct Primacy: Sendable {
         self.demand.now = max(self.demand.now, lsn)
         guard self.isServing, self.acknowledges(self.quorum, lsn) else { return false }
         if let change, !self.acknowledges(change.quorum, lsn) { return false }
-        self.released = max(self.released, lsn)
+        if lsn > self.released {
+            self.released = lsn
+            for replayed in self.replayed.values { self.noteAcknowledged(replayed) }
+        }
         return true
     }
 
@@ -97,10 +125,25 @@ package struct Primacy: Sendable {
         let staying = self.quorum.members.filter {
             (isFilling || record.holders.contains($0)) && (specification.strategy == .consensus || keepsUp($0))
         }
-        let members = Set([self.me] + staying + record.holders.filter(keepsUp)).sorted()
-        let quorum = specification.quorum(of: members)
-        return members.count >= specification.needed(of: record.holders.count) && quorum.isMet(by: keepsUp)
-            ? quorum : nil
+        func isWithdrawn(_ node: Int) -> Bool { node != self.me && record.nodes[node]?.isWithdrawn == true }
+        func isSound(_ node: Int) -> Bool { keepsUp(node) && record.nodes[node]?.isDamaged != true }
+        func quorum(of members: [Int], metBy isFit: (Int) -> Bool) -> CommitQuorum? {
+            let quorum = specification.quorum(of: members)
+            return members.count >= specification.needed(of: record.holders.count) && quorum.isMet(by: isFit)
+                ? quorum : nil
+        }
+        let joining = record.holders.filter { keepsUp($0) && !isWithdrawn($0) }
+        let members = Set([self.me] + staying + joining).sorted()
+        // A copy that wants to delete itself leaves only if sound ones suffice (rule 11).
+        return quorum(of: members.filter { !isWithdrawn($0) }, metBy: isSound) ?? quorum(of: members, metBy: keepsUp)
+    }
+
+    /// Every later quorum will have what was released.
+    private mutating func noteAcknowledged(_ end: LSN) {
+        guard self.isServing, end <= self.released, end > self.acknowledged?.lsn ?? 0,
+            self.quorum.isMet(by: { self.has($0, end) }), self.change?.quorum.isMet(by: { self.has($0, end) }) ?? true
+        else { return }
+        self.acknowledged = WALPosition(timeline: self.term, lsn: end)
     }
 
     private func acknowledges(_ quorum: CommitQuorum, _ lsn: LSN) -> Bool {

@@ -9,8 +9,8 @@ package enum CopyState: Equatable, Sendable {
     case unusable
     /// It has no primary to connect to, but has not yet replayed all that it has.
     case replaying
-    /// `received` is beyond `end` if the last record is incomplete.
-    case fenced(end: WALPosition, received: LSN)
+    /// `isContinuous`: this run of the server has once caught up with a primary, and could read all that it has received.
+    case fenced(end: WALPosition, isContinuous: Bool)
     case following(term: Int)
     /// The primary no longer has the WAL that it needs.
     case stalled(term: Int)
@@ -31,9 +31,13 @@ package enum SupervisorStep: Equatable, Sendable {
     case follow(from: WALPosition)
     /// Ask `Primacy`.
     case lead
+    /// This and the next two first keep what the primary lacks: see `FailoverRecord.surplus`.
     case rewind(from: WALPosition)
     case clone
     case delete
+    /// Set `CopyReport.isWithdrawn`, for as long as this is the step.
+    case withdraw
+    case awaitRoom
 }
 
 /// Decides what one node does next with its copy. It lasts for one run of the node.
@@ -45,24 +49,27 @@ package struct Supervisor: Sendable {
         package var repair = false
         /// For a changed setting.
         package var restart = false
-        /// The node is stopping, or its disk is unhealthy.
+        /// The node is stopping.
         package var relief = false
+        /// The node's own log finds the disk unhealthy.
+        package var soundDisk = false
+        package var roomForClone = RoomForClone.beside
 
         package init() {}
     }
 
-    /// How long an appointment waits for witnesses that it does not need. One with more WAL would have to be rewound.
-    private static let witnessTimeout = Nanoseconds.seconds(1)
-
     private let me: Int
-    /// What this run has reported.
-    private var testimony: (term: Int, end: WALPosition, since: Instant)?
+    private var witness: Witness
 
-    package init(node: Int) { self.me = node }
+    package init(node: Int) {
+        self.me = node
+        self.witness = Witness(node: node)
+    }
 
     package mutating func next(
         _ record: FailoverRecord, _ copy: CopyState, needs: Needs = Needs(), in surroundings: Surroundings, now: Instant
     ) -> SupervisorStep {
+        self.witness.noteRunning(now)
         guard record.keeps(self.me) else { return copy != .missing && record.phase == .serving ? .delete : .wait }
         switch copy {
         case .primary(let term, _) where term != record.term: return .kill
@@ -70,19 +77,23 @@ package struct Supervisor: Sendable {
         default: break
         }
         if record.primary == self.me, record.phase != .fencing { return self.lead(record, copy, needs, surroundings) }
+        func rebuild() -> SupervisorStep { self.rebuild(record, copy, needs.roomForClone, surroundings) }
         switch copy {
         case .missing where record.primary == self.me && record.lastService == nil: return .initialize
-        case .missing, .stalled: return record.hasPrimary ? .clone : .wait
-        case .unusable: return record.hasPrimary ? .clone : .start
+        case .missing, .stalled: return record.hasPrimary ? rebuild() : .wait
+        case .unusable: return record.hasPrimary ? rebuild() : .start
         case .stopped: return .start
         case .replaying: return .wait
         case .primary: return .kill
-        case .fenced(let end, let received):
-            if record.phase == .fencing { return self.testify(record, end, received, surroundings, now) }
-            return record.hasPrimary ? self.join(record, from: end) : .wait
+        case .fenced(let end, let isContinuous) where record.phase == .fencing:
+            let testimony = self.witness.testify(record, end, isContinuous: isContinuous, in: surroundings, now: now)
+            return testimony.map { .propose($0) } ?? .wait
+        case .fenced(let end, _):
+            guard record.hasPrimary else { return .wait }
+            return self.join(record, from: end, needs.roomForClone) ?? rebuild()
         case .following:
             guard record.phase == .serving, record.successor == nil else { return .wait }
-            if needs.repair, record.isInService(record.primary) { return .clone }
+            if needs.repair, record.isInService(record.primary) { return rebuild() }
             return needs.restart && self.mayRestart(record, surroundings) ? .shutDown : .wait
         }
     }
@@ -90,9 +101,7 @@ package struct Supervisor: Sendable {
     private func lead(
         _ record: FailoverRecord, _ copy: CopyState, _ needs: Needs, _ surroundings: Surroundings
     ) -> SupervisorStep {
-        if case .fenced(let end, _) = copy, record.phase == .promoting, let testimony, testimony.term == record.term,
-            testimony.end == end
-        {
+        if case .fenced(let end, _) = copy, record.phase == .promoting, self.witness.hasTestified(end, in: record) {
             return .promote(from: end)
         }
         // A server that has stopped leads again only in a new term (rule 4).
@@ -101,40 +110,39 @@ package struct Supervisor: Sendable {
         if record.successor != nil { return .shutDown }
         guard record.phase == .serving else { return .lead }
         let restarts = needs.restart && self.mayRestart(record, surroundings)
-        guard restarts || needs.repair || needs.relief || !record.holders.contains(self.me),
-            let successor = record.successors(in: surroundings).first ?? (restarts ? self.me : nil)
+        let best = record.successors(in: surroundings).first
+        let findsSoundDisk = needs.soundDisk && best.map { !record.condition(of: $0).isSick } == true
+        guard restarts || needs.repair || needs.relief || findsSoundDisk || !record.holders.contains(self.me),
+            let successor = best ?? (restarts ? self.me : nil)
         else { return .lead }
         return .propose(.handOver(term: record.term, successor: successor))
     }
 
-    private mutating func testify(
-        _ record: FailoverRecord, _ end: WALPosition, _ received: LSN, _ surroundings: Surroundings, _ now: Instant
-    ) -> SupervisorStep {
-        var awaited: [Int] = []
-        if let testimony, testimony.term == record.term, record.fenced[self.me] != nil {
-            guard now - testimony.since >= Self.witnessTimeout else { return .wait }
-            self.testimony?.since = now
-        } else {
-            self.testimony = (record.term, end, now)
-            // The last primary has to restart first, which is worth the wait only if it may have acknowledged more.
-            let awaitsPrimary = record.quorum.lag > 0 && record.successor == nil
-            awaited = record.quorum.members.filter {
-                surroundings.available.contains($0) && ($0 != record.primary || awaitsPrimary)
-            }
+    /// Nil if the copy has to be cloned.
+    private func join(_ record: FailoverRecord, from end: WALPosition, _ room: RoomForClone) -> SupervisorStep? {
+        if record.hasLostOwnWAL(self.me, endingAt: end) { return nil }
+        if record.continues(end) {
+            let isAwaited = record.awaitsMeasure(of: end.timeline, by: self.me)
+            return isAwaited ? .propose(.lost(term: end.timeline, bytes: 0)) : .follow(from: end)
         }
-        let claim = WALPosition(timeline: end.timeline, lsn: max(end.lsn, received))
-        return .propose(.fenced(term: record.term, node: self.me, end: claim, awaited: awaited))
+        // A rewind fetches the primary's WAL, and needs room as well.
+        return record.fork(of: end.timeline) == nil || room == .none ? nil : .rewind(from: end)
     }
 
-    private func join(_ record: FailoverRecord, from end: WALPosition) -> SupervisorStep {
-        let ended = FailoverRecord.Service(primary: self.me, term: end.timeline)
-        if record.losses.contains(where: { $0.ended == ended && $0.bytes == nil }),
-            let fork = record.fork(of: end.timeline)
-        {
-            return .propose(.lost(term: end.timeline, bytes: end.lsn - min(end.lsn, fork)))
+    /// The old data stays until the new is whole, unless only one of them fits (rule 11).
+    private func rebuild(
+        _ record: FailoverRecord, _ copy: CopyState, _ room: RoomForClone, _ surroundings: Surroundings
+    ) -> SupervisorStep {
+        switch room {
+        case .beside: return .clone
+        case .none: return .awaitRoom
+        case .instead:
+            let isDispensable =
+                record.phase == .serving && record.nodes[self.me]?.isWithdrawn == true
+                && !record.quorum.members.contains(self.me) && record.isInService(record.primary)
+                && record.quorum.isMet { record.isInService($0) && surroundings.available.contains($0) }
+            return isDispensable || copy == .missing ? .delete : .withdraw
         }
-        if record.continues(end) { return .follow(from: end) }
-        return record.fork(of: end.timeline) == nil ? .clone : .rewind(from: end)
     }
 
     /// One at a time and the primary last, so a setting with which PostgreSQL cannot start stops only one standby.

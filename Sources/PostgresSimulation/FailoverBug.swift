@@ -1,4 +1,4 @@
-/// A breach of one rule of decision 0045, in the order of the rules. The simulator must catch each.
+/// A breach of one rule of decisions 0045 and 0053, in the order of the rules. The simulator must catch each.
 package enum FailoverBug: String, CaseIterable, Sendable {
     case reportsWhileReceiving = "reports-while-receiving"
     case ignoresTimelines = "ignores-timelines"
@@ -8,6 +8,9 @@ package enum FailoverBug: String, CaseIterable, Sendable {
     case readsUnconfirmed = "reads-unconfirmed"
     case changesQuorumAtOnce = "changes-quorum-at-once"
     case trustsHalfRewound = "trusts-half-rewound"
+    case trustsRestartedCopy = "trusts-restarted-copy"
+    case hidesLoss = "hides-loss"
+    case deletesWhileCounted = "deletes-while-counted"
 
     package var explanation: String {
         switch self {
@@ -19,6 +22,9 @@ package enum FailoverBug: String, CaseIterable, Sendable {
         case .readsUnconfirmed: "a reply does not wait for the term to be confirmed"
         case .changesQuorumAtOnce: "a new quorum is recorded before it has caught up"
         case .trustsHalfRewound: "a copy whose rewind was interrupted starts and reports"
+        case .trustsRestartedCopy: "the choice does not wait for copies that replay, although a witness has restarted"
+        case .hidesLoss: "a copy is rewound without a report of the commits that it gives up"
+        case .deletesWhileCounted: "a copy deletes itself for room before it has left the quorum"
         }
     }
 }

@@ -1,7 +1,7 @@
 import PostgresFailover
 package import Replication
 
-/// One run of the real `FailoverRecord`, `Supervisor` and `Primacy` against a model of PostgreSQL, determined by its seed.
+/// One run of the real `FailoverRecord`, `Supervisor`, `Primacy` and `Triage` against a model of PostgreSQL, determined by its seed.
 ///
 /// The group's log is taken as correct, which the main simulator checks. Here its commands are delayed, reordered and lost, and
 /// each node sees it late.
@@ -31,6 +31,10 @@ package struct FailoverWorld {
     /// The longest history that a client has heard of.
     var acknowledged: [ModelRecord] = []
     var lastID = 0
+    var hasOpenSavepoints = false
+    /// More faults than the model covers: acknowledged commits may go, but not unreported.
+    var loss: (isExcused: Bool, hasHappened: Bool) = (false, false)
+    var lossesBefore: [FailoverRecord.Loss] = []
     package internal(set) var replies = 0
     package var terms: Int { self.record.term - 1 }
 
@@ -42,7 +46,8 @@ package struct FailoverWorld {
         specification.strategy = strategy ?? self.pick([.consensus, .consensus, .inSync, .primaryBackup])
         specification.maxLagBytes = 4
         self.record.apply(.create(specification: specification, holders: [0, 1, 2], founder: 0))
-        self.copies = nodes.map { ModelCopy(supervisor: Supervisor(node: $0), view: self.record) }
+        if self.random.chance(3, in: 4) { self.record.knowsSickness = true }
+        self.copies = nodes.map { ModelCopy(node: $0, view: self.record) }
     }
 
     package mutating func run() throws(Violation) {
@@ -54,16 +59,17 @@ package struct FailoverWorld {
         }
         self.heal()
         try self.settle()
+        try self.runSicknesses()
     }
 
     /// Until the space serves, and all its copies count.
-    private mutating func settle() throws(Violation) {
+    mutating func settle() throws(Violation) {
         let before = self.replies
         for _ in 0..<Self.healingSteps {
             try self.step()
             if self.replies > before + 10, self.record.phase == .serving,
                 self.record.quorum.members == self.record.holders,
-                self.record.holders.allSatisfy(self.record.isInService)
+                self.record.holders.allSatisfy(self.record.isInService), self.record.successor == nil
             {
                 return
             }
@@ -73,15 +79,18 @@ package struct FailoverWorld {
             isOfSafety: false)
     }
 
-    private mutating func step() throws(Violation) {
+    mutating func step() throws(Violation) {
         self.now = self.now + .milliseconds(5)
         let node = Int(self.random.below(UInt64(self.copies.count)))
         guard self.copies[node].isUp else { return }
         switch self.random.below(10) {
         case 0, 1: try self.commitProposal()
-        case 2: if !self.cutOff.contains(node) { self.copies[node].view = self.record }
+        case 2:
+            if !self.cutOff.contains(node) { self.copies[node].view = self.record }
+            self.triage(node)
+        case _ where self.copies[node].isDiskHung: break
         case 3, 4, 5: try self.supervise(node)
-        case 6, 7: try self.stream(to: node)
+        case 6, 7: try self.stream(to: node, atMost: self.pick([1, 2, 40]))
         default: try self.serve(at: node)
         }
     }
@@ -106,9 +115,18 @@ package struct FailoverWorld {
             return
         }
         switch (self.proposals.remove(at: self.pick(Array(self.proposals.indices))), self.bug) {
-        case (.fenced(let term, let node, let end, let awaited), .ignoresTimelines):
-            self.record.apply(
-                .fenced(term: term, node: node, end: WALPosition(timeline: 1, lsn: end.lsn), awaited: awaited))
+        case (.fenced(let term, let node, let end, let awaited, let testimony), .ignoresTimelines):
+            // The record hears the true position only once the choice is made.
+            let flat = WALPosition(timeline: 1, lsn: end.lsn)
+            self.record.acknowledged = nil
+            guard self.record.apply(.fenced(term: term, node: node, end: flat, awaited: awaited, testimony: testimony))
+            else { break }
+            if self.record.phase == .promoting {
+                self.record.fenced[self.record.primary] = self.copies[self.record.primary].end
+            }
+        case (.fenced(let term, let node, let end, let awaited, let testimony), .trustsRestartedCopy):
+            let hasty = Testimony(isContinuous: testimony?.isContinuous ?? false, recovering: [])
+            self.record.apply(.fenced(term: term, node: node, end: end, awaited: awaited, testimony: hasty))
         case (.depose(let term), .reusesTimeline) where self.record.phase != .serving:
             if self.record.apply(.depose(term: term)) { self.record.term = term }
         case (let command, _): self.record.apply(command)
@@ -117,17 +135,29 @@ package struct FailoverWorld {
     }
 
     /// Finds a loss before a client could.
-    private func checkRecord() throws(Violation) {
+    private mutating func checkRecord() throws(Violation) {
+        if self.loss.isExcused { self.acceptLoss() }
         guard let last = self.acknowledged.indices.last else { return }
         func isCompleteOrWiped(_ node: Int) -> Bool {
             self.copies[node].wal.map { $0.count > last && $0[last] == self.acknowledged[last] } ?? true
         }
-        guard self.record.quorum.members.count(where: isCompleteOrWiped) >= self.record.quorum.size else {
+        guard self.record.quorum.isMet(by: { isCompleteOrWiped($0) || self.copies[$0].hasLostTail }) else {
             throw Violation(description: "the recorded quorum lacks an acknowledged commit")
         }
-        guard isCompleteOrWiped(self.record.primary) else {
+        let hasStopped =
+            self.record.phase == .fencing || self.record.hasPrimary && self.copies[self.record.primary].primacy == nil
+        guard isCompleteOrWiped(self.record.primary) || hasStopped && self.copies[self.record.primary].hasLostTail
+        else {
             throw Violation(description: "the appointed primary lacks an acknowledged commit")
         }
+    }
+
+    private mutating func acceptLoss() {
+        guard self.record.phase == .promoting, let wal = self.copies[self.record.primary].wal else { return }
+        let common = zip(wal, self.acknowledged).prefix { $0 == $1 }.count
+        guard common < self.acknowledged.count else { return }
+        self.acknowledged.removeLast(self.acknowledged.count - common)
+        self.loss.hasHappened = true
     }
 
     // MARK: Clients

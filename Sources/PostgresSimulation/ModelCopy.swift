@@ -1,4 +1,5 @@
 import PostgresFailover
+import Replication
 
 /// One record of the model's WAL. A record's LSN is its number in the log.
 struct ModelRecord: Equatable {
@@ -18,25 +19,58 @@ struct ModelCopy {
         var isConfirmed = false
     }
 
+    /// Of one run of the server.
+    struct Run {
+        var replaysUntil = Instant(nanoseconds: 0)
+        /// Its WAL leaves a transaction with many savepoints open, so its files have to be read for their last record.
+        var refusesConnections = false
+        var isReplayHung = false
+        var idleness = Stagnation<Int>()
+        var watch = StandbyWatch()
+        var progress = StandbyProgress()
+        /// The primary's end when it connected.
+        var target: Int?
+        var isContinuous = false
+    }
+
     // On disk.
     var wal: [ModelRecord]?
     /// The rewind's mark: the WAL may be the primary's, but the pages are of no history.
     var isHalfRewound = false
     /// It was a primary when it stopped.
     var wasPrimary = false
+    /// It has lost the end of its WAL, and has not caught up since.
+    var hasLostTail = false
+
+    // Of the machine.
+    var isDiskHung = false
+    var room = Room.ample
+    /// What the next start takes.
+    var replayTime: Nanoseconds = 0
 
     // In memory.
     var isUp = true
     var state = CopyState.missing
     var upstream: (node: Int, term: Int)?
     var supervisor: Supervisor
+    var triage: Triage
+    var probes = 0
     var needs = Supervisor.Needs()
+    var report = CopyReport()
+    var sampledAt = Instant(nanoseconds: 0)
+    var run = Run()
     var primacy: Primacy?
     var replies: [Reply] = []
     /// The record, as far as the node has applied the group's log.
     var view: FailoverRecord
     /// For `FailoverBug.restartsAsPrimary`.
     var resumedAt: Int?
+
+    init(node: Int, view: FailoverRecord) {
+        self.supervisor = Supervisor(node: node)
+        self.triage = Triage(node: node)
+        self.view = view
+    }
 
     var end: WALPosition { WALPosition(timeline: self.wal?.last?.timeline ?? 0, lsn: LSN(self.wal?.count ?? 0)) }
 
@@ -50,6 +84,10 @@ struct ModelCopy {
 
     mutating func stopServer() {
         self.state = self.wal == nil || self.isHalfRewound ? .missing : .stopped
-        (self.upstream, self.primacy, self.replies, self.resumedAt) = (nil, nil, [], nil)
+        self.upstream = nil
+        self.primacy = nil
+        self.replies = []
+        self.resumedAt = nil
+        self.run = Run()
     }
 }

@@ -21,12 +21,15 @@ final class AdminSession {
 
     private let wire: Wire
 
-    init(_ wire: Wire, database: String = "postgres", isReplication: Bool = false) throws {
+    init(
+        _ wire: Wire, database: String = "postgres", isReplication: Bool = false,
+        _ keepWaiting: KeepWaiting = within(AdminSession.timeout)
+    ) throws {
         self.wire = wire
         let parameters = [
             "user": Role.superuser, "database": database, "options": Self.options, "replication": "\(isReplication)",
         ]
-        _ = try self.exchange(Message.startup(parameters), within(Self.timeout))
+        _ = try self.exchange(Message.startup(parameters), keepWaiting)
     }
 
     deinit { try? self.wire.send(Message(kind: "X", body: []).bytes) }
@@ -34,27 +37,36 @@ final class AdminSession {
     /// Returns the last row, or nothing. After an error the session is unusable.
     @discardableResult
     func run(_ sql: String, _ keepWaiting: KeepWaiting = within(AdminSession.timeout)) throws -> [String] {
-        try self.exchange(Message(kind: "Q", body: Message.strings([sql])).bytes, keepWaiting)?.columns ?? []
+        try self.rows(of: sql, keepWaiting).last ?? []
     }
+
+    func rows(of sql: String, _ keepWaiting: KeepWaiting = within(AdminSession.timeout)) throws -> [[String]] {
+        try self.exchange(Message(kind: "Q", body: Message.strings([sql])).bytes, keepWaiting).map {
+            $0.body[...].columns
+        }
+    }
+
+    /// Does not wait for the result, so the session is unusable afterwards.
+    func begin(_ sql: String) throws { try self.wire.send(Message(kind: "Q", body: Message.strings([sql])).bytes) }
 
     /// Calls a function that has no arguments and returns an LSN, without the parser and the planner.
     func call(_ function: Int32) throws -> LSN {
         let request = Message(kind: "F", body: Message.bytes(function) + [0, 0, 0, 0, 0, 1])
-        guard let result = try self.exchange(request.bytes, within(Self.timeout)), result.body.count == 12 else {
+        guard let result = try self.exchange(request.bytes, within(Self.timeout)).last, result.body.count == 12 else {
             throw Failure("PostgreSQL returned no WAL position")
         }
         return result.body[4...].bigEndian
     }
 
-    private func exchange(_ request: [UInt8], _ keepWaiting: KeepWaiting) throws -> Message? {
+    private func exchange(_ request: [UInt8], _ keepWaiting: KeepWaiting) throws -> [Message] {
         try self.wire.write(request, keepWaiting)
-        var result: Message?
+        var results: [Message] = []
         while true {
             let message = try self.wire.readMessage(keepWaiting)
             switch message.kind {
-            case "D", "V": result = message
+            case "D", "V": results.append(message)
             case "E": throw message.failure
-            case "Z": return result
+            case "Z": return results
             default: break
             }
         }

@@ -9,73 +9,89 @@ import Replication
 /// Carries out the `Supervisor`'s steps for one space, on a thread of its own. PostgreSQL is that thread's child.
 final class Agent {
     private static let idlePause = Nanoseconds.milliseconds(100)
+    /// A fast writer could use up the reserve within `idlePause`.
+    private static let fullDiskPause = Nanoseconds.milliseconds(30)
     /// Between looks at the copy's size, and for a missing PostgreSQL.
     private static let surveyInterval = Nanoseconds.seconds(5)
     /// A damaged copy serves as a standby for this long after an attempt to clone it.
     private static let repairInterval = Nanoseconds.seconds(30)
 
     private let space: PostgresSpace
+    private let reporter: CopyReporter
     private var supervisor: Supervisor
     private var server: LocalServer?
     private var installations: [Installation] = []
-    private var report = CopyReport()
-    private var due = (survey: Instant.now, repair: Instant.now)
+    private var brake = GrowthBrake()
+    private var budget = DiskBudget.unlimited
+    /// Of the copy, with its WAL.
+    private var ownBytes = 0
+    private var due = (survey: Instant.now, repair: Instant.now, limits: Instant.now)
     private var steppedAt = Instant.now
-    /// In a row.
-    private var failures = 0
-    private var incidents: Set<Incident.Cause> = []
+    private var me: Int { self.space.node.me }
 
-    init(_ space: PostgresSpace) { (self.space, self.supervisor) = (space, Supervisor(node: space.node.me)) }
+    init(_ space: PostgresSpace) {
+        self.space = space
+        self.reporter = CopyReporter(space)
+        self.supervisor = Supervisor(node: space.node.me)
+    }
 
     func run() {
         self.survey()
         // Only after a write of its own is the record as new as any that an earlier run saw, and the disk known not to be an old copy.
-        while !self.space.isEnded, self.space.propose(.report(node: self.space.node.me, report: self.report)) == nil {
-            usleep(50_000)
-        }
+        while !self.space.isEnded, !self.reporter.send() { usleep(50_000) }
         while !self.space.isEnded {
             do { try self.turn() } catch { self.failed(error) }
         }
         let isDropped = self.space.shared.value.isDropped
         self.server?.shutDown(within(.seconds(isDropped ? 0 : 2)))
         if isDropped { self.space.directory.removeAll() }
-        for cause in self.incidents where isDropped { self.close(cause, "\(self.space.name) was dropped") }
         self.space.shared.change { $0.hasLeft = true }
     }
 
     private func turn() throws {
         while self.space.attention.wait(atMost: 0) {}
         let shared = self.space.shared.value
-        let (record, surroundings) = (shared.record, shared.view.surroundings)
+        let record = shared.record
         guard let specification = record.specification else { return self.rest(Self.idlePause) }
         let server = self.server ?? LocalServer(self.space, specification, self.installations)
-        (self.server, server.specification) = (server, specification)
-        let copy = try self.observe(server)
+        self.server = server
+        server.specification = specification
+        self.watchRoom(server, record)
+        let copy = try self.reporter.observe(server)
 
         var needs = Supervisor.Needs()
-        needs.repair = self.report.isDamaged && (record.primary == self.space.node.me || .now >= self.due.repair)
-        needs.restart = server.needsRestart
-        needs.relief = shared.isStopping || !shared.view.isDiskWell
-        let step = self.supervisor.next(record, copy, needs: needs, in: surroundings, now: .now)
+        needs.repair = self.reporter.isDamaged && (record.primary == self.me || .now >= self.due.repair)
+        needs.restart = server.running?.needsRestart ?? false
+        needs.relief = shared.isStopping
+        needs.soundDisk = !shared.view.isDiskWell
+        needs.roomForClone = self.budget.roomForClone(of: record.primaryBytes, replacing: self.ownBytes)
+        let step = self.supervisor.next(record, copy, needs: needs, in: shared.view.surroundings, now: .now)
         if step != .wait, step != .lead { self.steppedAt = .now }
+        let reusable = step == .awaitRoom ? self.ownBytes : 0
+        let missing = self.budget.neededForClone(of: record.primaryBytes) - self.budget.free - reusable
+        self.reporter.note(step, needed: missing)
+        try self.take(step, server, copy, shared)
+    }
+
+    private func take(_ step: SupervisorStep, _ server: LocalServer, _ copy: CopyState, _ shared: PostgresSpace.Shared)
+        throws
+    {
+        let record = shared.record
         let keepWaiting = { self.space.isIn(record.term) }
         switch step {
         case .wait:
             let isUrgent = copy == .replaying && .now - self.steppedAt < .seconds(2)
-            self.rest(isUrgent ? .milliseconds(server.acceptsConnections ? 2 : 20) : Self.idlePause)
+            guard isUrgent else { return self.rest(Self.idlePause) }
+            self.space.attention.wait(atMost: .milliseconds(server.running?.sql == nil ? 20 : 2))
         case .lead:
-            guard let command = server.gate?.next(record, in: surroundings) else { return self.rest(Self.idlePause) }
-            self.propose(command)
+            if let command = server.gate?.next(record, in: shared.view.surroundings) { return self.propose(command) }
+            self.rest(shared.room == .ample ? Self.idlePause : Self.fullDiskPause)
         case .propose(let command):
-            if case .lost(_, let bytes) = command, bytes > 0, case .fenced(let end, _) = copy {
-                let path = try server.quarantine(from: end.lsn - bytes, to: end)
-                self.space.logger.warning(
-                    "WAL was lost in a failover", metadata: ["bytes": "\(bytes)", "kept": "\(path)"])
-            }
-            self.propose(command)
+            if self.space.propose(command) != true { return self.pause() }
+            if case .promoted = command { self.reportUntraceableLoss() }
         case .initialize: try self.rebuild("creating a PostgreSQL database") { try server.initialize(keepWaiting) }
-        case .start where shared.isStopping: self.rest(Self.idlePause)
-        case .start: try self.start(server, record, isUnusable: copy == .unusable)
+        case .start where shared.isStopping, .withdraw, .awaitRoom: self.rest(Self.idlePause)
+        case .start: try self.start(server)
         case .kill: server.kill()
         case .shutDown: server.shutDown(keepWaiting)
         case .fence: try server.fence()
@@ -85,24 +101,25 @@ final class Agent {
                 "promoting PostgreSQL", metadata: ["timeline": "\(record.term)", "at": "\(end.lsn.postgresText)"])
             try server.promote(record, from: end, keepWaiting)
         case .rewind(let end):
+            try self.keepSurplus(record)
             try self.rebuild("rewinding PostgreSQL") { try server.rewind(record, from: end, keepWaiting) }
         case .clone:
             defer { self.due.repair = .now + (self.space.directory.has(.damaged) ? Self.repairInterval : 0) }
+            try self.keepSurplus(record)
             try self.rebuild("cloning PostgreSQL") { try server.clone(record, keepWaiting) }
-        case .delete: try self.rebuild("deleting a surplus copy of PostgreSQL", server.delete)
+        case .delete:
+            try self.keepSurplus(record)
+            let purpose = record.keeps(self.me) ? "to make room for a new one" : "that is no longer needed"
+            try self.rebuild("deleting a copy of PostgreSQL \(purpose)", server.delete)
         }
     }
 
-    private func start(_ server: LocalServer, _ record: FailoverRecord, isUnusable: Bool) throws {
+    private func start(_ server: LocalServer) throws {
         let keepWaiting = { !self.space.isEnded }
         do {
             try server.forgetUnreachedTimelines(keepWaiting)
-            if isUnusable, let last = record.lastService, last.primary == self.space.node.me,
-                last.term == self.space.directory.newestTimeline
-            {
-                try server.endOwnTimeline(keepWaiting)
-            }
             try server.start(keepWaiting)
+            server.needsClone = false
         } catch {
             server.failedStarts += 1
             throw error
@@ -111,21 +128,18 @@ final class Agent {
 
     private func rebuild(_ what: Logger.Message, _ body: () throws -> Void) rethrows {
         self.space.logger.notice(what)
-        self.report.term = nil
-        self.publish()
+        self.reporter.leaveService()
+        defer { self.survey() }
         try body()
-        self.due.survey = .now
     }
 
-    private func propose(_ command: FailoverCommand) {
-        if self.space.propose(command) != true { self.space.attention.wait(atMost: .milliseconds(20)) }
-    }
+    private func propose(_ command: FailoverCommand) { if self.space.propose(command) != true { self.pause() } }
+
+    private func pause() { self.space.attention.wait(atMost: .milliseconds(20)) }
 
     private func rest(_ length: Nanoseconds) {
-        if length >= Self.idlePause {
-            if .now >= self.due.survey { self.survey() }
-            self.publish()
-        }
+        if .now >= self.due.survey { self.survey() }
+        self.reporter.publish()
         self.space.attention.wait(atMost: length)
     }
 
@@ -133,71 +147,66 @@ final class Agent {
     private func failed(_ error: any Error) {
         self.server?.kill()
         guard !self.space.isEnded else { return }
-        let problem = String("\(error)".prefix(400))
-        if problem != self.report.problem { self.space.logger.error("\(problem)") }
-        (self.report.problem, self.report.term) = (problem, nil)
-        self.failures += 1
+        self.reporter.failed(self.space.directory.budget.isCritical ? "its disk is full: \(error)" : "\(error)")
         let record = self.space.record
-        guard self.failures > 1, record.primary != self.space.node.me || record.phase == .fencing else { return }
+        guard self.reporter.failures > 1, record.primary != self.me || record.phase == .fencing else { return }
         self.rest(Self.idlePause)
-        self.space.shared.wait(atMost: Self.idlePause << min(self.failures - 2, 7)) {
+        self.space.shared.wait(atMost: Self.idlePause << min(self.reporter.failures - 2, 7)) {
             $0.isEnded || $0.record.term != record.term || $0.record.specification != record.specification ? true : nil
         }
     }
 
-    // MARK: Reports
+    // MARK: Losses
 
-    private func observe(_ server: LocalServer) throws -> CopyState {
-        let began = Instant.now
-        let copy: CopyState
-        do { copy = try server.observe() } catch {
-            self.open(.postgresFailed, window: .now - began + Self.idlePause)
-            throw error
-        }
-        try self.takeVerdict()
-        self.report.settingsVersion = server.settingsVersion.effective
-        switch copy {
-        case .primary(let term, _): self.report.term = term
-        case .following(let term) where server.isStreaming: self.report.term = term
-        default: self.report.term = nil
-        }
-        let shared = self.space.shared.value
-        self.report.isStalled = server.gate?.isStalled ?? false
-        if self.report.isStalled == true {
-            self.report.problem =
-                "too few standbys acknowledge its WAL: check them, and their access to port \(self.report.port)"
-            // A node that is down has an incident of its own.
-            if shared.record.isServing(with: shared.view.surroundings.available) {
-                self.open(.postgresFailed, window: CommitGate.timeout)
+    /// The record knows of a loss before the WAL that shows it is destroyed.
+    private func keepSurplus(_ record: FailoverRecord) throws {
+        for (range, commits) in self.space.directory.surplus(over: record) {
+            let path = try self.space.directory.keep(range, record)
+            let facts: Logger.Metadata = ["bytes": "\(range.bytes)", "commits": "\(commits)", "kept": "\(path)"]
+            guard record.mayHaveAcknowledged(surplusOf: range.timeline, at: self.me) else {
+                self.space.logger.notice("set aside WAL that no client has heard of", metadata: facts)
+                continue
             }
-        } else if self.report.term != nil || !self.space.record.keeps(self.space.node.me), self.report.port != 0 {
-            (self.report.problem, self.failures) = (nil, 0)
-            self.close(.postgresFailed, "PostgreSQL of \(self.space.name) works again")
-            if !self.report.isDamaged { self.close(.corruptPage, "the copy of \(self.space.name) is sound again") }
-        }
-        return copy
-    }
-
-    private func takeVerdict() throws {
-        let verdict = self.space.shared.quietly { $0.verdict }
-        if verdict == .damaged { try self.space.directory.set(.damaged) }
-        if verdict == .sound { try self.space.directory.clear(.damaged) }
-        self.report.isDamaged = self.space.directory.has(.damaged)
-        if self.report.isDamaged { self.open(.corruptPage) }
-        self.space.shared.quietly { if $0.verdict == verdict { $0.verdict = nil } }
-    }
-
-    private func open(_ cause: Incident.Cause, window: Nanoseconds = 0) {
-        guard self.incidents.insert(cause).inserted else { return }
-        if cause == .corruptPage { self.space.shared.quietly { $0.damage.found += 1 } }
-        self.space.node.onCoreLoop { [group = self.space.group] in $0.host.copyFailed(cause, of: group, window: window)
+            let surplus = Surplus(node: self.me, commits: commits)
+            guard let isNew = self.space.propose(.lost(term: range.timeline, bytes: range.bytes, surplus: surplus))
+            else { throw Failure("the cluster did not record the WAL that this copy gives up") }
+            guard isNew, commits > 0 else { continue }
+            self.space.logger.warning("WAL was lost in a failover", metadata: facts)
+            // Under `primary-backup` the failover's own incident has the loss.
+            guard !record.awaitsMeasure(of: range.timeline, by: self.me) else { continue }
+            self.reporter.recordLoss("may have lost \(commits) acknowledged commits: see `kintsugi quarantine list`")
         }
     }
 
-    private func close(_ cause: Incident.Cause, _ action: String) {
-        guard self.incidents.remove(cause) != nil else { return }
-        if cause == .corruptPage { self.space.shared.quietly { $0.damage.repaired += 1 } }
-        self.space.node.onCoreLoop { $0.host.copyRepaired(cause, action: action) }
+    private func reportUntraceableLoss() {
+        let record = self.space.record
+        guard let loss = record.losses.last, loss.isUntraceable == true, loss.ended == record.lastService else {
+            return
+        }
+        self.space.logger.warning("no copy has the end of the acknowledged WAL")
+        self.reporter.recordLoss("lost at least \(loss.bytes ?? 0) bytes of acknowledged WAL, which no copy has")
+    }
+
+    // MARK: The disk
+
+    private func watchRoom(_ server: LocalServer, _ record: FailoverRecord) {
+        self.budget = record.keeps(self.me) ? self.space.directory.budget : .unlimited
+        let room = self.space.shared.quietly { shared in
+            shared.room = self.budget.room(after: shared.room)
+            return shared.room
+        }
+        // A failure for lack of room says nothing about the copy. But a clone may be smaller than a copy that is behind.
+        let wouldShrink = record.primaryBytes + self.budget.reserve < self.reporter.bytes
+        if self.budget.isCritical, !wouldShrink { server.failedStarts = 0 }
+        guard let running = server.running else { return }
+        // A server that has failed is found by the next look at it.
+        try? self.brake.apply(
+            to: running, in: self.space.directory, isNeeded: record.refusesGrowth(primaryRoom: room),
+            isCritical: self.budget.isCritical)
+        if .now >= self.due.limits {
+            self.due.limits = .now + .seconds(1)
+            server.fitIntoDisk()
+        }
     }
 
     private func survey() {
@@ -206,16 +215,13 @@ final class Agent {
             self.installations = Installation.all(in: self.space.node.programs)
             self.server?.installations = self.installations
         }
-        self.report.versions = Set(self.installations.map(\.version)).sorted()
-        self.report.host = self.space.node.advertisedHost
-        do { self.report.port = try self.space.node.port.open() } catch { self.report.problem = "\(error)" }
-        let bytes = self.space.directory.bytes(in: "data/base")
-        if abs(bytes - self.report.bytes) > bytes / 50 { self.report.bytes = bytes }
+        let tableBytes = self.space.directory.bytes(in: "data/base")
+        self.ownBytes = tableBytes + self.space.directory.bytes(in: "data/pg_wal")
+        self.reporter.describe(versions: self.installations.map(\.version), bytes: tableBytes)
         self.space.directory.rotateLog()
     }
+}
 
-    private func publish() {
-        let me = self.space.node.me
-        if self.space.record.nodes[me] != self.report { self.space.propose(.report(node: me, report: self.report)) }
-    }
+extension FailoverRecord {
+    fileprivate var primaryBytes: Int { self.nodes[self.primary]?.bytes ?? 0 }
 }

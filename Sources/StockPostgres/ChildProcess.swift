@@ -1,5 +1,7 @@
+import ByteText
 import CSpawn
 import Glibc
+import Platform
 import Replication
 
 /// A program of PostgreSQL's. It ends with this object, and with the thread that started it.
@@ -37,7 +39,10 @@ final class ChildProcess {
         // After SIGQUIT a server ends its processes and frees its shared memory.
         self.signal(SIGQUIT)
         self.signal(SIGCONT)
-        if self.wait(within(.seconds(7))) { return }
+        if self.wait(within(.seconds(1))) { return }
+        // The server itself would wait five seconds for one that hangs.
+        for child in self.children ?? [] { kill(child, SIGKILL) }
+        if self.wait(within(.seconds(6))) { return }
         self.signal(SIGKILL)
         _ = self.wait(within(.seconds(1)))
     }
@@ -53,6 +58,29 @@ final class ChildProcess {
 
     /// To its process group, which has a tool's helpers but not a server's backends.
     func signal(_ number: Int32) { if self.isRunning { kill(-self.id, number) } }
+
+    /// A number that rises whenever the server's replaying process runs. Nil if the kernel does not say.
+    var replayActivity: Int? {
+        guard let children else { return nil }
+        // "postgres: NAME: startup recovering …"
+        let replayer = children.first {
+            Self.text(of: $0, "cmdline")?.fields(":").dropFirst(2).first?.hasPrefix(" startup") == true
+        }
+        guard let replayer, let status = Self.text(of: replayer, "status"),
+            let times = Self.text(of: replayer, "stat")?.cut(atLast: ")")?.after.fields(" ").dropFirst(11).prefix(2)
+        else { return 0 }
+        let switches = status.fields("\n").compactMap { $0.removing(prefix: "voluntary_ctxt_switches:")?.trimmed }
+        return (switches + times).compactMap { Int($0) }.reduce(0, &+)
+    }
+
+    private var children: [pid_t]? {
+        guard self.isRunning else { return [] }
+        return Self.text(of: self.id, "task/\(self.id)/children")?.fields(" ").compactMap { pid_t($0) }
+    }
+
+    private static func text(of process: pid_t, _ file: String) -> String? {
+        (try? Files.read("/proc/\(process)/\(file)", limit: 64 << 10)).map { String(decoding: $0, as: UTF8.self) }
+    }
 
     /// Returns whether it has ended.
     func wait(_ keepWaiting: KeepWaiting) -> Bool {

@@ -1,6 +1,7 @@
 import Platform
 import PostgresFailover
 import Replication
+import Synchronization
 
 /// Holds the primary's replies until the quorum has all the WAL that they could depend on, and the group has confirmed the term
 /// (rules 5 and 6). It lasts for one term.
@@ -35,6 +36,8 @@ final class CommitGate: @unchecked Sendable {
     private let flushedFunction: Int32
     private let rounds = Watched(Rounds())
     private let state: Watched<State>
+    private let isRefusingGrowth = Atomic(false)
+    private let hasCancelled = Atomic(false)
 
     init(_ primacy: Primacy, _ space: PostgresSpace, _ session: AdminSession) throws {
         let row = try session.run("SELECT 'pg_current_wal_flush_lsn'::regproc::oid")
@@ -69,11 +72,34 @@ final class CommitGate: @unchecked Sendable {
         self.state.change { $0.primacy.next(record, in: surroundings, now: .now) }
     }
 
+    var acknowledged: WALPosition? { self.state.quietly { $0.primacy.acknowledged } }
+
+    func lags(behind end: LSN) -> [Int: CopyReport.Lag] { self.state.quietly { $0.primacy.lags(behind: end) } }
+
+    func backlog(behind end: LSN) -> Backlog { self.state.quietly { $0.primacy.backlog(behind: end) } }
+
+    /// See `GrowthGuard`.
+    func setGrowth(isRefused: Bool, hasCancelled: Bool) {
+        self.isRefusingGrowth.store(isRefused, ordering: .relaxed)
+        self.hasCancelled.store(hasCancelled, ordering: .relaxed)
+    }
+
     // MARK: Replies
 
+    /// Relays a session whose startup packet has passed.
     func run(_ session: Relay) {
+        var growth = GrowthGuard()
+        var guarded = session
+        guarded.onRequest = { bytes in
+            try session.onRequest(&bytes)
+            bytes = try growth.clientSent(bytes, isRefusing: self.isRefusingGrowth.load(ordering: .relaxed))
+        }
+        guarded.onReply = { bytes in
+            try session.onReply(&bytes)
+            bytes = try growth.serverSent(bytes, hasCancelled: self.hasCancelled.load(ordering: .relaxed))
+        }
         self.state.quietly { $0.sessions += 1 }
-        session.run()
+        guarded.run()
         self.state.change { $0.sessions -= 1 }
     }
 
@@ -116,21 +142,17 @@ final class CommitGate: @unchecked Sendable {
 
     /// Relays a standby's replication connection, and reads its acknowledgements as they pass.
     func stream(to node: Int, _ relay: Relay) throws {
-        try relay.server.send(Message.packet(relay.client.readPacket(within(AdminSession.timeout))))
+        try relay.passStartupPacket()
         let number = self.state.quietly {
             $0.streams[node, default: 0] += 1
             return $0.streams[node]
         }
-        var (relay, scanner, isOnTimeline) = (relay, MessageScanner(), false)
-        let ownTimeline = Message.strings([" TIMELINE \(self.term)"])
+        var relay = relay
+        var stream = ReplicationStream(term: self.term)
         relay.onRequest = { bytes in
-            try scanner.scan(bytes) { kind, body in
-                if kind == "Q" { isOnTimeline = body.suffix(ownTimeline.count).elementsEqual(ownTimeline) }
-                // "r", then how far it has written, flushed and replayed.
-                guard isOnTimeline, kind == "d", body.first == UInt8(ascii: "r"), body.count >= 25 else { return }
-                self.acknowledge(
-                    node, number, body.dropFirst(9).prefix(8).bigEndian, body.dropFirst(17).prefix(8).bigEndian)
-            }
+            try stream.standbySent(bytes)
+            guard stream.isOnTimeline, let status = stream.status else { return }
+            self.acknowledge(node, number, status.flushed, status.replayed)
         }
         relay.run()
         self.state.quietly { if $0.streams[node] == number { $0.primacy.standbyLeft(node) } }

@@ -4,7 +4,7 @@ import SQLText
 extension CopyDirectory {
     /// `--set` overrides these.
     private static let defaults = [
-        "max_connections": "200", "jit": "off", "wal_keep_size": "512MB", "client_connection_check_interval": "2s",
+        "max_connections": "200", "jit": "off", "client_connection_check_interval": "2s",
         "timezone": "UTC",
         "log_timezone": "UTC", "default_text_search_config": "pg_catalog.english",
     ]
@@ -16,11 +16,15 @@ extension CopyDirectory {
         "restart_after_crash": "off", "superuser_reserved_connections": "10", "max_wal_senders": "32",
         "max_logical_replication_workers": "0", "wal_retrieve_retry_interval": "25ms",
         "wal_receiver_status_interval": "1s", "wal_receiver_timeout": "15s", "wal_sender_timeout": "15s",
+        // The primary keeps the WAL of a standby for as long as that is connected.
+        "wal_receiver_create_temp_slot": "on", "max_replication_slots": "32",
     ]
 
     /// The files lie outside `data`, so neither a clone nor a rewind brings another node's.
     func configure(_ settings: [String: String], primary: Uplink?) throws {
         var all = Self.defaults.merging(settings) { $1 }.merging(Self.fixed) { $1 }
+        // The node reads the log of a standby that takes no connection.
+        if ["fatal", "panic"].contains(all["log_min_messages"]?.lowercased()) { all["log_min_messages"] = "log" }
         all["primary_conninfo"] = primary?.connectionString ?? ""
         let lines = all.sorted { $0.key < $1.key }.map { name, value in
             let escaped = value.utf8.flatMap { $0 == UInt8(ascii: "\\") ? [$0, $0] : [$0] }

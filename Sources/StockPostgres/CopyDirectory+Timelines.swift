@@ -13,6 +13,8 @@ extension CopyDirectory {
 
     var walFiles: [String] { Files.list(self.data + "/pg_wal") }
 
+    var walBytes: Int { self.walFiles.count { !$0.utf8.contains(UInt8(ascii: ".")) } * Int(Self.segmentBytes) }
+
     var newestTimeline: Int {
         self.walFiles.compactMap { $0.removing(suffix: ".history") }.last.flatMap { Int($0, radix: 16) } ?? 1
     }
@@ -29,6 +31,49 @@ extension CopyDirectory {
             let fields = line.fields("\t")
             guard fields.count >= 2, let parent = Int(fields[0]), let end = LSN(postgres: fields[1]) else { return nil }
             return WALPosition(timeline: parent, lsn: end)
+        }
+    }
+
+    /// Where a replay of the stopped copy would end, found without PostgreSQL's programs. Nil if it could not begin.
+    var storedEnd: WALPosition? {
+        // Of the latest checkpoint's redo position in `ControlFileData`.
+        let offset = 40
+        var timeline = self.newestTimeline
+        guard let control = try? Files.read(self.data + "/global/pg_control"), control.count >= offset + 8,
+            var ancestors = try? self.ancestors(of: timeline)
+        else { return nil }
+        let redo = control.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset, as: LSN.self) }
+        while true {
+            var reader = self.reader(at: redo, limit: .max, timeline: timeline, ancestors: ancestors)
+            reader.readAll()
+            // A standby fetches a new timeline's first segment from its start, and may not have reached the fork.
+            guard let fork = ancestors.popLast(), reader.end <= fork.lsn else {
+                return reader.end > redo ? WALPosition(timeline: timeline, lsn: reader.end) : nil
+            }
+            timeline = fork.timeline
+        }
+    }
+
+    /// Reads the newest timeline's history as PostgreSQL does: of each segment, the file of the latest timeline that has one.
+    func reader(at start: LSN, limit: LSN = .max) throws -> WALReader {
+        let newest = self.newestTimeline
+        return self.reader(at: start, limit: limit, timeline: newest, ancestors: try self.ancestors(of: newest))
+    }
+
+    func reader(at start: LSN, limit: LSN, timeline: Int, ancestors: [WALPosition]) -> WALReader {
+        let timelines = ancestors.map(\.timeline) + [timeline]
+        let beginnings = zip(timelines, [0] + ancestors.map(\.lsn)).map { WALPosition(timeline: $0, lsn: $1) }
+        var cached: (start: LSN, bytes: [UInt8]) = (0, [])
+        return WALReader(at: start, limit: limit, segmentBytes: Self.segmentBytes) { address in
+            let offset = address % Self.segmentBytes
+            if cached.start != address - offset || cached.bytes.isEmpty {
+                let names = beginnings.reversed().filter { $0.lsn < address - offset + Self.segmentBytes }.map {
+                    "data/pg_wal/" + Self.segment(at: WALPosition(timeline: $0.timeline, lsn: address))
+                }
+                let bytes = names.first { self.has($0) }.flatMap { try? Files.read("\(self.path)/\($0)") }
+                cached = (address - offset, bytes ?? [])
+            }
+            return Array(cached.bytes.dropFirst(Int(offset)).prefix(Int(WALReader.pageBytes)))
         }
     }
 

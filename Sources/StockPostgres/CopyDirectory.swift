@@ -2,6 +2,7 @@ import ByteText
 import FoundationEssentials
 import Glibc
 import Platform
+import PostgresFailover
 import Replication
 
 /// `postgres/NUMBER` in the node's directory. PostgreSQL's user owns only `data` and `run`, which has its socket.
@@ -98,19 +99,30 @@ struct CopyDirectory: Sendable {
         return Files.list("\(self.path)/\(name)").reduce(0) { $0 + self.bytes(in: "\(name)/\($1)") }
     }
 
+    var budget: DiskBudget {
+        guard let space = Files.space(around: self.path) ?? Files.space(around: self.parent), space.total > 0 else {
+            return .unlimited
+        }
+        return DiskBudget(free: space.free, total: space.total)
+    }
+
     // MARK: The server's log
+
+    var logBytes: Int { self.bytes(in: "postgres.log") }
 
     /// Its last lines, from that offset on at most.
     func logTail(after offset: Int) -> [String] {
         guard let descriptor = try? Files.open(self.log, O_RDONLY) else { return [] }
         defer { close(descriptor) }
-        let bytes = try? Files.read(
-            descriptor, at: max(offset, Files.size(descriptor) - 4096), count: 4096, path: self.log)
+        let size = Files.size(descriptor)
+        let wasRotated = size < offset
+        let start = max(wasRotated ? 0 : offset, size - 4096)
+        let bytes = try? Files.read(descriptor, at: start, count: 4096, path: self.log)
         return String(decoding: bytes ?? [], as: UTF8.self).fields("\n")
     }
 
     func rotateLog() {
-        guard self.bytes(in: "postgres.log") > Self.maxLogBytes else { return }
+        guard self.logBytes > Self.maxLogBytes else { return }
         self.remove("postgres.log.1")
         try? FileManager.default.copyItem(atPath: self.log, toPath: self.log + ".1")
         truncate(self.log, 0)

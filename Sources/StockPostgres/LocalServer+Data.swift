@@ -33,6 +33,17 @@ extension LocalServer {
     /// The server stops first: it must not acknowledge WAL that the clone will lack.
     func clone(_ record: FailoverRecord, _ keepWaiting: KeepWaiting) throws {
         self.kill()
+        var hasRoom = true
+        func mayGoOn() -> Bool {
+            hasRoom = !self.directory.budget.isCritical
+            return hasRoom && keepWaiting()
+        }
+        do { try self.copyPrimary(record, mayGoOn) } catch {
+            throw hasRoom ? error : Failure("the clone was given up before it filled the disk")
+        }
+    }
+
+    private func copyPrimary(_ record: FailoverRecord, _ keepWaiting: KeepWaiting) throws {
         try self.replaceData(keepWaiting) {
             let uplink = try Uplink(self.space, .direct, record)
             defer { uplink.close() }
@@ -70,19 +81,19 @@ extension LocalServer {
         try self.directory.clear(.rewinding)
         try self.directory.clear(.damaged)
         self.failedStarts = 0
+        self.needsClone = false
     }
 
     /// A failure leaves the mark, and the copy is cloned (rule 8).
     func rewind(_ record: FailoverRecord, from end: WALPosition, _ keepWaiting: @escaping KeepWaiting) throws {
         // `pg_rewind` copies all of the primary's WAL, which can be more than its data.
-        guard self.directory.bytes(in: "data/pg_wal") < self.directory.bytes(in: "data/base") else {
-            return try self.clone(record, keepWaiting)
+        let walBytes = self.directory.bytes(in: "data/pg_wal")
+        guard walBytes < self.directory.bytes(in: "data/base"), !self.directory.budget.isCritical else {
+            return self.giveUpRewind()
         }
         self.shutDown(keepWaiting)
         // It judges both timelines by their last checkpoints.
-        guard try self.checkpointTimeline(keepWaiting) == end.timeline else {
-            return try self.clone(record, keepWaiting)
-        }
+        guard try self.controlFile(keepWaiting).timeline == end.timeline else { return self.giveUpRewind() }
         try AdminSession(self.space.connect(.direct, record)).run("CHECKPOINT", keepWaiting)
         let uplink = try Uplink(self.space, .direct, record)
         defer { uplink.close() }
@@ -90,40 +101,22 @@ extension LocalServer {
         let source = "--source-server=\(uplink.connectionString) dbname=postgres"
         try self.run("pg_rewind", ["-D", Self.data, source, "--no-ensure-shutdown"], keepWaiting)
         // If no page had gone beyond the fork, it has done nothing, and left the WAL that has.
-        guard self.directory.has("data/backup_label") else {
-            uplink.close()
-            return try self.clone(record, keepWaiting)
-        }
+        guard self.directory.has("data/backup_label") else { return self.giveUpRewind() }
+        let consistentAt = try self.controlFile(keepWaiting).consistentAt
         try self.directory.writeHistory(after: end.timeline, from: record)
         try self.start(uplink: uplink, keepWaiting)
-        while !self.acceptsConnections {
+        while self.running?.sql == nil, uplink.progress.replayed <= consistentAt {
             guard keepWaiting() else { throw Failure("the rewind was interrupted") }
             usleep(20_000)
-            _ = try self.observe()
+            guard case .following = try self.observe() else { throw Failure("the rewound copy does not get its WAL") }
         }
         try self.directory.clear(.rewinding)
         try self.fence()
     }
 
-    /// Keeps the WAL between `fork` and `end` for `pg_waldump`, and returns where.
-    func quarantine(from fork: LSN, to end: WALPosition) throws -> String {
-        let name = CopyDirectory.quarantine(of: end.timeline)
-        let (parent, path) = (self.directory.path + "/quarantine", "\(self.directory.path)/\(name)")
-        self.directory.remove(name)
-        for old in Files.list(parent).dropLast(WALLoss.maxQuarantined - 1) {
-            self.directory.remove("quarantine/" + old)
-        }
-        for directory in [parent, path] { try Files.makeDirectory(directory) }
-        let segments =
-            CopyDirectory.segment(at: WALPosition(timeline: end.timeline, lsn: fork))...CopyDirectory.segment(at: end)
-        for file in self.directory.walFiles where segments.contains(file) {
-            try Files.replace(
-                "\(path)/\(file)", with: Files.read("\(self.directory.data)/pg_wal/\(file)"), directory: path)
-        }
-        let range = "--timeline=\(end.timeline) --start=\(fork.postgresText) --end=\(end.lsn.postgresText)\n"
-        try self.directory.write(range, to: name + "/range")
-        for directory in [parent, self.directory.path] { try Files.syncDirectory(directory) }
-        return path
+    private func giveUpRewind() {
+        self.kill()
+        self.needsClone = true
     }
 
     /// Deletes the timelines of which the copy has no record. Otherwise:
@@ -132,7 +125,7 @@ extension LocalServer {
     /// 2. It fetches timeline 2's first segment from its start, and crashes at 50.
     /// 3. PostgreSQL prefers that segment, so the standby would report 50.
     func forgetUnreachedTimelines(_ keepWaiting: KeepWaiting) throws {
-        let reached = try self.checkpointTimeline(keepWaiting)
+        let reached = try self.controlFile(keepWaiting).timeline
         while case let timeline = self.directory.newestTimeline, timeline > reached {
             if let fork = try self.directory.ancestors(of: timeline).last?.lsn,
                 try self.hasRecord(at: WALPosition(timeline: timeline, lsn: fork), keepWaiting)
@@ -141,14 +134,6 @@ extension LocalServer {
             }
             try self.directory.removeTimeline(timeline)
         }
-    }
-
-    /// A standby accepts no connection while the WAL leaves a transaction with more than 64 savepoints open. The author of the
-    /// timeline may end it with a checkpoint, as if it had lived a little longer: no client can connect meanwhile.
-    func endOwnTimeline(_ keepWaiting: KeepWaiting) throws {
-        for name in ["data/standby.signal", "data/postmaster.pid"] { self.directory.remove(name) }
-        try self.directory.configure(self.specification.settings, primary: nil)
-        try self.run("postgres", ["--single"] + Self.serverArguments + ["postgres"], keepWaiting)
     }
 
     private func hasRecord(at start: WALPosition, _ keepWaiting: KeepWaiting) throws -> Bool {
@@ -165,22 +150,23 @@ extension LocalServer {
         return false
     }
 
-    private func checkpointTimeline(_ keepWaiting: KeepWaiting) throws -> Int {
-        let lines = try self.run("pg_controldata", [Self.data], keepWaiting)
-        guard let text = lines.compactMap({ $0.removing(prefix: "Latest checkpoint's TimeLineID:") }).first,
-            let timeline = Int(text.trimmed), timeline >= 1,
-            !lines.contains(where: { $0.lowercased().contains("warning") })
-        else { throw Failure("\(self.directory.data)/global/pg_control is corrupt") }
-        return timeline
+    func controlFile(whileRunning: Bool = false, _ keepWaiting: KeepWaiting) throws -> ControlFile {
+        let lines = try self.run("pg_controldata", [Self.data], locks: !whileRunning, keepWaiting)
+        guard let file = ControlFile(lines) else {
+            throw Failure("\(self.directory.data)/global/pg_control is corrupt")
+        }
+        return file
     }
 
     /// Returns the lines that the tool has printed.
     @discardableResult
     private func run(
         _ tool: String, _ arguments: [String], input: String = "", accepting codes: ClosedRange<Int32> = 0...0,
-        _ keepWaiting: KeepWaiting
+        locks: Bool = true, _ keepWaiting: KeepWaiting
     ) throws -> [String] {
-        var descriptors = [try self.directory.lock(keepWaiting)]
+        var descriptors = [
+            try locks ? self.directory.lock(keepWaiting) : Files.open(self.directory.path, O_RDONLY | O_DIRECTORY)
+        ]
         defer { for descriptor in descriptors { close(descriptor) } }
         try self.directory.write(input, to: "tool.input", durably: false)
         descriptors.append(try Files.open(self.directory.path + "/tool.input", O_RDONLY))

@@ -28,17 +28,6 @@ struct Message {
         }
         return Failure(field("M") ?? "an error without a message", code: field("C"))
     }
-
-    /// Of a `DataRow`. NULL is empty.
-    var columns: [String] {
-        var (rest, columns) = (self.body.dropFirst(2), [String]())
-        while rest.count >= 4 {
-            let length = max(0, Int(Int32(truncatingIfNeeded: rest.prefix(4).bigEndian)))
-            columns.append(String(decoding: rest.dropFirst(4).prefix(length), as: UTF8.self))
-            rest = rest.dropFirst(4 + length)
-        }
-        return columns
-    }
 }
 
 extension Wire {

@@ -26,7 +26,7 @@ package struct PostgresSalvage {
 
     private init?(_ group: GroupID, at path: String) {
         let copy = CopyDirectory(of: group, in: path + "/postgres")
-        guard copy.has("data/global/pg_control"), !copy.has(.rewinding), let end = StoredWAL(copy).end else {
+        guard copy.has("data/global/pg_control"), !copy.has(.rewinding), let end = copy.storedEnd else {
             return nil
         }
         self.source = path

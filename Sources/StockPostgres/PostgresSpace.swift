@@ -23,6 +23,17 @@ final class PostgresSpace: Sendable {
         /// A finding that the agent has not taken yet.
         var verdict: PageScrubber.Verdict?
         var damage = (found: 0, repaired: 0)
+
+        // For `Triage`.
+        var room = Room.ample
+        var probes = 0
+        var isHung = false
+        /// As a standby.
+        var flushed: LSN = 0
+        /// What the `HealthProbe` tests. Nil while no server takes logins.
+        var probed: HealthProbe.Subject?
+        /// The run of the server that hangs, although its disk answers.
+        var hungRun: Int?
     }
 
     let group: GroupID
@@ -65,17 +76,17 @@ final class PostgresSpace: Sendable {
     }
 
     /// Starts a read through the group's leader. The result waits for it, and tells whether the term still held.
-    func confirm(_ term: Int) -> () -> Bool {
+    func confirm(_ term: Int, _ keepWaiting: @escaping KeepWaiting = { true }) -> () -> Bool {
         let answer = Watched<SpaceAnswer?>(nil)
         self.node.onCoreLoop { $0.host.gateway.read([], in: self.group) { outcome in answer.change { $0 = outcome } } }
-        return { self.reply(answer) == FailoverMachine.reply(forTerm: term) }
+        return { self.reply(answer, keepWaiting) == FailoverMachine.reply(forTerm: term) }
     }
 
-    private func reply(_ answer: Watched<SpaceAnswer?>) -> [UInt8]? {
+    private func reply(_ answer: Watched<SpaceAnswer?>, _ keepWaiting: KeepWaiting = { true }) -> [UInt8]? {
         repeat {
             guard let outcome = answer.wait(atMost: .milliseconds(100), for: { $0 }) else { continue }
             return if case .reply(let bytes) = outcome { bytes } else { nil }
-        } while !self.isEnded
+        } while !self.isEnded && keepWaiting()
         return nil
     }
 
@@ -104,6 +115,7 @@ final class PostgresSpace: Sendable {
             case .direct: relay.run()
             case .stream: try gate.stream(to: request.node, relay)
             case .session:
+                try relay.passStartupPacket()
                 var conversation = Conversation()
                 relay.onReply = { if try conversation.serverSent($0) { try gate.hold() } }
                 gate.run(relay)

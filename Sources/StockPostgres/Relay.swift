@@ -7,9 +7,14 @@ struct Relay {
     let server: Wire
     /// Asked before any bytes pass, and several times a second.
     let isWanted: KeepWaiting
-    /// These see the bytes before they pass, and may wait or throw.
-    var onRequest: ([UInt8]) throws -> Void = { _ in }
-    var onReply: ([UInt8]) throws -> Void = { _ in }
+    /// These see the bytes before they pass, and may change them, wait or throw.
+    var onRequest: (inout [UInt8]) throws -> Void = { _ in }
+    var onReply: (inout [UInt8]) throws -> Void = { _ in }
+
+    /// The startup packet has no kind, unlike the messages that `onRequest` expects.
+    func passStartupPacket() throws {
+        try self.server.send(Message.packet(self.client.readPacket(within(AdminSession.timeout))))
+    }
 
     func run() {
         var idleRounds = 0
@@ -35,14 +40,14 @@ struct Relay {
         return pollfd(fd: events == 0 ? -1 : wire.socket, events: Int16(events), revents: 0)
     }
 
-    private static func pass(from source: Wire, to sink: Wire, isReady: Bool, _ inspect: ([UInt8]) throws -> Void)
+    private static func pass(from source: Wire, to sink: Wire, isReady: Bool, _ inspect: (inout [UInt8]) throws -> Void)
         throws
     {
         if sink.hasUnsent { try sink.flush() }
-        guard isReady || source.hasUnread, !sink.hasUnsent, case let bytes = try source.receive(), !bytes.isEmpty else {
+        guard isReady || source.hasUnread, !sink.hasUnsent, case var bytes = try source.receive(), !bytes.isEmpty else {
             return
         }
-        try inspect(bytes)
+        try inspect(&bytes)
         try sink.send(bytes)
     }
 }

@@ -112,8 +112,13 @@ extension RunningPostgres: SupervisingService {
         var postgres = PostgresInfo()
         (postgres.version, postgres.timeline) = (specification.version, record.term)
         (postgres.extensions, postgres.settings) = (specification.extensions, specification.settings)
-        postgres.copies = info.nodes.map {
-            PostgresInfo.Copy(node: $0, state: state(of: $0), problem: record.nodes[$0]?.problem)
+        postgres.wal_bytes_lost = record.losses.reduce(0) { $0 &+ ($1.lostBytes ?? 0) }
+        postgres.copies = info.nodes.map { node in
+            var copy = PostgresInfo.Copy(node: node, state: state(of: node), problem: record.problem(of: node))
+            guard record.hasPrimary, let lag = record.nodes[record.primary]?.lags?[node] else { return copy }
+            copy.flush_lag_bytes = lag.flush
+            copy.replay_lag_bytes = lag.replay
+            return copy
         }
         info.postgres = postgres
     }
@@ -151,5 +156,24 @@ extension RunningPostgres: SupervisingService {
             status.repaired? += shared.damage.repaired
             status.open? += shared.damage.found - shared.damage.repaired
         }
+    }
+}
+
+extension FailoverRecord {
+    fileprivate func problem(of node: Int) -> String? {
+        let condition = self.condition(of: node)
+        if let problem = self.nodes[node]?.problem { return problem }
+        if condition.isHung {
+            return "it hangs: PostgreSQL takes no login or flushes no WAL, or the disk does not answer"
+        }
+        if self.fenced[node] != nil, case let awaited = self.awaitedForCommits, !awaited.isEmpty,
+            self.fenced.count >= self.quorum.witnesses
+        {
+            let nodes = awaited.map(String.init).joined(separator: " or ")
+            return "its WAL lacks acknowledged commits: start node \(nodes), or see `kintsugi space recover`"
+        }
+        guard condition.room == .scarce else { return nil }
+        let refusal = node == self.primary ? ", so statements that add data are refused" : ""
+        return "its disk is almost full\(refusal): drop or truncate a table, or make room"
     }
 }

@@ -14,6 +14,8 @@ struct ClusterOutlook: Equatable {
     var lost: [Int] = []
     var isCutOff = false
     var isDiskWell = true
+    /// All nodes know `FailoverRecord.sicknessVersion`.
+    var knowsSickness = false
 }
 
 /// The service on the core loop: it tells the spaces' threads what the core knows, and deposes a primary whose node has failed.
@@ -26,6 +28,7 @@ final class RunningPostgres {
     let host: ServiceHost
     let node: NodeLink
     let servers: [any SpaceServer] = []
+    let incidents: CopyIncidents
     private let router: Router
     private(set) var spaces: [GroupID: PostgresSpace] = [:] {
         didSet { self.router.spaces.withLock { [spaces] in $0 = spaces } }
@@ -33,13 +36,16 @@ final class RunningPostgres {
     /// The spaces that had a directory at the start. They may have been dropped while the node was down.
     private var stored: [GroupID]
     private var absentSince: [NodeID: Instant] = [:]
-    private var deposing: Set<GroupID> = []
+    /// The spaces for which a command of the core loop is under way.
+    private var proposing: Set<GroupID> = []
+    private var triages: [GroupID: Triage] = [:]
     private var supervised: [GroupID: SupervisedSpace] = [:]
     private var stopping: (deadline: Instant, done: () -> Void)?
     private(set) var isStopped = false
 
     init(_ host: ServiceHost, _ node: NodeLink, _ router: Router, stored: [GroupID]) {
         (self.host, self.node, self.router, self.stored) = (host, node, router, stored)
+        self.incidents = CopyIncidents(host)
         let bound = NIOLoopBound(self, eventLoop: node.context.loop)
         node.service.withLock { $0 = bound }
     }
@@ -58,8 +64,13 @@ final class RunningPostgres {
         let catalog = self.host.directory
         for (group, space) in self.spaces where catalog.isDropped(group) {
             space.shared.change { ($0.isEnded, $0.isDropped) = (true, true) }
-            (self.spaces[group], self.supervised[group]) = (nil, nil)
-            self.node.onCoreLoop { $0.host.supervise(group, as: nil) }
+            self.spaces[group] = nil
+            self.supervised[group] = nil
+            self.triages[group] = nil
+            self.node.onCoreLoop {
+                $0.host.supervise(group, as: nil)
+                $0.incidents.closeAll(of: group, action: "\(space.name) was dropped")
+            }
         }
         for name in catalog.names(of: .postgres) {
             guard let group = catalog.group(of: name, .postgres) else { continue }
@@ -69,6 +80,7 @@ final class RunningPostgres {
             let interval = Nanoseconds.milliseconds(UInt64(self.node.context.configuration.scrubIntervalMilliseconds))
             self.spaces[group] = space
             self.node.startThread("pg-agent") { Agent(space).run() }
+            self.node.startThread("pg-health") { HealthProbe(space).run() }
             self.node.startThread("pg-scrub") { PageScrubber(space: space, interval: interval).run() }
         }
         for group in self.stored where catalog.isDropped(group) {
@@ -99,16 +111,36 @@ final class RunningPostgres {
             self.node.onCoreLoop { $0.supervise(space) }
         }
         // Only the leader judges, because it reaches a majority. Two nodes with a broken link would depose each other in turn.
-        guard topology.leader == topology.me, record.phase != .fencing, record.primary != self.node.me,
-            !view.surroundings.available.contains(record.primary), self.deposing.insert(space.group).inserted
+        let hasLostPrimary =
+            topology.leader == topology.me && record.phase != .fencing && record.primary != self.node.me
+            && !view.surroundings.available.contains(record.primary)
+        let treatment = self.triage(space, record, view, known)
+        guard let command = hasLostPrimary ? .depose(term: record.term) : treatment,
+            self.proposing.insert(space.group).inserted
         else { return }
-        self.host.gateway.write(FailoverMachine.encode(.depose(term: record.term)), to: space.group) { _ in
-            self.deposing.remove(space.group)
+        self.host.gateway.write(FailoverMachine.encode(command), to: space.group) { _ in
+            self.proposing.remove(space.group)
         }
+    }
+
+    private func triage(
+        _ space: PostgresSpace, _ record: FailoverRecord, _ view: ClusterOutlook, _ shared: PostgresSpace.Shared
+    ) -> FailoverCommand? {
+        guard !shared.isEnded else { return nil }
+        var triage = self.triages[space.group] ?? Triage(node: self.node.me)
+        let before = triage.condition
+        triage.observe(probes: shared.probes, room: shared.room, now: .now)
+        self.triages[space.group] = triage
+        if case let condition = triage.condition, condition != before {
+            space.shared.quietly { $0.isHung = condition.isHung }
+            self.node.onCoreLoop { $0.incidents.follow(condition, of: space) }
+        }
+        return triage.next(record, in: view.surroundings, mayDiagnose: view.knowsSickness)
     }
 
     private func outlook(_ topology: Topology, for group: GroupID) -> ClusterOutlook {
         var view = ClusterOutlook(isCutOff: topology.isCutOff, isDiskWell: self.host.isDiskWell)
+        view.knowsSickness = self.host.agreedVersion >= FailoverRecord.sicknessVersion
         let (now, voters) = (Instant.now, self.host.voters)
         for node in topology.nodes {
             self.absentSince[node.id] = node.isAvailable ? nil : self.absentSince[node.id] ?? now
@@ -141,11 +173,13 @@ final class RunningPostgres {
         state.term = Self.term(record.lastService?.term ?? 0)
         state.isServing = record.isServing(with: available)
         state.recovering = record.holders.filter { !record.isInService($0) }.map { NodeID(UInt32(clamping: $0)) }
-        state.losses = record.losses.map {
-            WALLoss(
-                term: Self.term($0.nextTerm), maxBytes: $0.maxBytes, bytes: $0.bytes,
-                node: NodeID(UInt32(clamping: $0.ended.primary)),
-                path: "\(space.directory.relativePath)/\(CopyDirectory.quarantine(of: $0.ended.term))")
+        state.losses = record.losses.map { loss in
+            let folder = CopyDirectory.quarantine(of: loss.ended.term)
+            return WALLoss(
+                term: Self.term(loss.nextTerm), maxBytes: loss.maxBytes, bytes: loss.lostBytes,
+                commits: loss.surplus.map { UInt64(clamping: $0.commits) },
+                node: NodeID(UInt32(clamping: loss.surplus?.node ?? loss.ended.primary)),
+                path: loss.isUntraceable == true ? nil : "\(space.directory.relativePath)/\(folder)")
         }
         guard !shared.isDropped, self.supervised.updateValue(state, forKey: space.group) != state else { return }
         self.host.supervise(space.group, as: state)
@@ -193,6 +227,7 @@ extension FailoverRecord {
 
     func isServing(with available: [Int]) -> Bool {
         self.phase == .serving && available.contains(self.primary) && !self.isStalled
+            && !self.condition(of: self.primary).isHung
             && self.quorum.members.count(where: available.contains) >= self.quorum.size
     }
 }

@@ -11,7 +11,7 @@ final class Uplink: Sendable {
     let term: Int
     let connectionString: String
     private let listener: Int32
-    private let state = Watched((isOpen: true, connections: 0))
+    private let state = Watched((isOpen: true, progress: StandbyProgress()))
 
     init(_ space: PostgresSpace, _ purpose: TunnelRequest.Purpose, _ record: FailoverRecord) throws {
         let path = "\(space.directory.path)/.s.PGSQL.\(Self.port)"
@@ -30,8 +30,7 @@ final class Uplink: Sendable {
 
     deinit { Glibc.close(self.listener) }
 
-    /// How many have reached the primary.
-    var connections: Int { self.state.value.connections }
+    var progress: StandbyProgress { self.state.value.progress }
 
     func close() {
         self.state.change { $0.isOpen = false }
@@ -54,12 +53,21 @@ final class Uplink: Sendable {
     private func relay(
         _ client: Wire, _ space: PostgresSpace, _ purpose: TunnelRequest.Purpose, _ record: FailoverRecord
     ) {
+        self.state.quietly { $0.progress.attempts += 1 }
         do {
-            let server = try space.connect(purpose, record)
-            self.state.quietly { $0.connections += 1 }
-            Relay(
-                client: client, server: server, isWanted: { self.state.value.isOpen && !space.hasLost(record.primary) }
-            ).run()
+            var relay = Relay(
+                client: client, server: try space.connect(purpose, record),
+                isWanted: { self.state.value.isOpen && !space.hasLost(record.primary) })
+            try relay.passStartupPacket()
+            var stream = ReplicationStream(term: record.term)
+            relay.onReply = { try stream.primarySent($0) }
+            relay.onRequest = { bytes in
+                let before = stream
+                try stream.standbySent(bytes)
+                self.state.quietly { $0.progress.add(stream, since: before) }
+            }
+            relay.run()
+            self.state.quietly { $0.progress.keepsUp = false }
         } catch {
             // A standby tries again at once, with a new process.
             withExtendedLifetime(client) { self.pause() }

@@ -10,6 +10,7 @@ import psycopg
 import pytest
 
 from harness.nodes import HOST, NODES, TIMEOUT, Cluster, eventually
+from harness.sickness import postmaster
 
 BINARY = Path(os.environ.get("KINTSUGI", Path(__file__).parents[2] / ".build/debug/kintsugi"))
 PASSWORD = "secret"
@@ -60,7 +61,7 @@ class Space:
             return [row[0] for row in cursor] if cursor.description else None
 
     def postmaster(self, node):
-        return int((self.path(node) / "data/postmaster.pid").read_text().split()[0])
+        return postmaster(self.path(node))
 
     @contextlib.contextmanager
     def without_wal(self, primary, *standbys):
@@ -84,9 +85,19 @@ class Space:
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory):
+def folder(tmp_path_factory):
+    return tmp_path_factory.mktemp("pg")
+
+
+@pytest.fixture(scope="module")
+def disks():
+    """A module overrides this to mount the nodes' directories first."""
+
+
+@pytest.fixture(scope="module")
+def cluster(folder, disks):
     port = int(os.environ.get("BASE_PORT", "24020"))
-    with Cluster(BINARY, tmp_path_factory.mktemp("pg"), port, ["--peer-encryption", "on"]) as cluster:
+    with Cluster(BINARY, folder, port, ["--peer-encryption", "on"]) as cluster:
         cluster.require_password(PASSWORD)
         cluster.start(*NODES)
         yield cluster

@@ -59,6 +59,7 @@ def test_rights_hold_and_their_loss_ends_the_session(cluster, shop):
         ("alter shop --set fsync=off", "recovery depends"),
         ("alter shop --set work_mem=much", "Invalid value"),
         ("alter shop --set max_connections=50", "cannot be lowered"),
+        ("alter shop --set max_wal_size=4", "at least 8MB"),
         ("alter shop --extensions none", "not available"),
         ("alter shop --maxmemory 1gb", "no quota"),
         ("alter default --set work_mem=1MB", "kind postgres"),

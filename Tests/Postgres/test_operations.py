@@ -1,5 +1,6 @@
 """Repairs and changes of spaces of kind postgres. `make postgres` runs these."""
 
+import contextlib
 import os
 import shutil
 import signal
@@ -49,7 +50,9 @@ def test_a_primary_that_cannot_commit_is_not_shown_as_serving(cluster, shop):
         shop.run("insert into t values (1)")
     eventually("the outage to show", lambda: shop.info().get("leader") is None)
     for pid in receivers:
-        os.kill(pid, signal.SIGCONT)
+        # The node restarts a standby that stays silent.
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGCONT)
     assert shop.roles()[0] == a
     await_incident(cluster, a, "postgres failed")
 

@@ -20,14 +20,27 @@ import Testing
 
     init() { for command in Self.commands { #expect(self.apply(command) == [1], "\(command)") } }
 
-    func apply(_ command: String) -> [UInt8] {
+    func apply(_ command: String, version: UInt16 = 7) -> [UInt8] {
         var call = Call()
+        call.version = version
         _ = Array(command.utf8).withUnsafeBytes { self.machine.apply($0, &call) }
         return call.reply
     }
 
     @Test func repeatedAndMalformedCommandsDoNothing() {
         for command in Self.commands[1...5] + ["", "{", #"{"other":{}}"#] { #expect(self.apply(command) == [0]) }
+    }
+
+    /// Nodes of that version must store the same state.
+    @Test func anEntryOfVersion7HasItsOldEffect() {
+        let report = Self.commands[0].replacing(#""bytes":0"#, with: #""bytes":0,"isWithdrawn":true"#)
+        let diagnosis = #"{"diagnose":{"node":1,"condition":{"room":"scarce","isHung":false}}}"#
+        var expected = self.machine.record
+        expected.revision += 1
+        #expect([self.apply(report), self.apply(diagnosis)] == [[1], [0]])
+        #expect(self.machine.record == expected)
+        #expect([self.apply(report, version: 8), self.apply(diagnosis, version: 8)] == [[1], [1]])
+        #expect(self.machine.record.nodes[1]?.isWithdrawn == true)
     }
 
     @Test func rule6AReadShowsThatTheTermHasEnded() {

@@ -56,7 +56,7 @@ import Testing
     }
 
     func fenced(_ timeline: Int, _ lsn: LSN) -> CopyState {
-        .fenced(end: WALPosition(timeline: timeline, lsn: lsn), received: 0)
+        .fenced(end: WALPosition(timeline: timeline, lsn: lsn), isContinuous: true)
     }
 
     func releases(_ primacy: inout Primacy, _ lsn: LSN) -> Bool { primacy.release(lsn) }

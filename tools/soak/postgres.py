@@ -1,10 +1,13 @@
 #!/usr/bin/env python3
-"""Runs bank transfers and list appends on a space of kind postgres, through kills or partitions. Needs root, and
-Benchmarks on PYTHONPATH. Exits with 1 if an acknowledged transaction is lost, or the history has an anomaly."""
+"""Runs bank transfers and list appends on a space of kind postgres, through kills, partitions and sickness.
+Needs root, and Benchmarks on PYTHONPATH. Exits with 1 if an acknowledged transaction is lost, or the history has an
+anomaly."""
 
 import argparse
+import contextlib
 import importlib
 import itertools
+import json
 import os
 import random
 import shutil
@@ -19,21 +22,33 @@ from typing import Any
 
 import psycopg
 
-from cluster import NODES, PASSWORD, POSTGRES_PORT, Cluster, address, wait_until
+from cluster import NODES, PASSWORD, POSTGRES_PORT, Cluster, address, run, wait_until
+from harness.sickness import Disk, lose_wal, postmaster, replayer, stopped
 
 # It has no type annotations.
 appends = importlib.import_module("appends")
 
 ACCOUNTS = 20
 TUNNEL_PORT = 7800
-FAULTS = ["kill", "freeze", "stop", "kill-two", "kill-all", "isolate", "cut", "deafen", "cut-votes", "cut-wal"]
+DEATHS = ["kill", "freeze", "stop", "kill-two", "kill-all", "isolate", "cut", "deafen", "cut-votes", "cut-wal"]
+SICKNESSES = ["lose-tail", "hang-server", "hang-replay", "hang-disk", "fill-disk", "fill-all", "savepoints"]
+FAULTS = DEATHS + SICKNESSES
+DISK_MEGABYTES = 1000
 SCHEMA = f"""
     create table account as select generate_series(0, {ACCOUNTS - 1}) as id, 0 as balance;
     create table transfer (id int primary key, source int, target int);
+    create table imported (id int);
     create table list (key int primary key, items int[])"""
 APPEND = "insert into list values (%s, array[%s]) on conflict (key) do update set items = list.items || excluded.items"
 UNBALANCED = """select id from account a where balance <>
     (select count(*) from transfer where target = a.id) - (select count(*) from transfer where source = a.id)"""
+
+NOT_COMMITTED = (
+    psycopg.errors.SerializationFailure,
+    psycopg.errors.DeadlockDetected,
+    psycopg.errors.AdminShutdown,
+    psycopg.errors.DiskFull,
+)
 
 
 def connect(node: int) -> psycopg.Connection[Any]:
@@ -88,8 +103,7 @@ class Workload:
                 self.problems.append("the balances do not add up")
             transaction.outcome = "unknown"
             connection.execute("commit")
-        except (psycopg.errors.SerializationFailure, psycopg.errors.DeadlockDetected, psycopg.errors.AdminShutdown):
-            # These errors promise that nothing was committed.
+        except NOT_COMMITTED:
             transaction.outcome = "undone"
             connection.execute("rollback")
             return
@@ -167,7 +181,94 @@ def inject(cluster: Cluster, workload: Workload, fault: str, primary: int) -> No
     workload.await_commits()
 
 
-def soak(cluster: Cluster, strategy: str, faults: list[str], rounds: int) -> list[str]:
+class Sickness:
+    """Each method injects one fault, and heals it."""
+
+    def __init__(self, cluster: Cluster, workload: Workload, disks: dict[int, Disk], primary: int) -> None:
+        self.cluster = cluster
+        self.workload = workload
+        self.disks = disks
+        self.primary = primary
+        self.standby, self.third = random.sample([node for node in NODES if node != primary], 2)
+
+    def copy(self, node: int) -> Path:
+        return next((self.cluster.data(node) / "postgres").iterdir())
+
+    def space(self) -> Any:
+        result = self.cluster.command("space", "list", "--json", at=self.third)
+        return json.loads(result.stdout)["spaces"][-1] if result.returncode == 0 else {}
+
+    def await_handover(self) -> None:
+        wait_until("another primary", lambda: self.space().get("leader") not in (self.primary, None))
+        self.workload.await_commits()
+
+    def expect_warning(self) -> None:
+        def warns() -> bool:
+            return not self.cluster.command("status", at=self.third).stdout.startswith("Healthy")
+
+        wait_until("status to show the fault", warns, 15)
+
+    def lose_tail(self) -> None:
+        with connect(self.primary) as connection:
+            end = connection.execute("select * from pg_walfile_name_offset(pg_current_wal_flush_lsn())").fetchall()[0]
+        self.workload.await_commits()
+        for node in NODES:
+            self.cluster.processes[node].send_signal(signal.SIGSTOP)
+        for node in NODES:
+            self.cluster.stop(node, signal.SIGKILL)
+        victim = self.copy(random.choice([self.primary, self.primary, self.standby]))
+        # The lock is free when the server's last process has ended.
+        run("flock", victim, "true")
+        lose_wal(victim, *end)
+        for node in random.sample(NODES, len(NODES)):
+            self.cluster.start(node)
+
+    def hang_server(self) -> None:
+        with stopped(postmaster(self.copy(self.primary))):
+            self.await_handover()
+
+    def hang_replay(self) -> None:
+        with stopped(replayer(self.copy(self.standby))):
+            self.workload.await_commits()
+            self.cluster.stop(self.primary, signal.SIGKILL)
+            self.workload.await_commits()
+        self.cluster.start(self.primary)
+
+    def hang_disk(self) -> None:
+        with self.disks[self.primary].frozen():
+            self.await_handover()
+            self.expect_warning()
+
+    def fill_disk(self) -> None:
+        with self.disks[self.primary].filled():
+            self.await_handover()
+            self.expect_warning()
+
+    def fill_all(self) -> None:
+        with contextlib.ExitStack() as stack:
+            for disk in self.disks.values():
+                stack.enter_context(disk.filled(leaving=30 << 20))
+            self.expect_warning()
+            with connect(self.third) as connection:
+                connection.execute("truncate imported")
+
+    def savepoints(self) -> None:
+        with contextlib.closing(connect(self.primary)) as importer:
+            importer.execute("begin;" + "savepoint s; insert into imported values (1);" * 100)
+            for node in (self.primary, self.standby):
+                server = str(self.copy(node) / "run")
+                with psycopg.connect(host=server, user="kintsugi_admin", dbname="bank") as superuser:
+                    superuser.execute("checkpoint")
+                self.workload.await_commits()
+            self.cluster.stop(self.standby, signal.SIGKILL)
+            self.cluster.start(self.standby)
+            await_primary(self.cluster)
+            self.cluster.stop(self.primary, signal.SIGKILL)
+        self.workload.await_commits()
+        self.cluster.start(self.primary)
+
+
+def soak(cluster: Cluster, disks: dict[int, Disk], strategy: str, faults: list[str], rounds: int) -> list[str]:
     cluster.insist("space", "create", "bank", "--kind", "postgres", "--strategy", strategy)
     with connect(1) as connection:
         connection.execute(SCHEMA)
@@ -177,7 +278,11 @@ def soak(cluster: Cluster, strategy: str, faults: list[str], rounds: int) -> lis
         primary = await_primary(cluster)
         workload.await_commits()
         since = len(workload.commit_times) - 1
-        inject(cluster, workload, fault, primary)
+        if fault in SICKNESSES:
+            getattr(Sickness(cluster, workload, disks, primary), fault.replace("-", "_"))()
+            workload.await_commits()
+        else:
+            inject(cluster, workload, fault, primary)
         gaps.setdefault(fault, []).append(workload.longest_gap(since))
         print(f"{number + 1}: {fault} node {primary}: {gaps[fault][-1]:.3f} s", flush=True)
     await_primary(cluster)
@@ -187,8 +292,16 @@ def soak(cluster: Cluster, strategy: str, faults: list[str], rounds: int) -> lis
         )
     groups = [group for incident in cluster.ask("incidents")["incidents"] for group in incident["groups"]]
     reported = sum(group.get("wal_bytes_lost") or 0 for group in groups)
+    is_admitted = any(group["writes_lost"] != 0 for group in groups)
     print(f"the ledger reports {reported} bytes of WAL lost")
-    return workload.judge(may_lose=strategy == "primary-backup" and reported > 0)
+    if strategy != "primary-backup" and cluster.ask("space", "list")["spaces"][-1]["postgres"]["wal_bytes_lost"]:
+        workload.problems.append("the space reports a loss")
+    return workload.judge(may_lose=strategy == "primary-backup" and is_admitted)
+
+
+def save_logs(directory: Path) -> None:
+    for log in directory.glob("node?/postgres/*/postgres.log"):
+        shutil.copy(log, directory / f"{log.relative_to(directory).parts[0]}-postgres.log")
 
 
 def main() -> None:
@@ -202,13 +315,14 @@ def main() -> None:
     if not options.inside:
         os.execvp("unshare", ["unshare", "--net", "--mount", sys.executable, "-B", *sys.argv, "--inside"])
     directory = Path(tempfile.mkdtemp(prefix="kintsugi-postgres-"))
-    print(f"{options.strategy}; a failure leaves the nodes' files in {directory}", flush=True)
+    print(f"{options.strategy}; a failure leaves the nodes' logs in {directory}", flush=True)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    cluster = Cluster(options.kintsugi.absolute(), directory)
-    try:
-        problems = soak(cluster, options.strategy, options.faults, options.rounds)
-    finally:
-        cluster.close()
+    with contextlib.ExitStack() as stack:
+        disks = {node: stack.enter_context(Disk(directory / f"node{node}", DISK_MEGABYTES)) for node in NODES}
+        cluster = Cluster(options.kintsugi.absolute(), directory)
+        stack.callback(save_logs, directory)
+        stack.callback(cluster.close)
+        problems = soak(cluster, disks, options.strategy, options.faults, options.rounds)
     if problems:
         sys.exit("\n".join(problems[:20]))
     shutil.rmtree(directory, ignore_errors=True)

@@ -209,6 +209,16 @@ components:
         bytes: {type: integer}
         failures_tolerated: {type: integer, description: Negative if this node cannot serve it}
         critical_zones: {type: array, items: {type: string}, description: The zones whose loss would stop it}
+        standbys:
+          type: array
+          description: Of a space of kind postgres, those that stream
+          items:
+            type: object
+            required: [node, flush_lag_bytes, replay_lag_bytes]
+            properties:
+              node: {type: integer}
+              flush_lag_bytes: {type: integer}
+              replay_lag_bytes: {type: integer}
     Scrub:
       type: object
       required: [id, state]

@@ -227,6 +227,8 @@ function spacesPage({ spaces, node }) {
       ["Leader", "r", (s) => s.leader ?? "none"],
       ["Keys", "r wide", (s) => number(s.keys)],
       ["Size", "r wide", (s) => size(s.bytes)],
+      ...(spaces.some((s) => s.standbys) ? [["Standbys' flush / replay lag", "r wide", (s) => (s.standbys ?? []).map((standby) =>
+        html`node ${standby.node}: ${size(standby.flush_lag_bytes)} / ${size(standby.replay_lag_bytes)}<br>`)]] : []),
       ["Failures tolerated", "r", (s) => s.failures_tolerated < 0 ? state("unavailable", true) : s.failures_tolerated],
       ...(spaces.some((s) => s.critical_zones) ? [["Survives a zone", "r wide", (s) =>
         s.critical_zones?.length ? state(`not ${s.critical_zones.join(", ")}`, true) : "any one"]] : []),

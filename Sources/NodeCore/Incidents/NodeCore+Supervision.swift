@@ -20,7 +20,7 @@ extension NodeCore {
     package func supervise(_ group: GroupID, as space: SupervisedSpace?) {
         self.supervised[group] = space
         guard let space, let primary = space.primary else { return }
-        self.incidents.ledElsewhere(group, by: primary, term: space.term, hasCommitted: true, now: self.now)
+        self.noteLeader(primary, of: group, term: space.term, hasCommitted: true)
     }
 
     package func supervision(of group: GroupID) -> SupervisedSpace? { self.supervised[group] }
@@ -33,16 +33,17 @@ extension NodeCore {
     package func supervisedCopyFailed(_ cause: Incident.Cause, of group: GroupID, window: Nanoseconds) {
         // A primary with a corrupt page serves until it has handed over.
         let led = self.supervisedGroups(ledBy: self.configuration.me.node).filter {
-            $0.group == group && cause == .postgresFailed
+            $0.group == group && (cause == .postgresFailed || cause == .diskFull)
         }
         self.incidents.damaged(
             cause, run: self.configuration.run, window: window, led: led, now: self.now, wall: self.wall)
     }
 
-    package func supervisedCopyRepaired(_ cause: Incident.Cause, action: String) {
+    package func noteOnSupervisedCopy(_ cause: Incident.Cause, _ action: String) {
         self.incidents.repaired(cause, bytes: 0, action: action)
-        self.incidents.repairedAll(cause, now: self.now)
     }
+
+    package func supervisedCopyRepaired(_ cause: Incident.Cause) { self.incidents.repairedAll(cause, now: self.now) }
 
     func supervisedGroups(ledBy node: NodeID) -> [(group: GroupID, term: Term)] {
         self.supervised.filter { $0.value.primary == node }.sorted { $0.key < $1.key }.map { ($0.key, $0.value.term) }

@@ -101,7 +101,9 @@ extension NodeCore {
     private func noteOwnDisk(_ fault: DiskHealth.Fault) {
         // Peers record a stuck disk as silence, and older ones would list both.
         guard fault != .stuck || self.peers.isEmpty || self.diskAccount.isDetailed else { return }
-        let led = self.groups.filter(\.leadsItsSpace).map { ($0.id, $0.replica.term) }
+        let led =
+            self.groups.filter(\.leadsItsSpace).map { (group: $0.id, term: $0.replica.term) }
+            + self.supervisedGroups(ledBy: self.configuration.me.node)
         self.diskAccount.failed(
             fault.cause,
             lastGood: fault == .stuck ? self.journal.completedAt : max(self.journal.completedAt, self.hadFreeSpaceAt),

@@ -1,0 +1,110 @@
+import ByteText
+
+/// How much a disk has left, measured in its reserve.
+package enum Room: String, Codable, Sendable {
+    /// Less than the reserve.
+    case scarce
+    /// Too little to take over from a primary whose disk is full.
+    case tight
+    case ample
+}
+
+package enum RoomForClone: Sendable {
+    /// It fits beside the present copy.
+    case beside
+    /// It fits once the present copy is deleted.
+    case instead
+    case none
+}
+
+/// Bytes of a primary's WAL that its connected standbys have yet to flush.
+package struct Backlog: Equatable, Sendable {
+    /// The slowest of those that a commit needs.
+    package var ofQuorum: LSN
+    package var ofSlowest: LSN
+
+    package init(ofQuorum: LSN = 0, ofSlowest: LSN = 0) {
+        self.ofQuorum = ofQuorum
+        self.ofSlowest = ofSlowest
+    }
+}
+
+/// What a copy may take of its disk. The reserve is for the WAL of reads and deletions, and for the node's own log.
+package struct DiskBudget: Equatable, Sendable {
+    /// Two segments: PostgreSQL does not start with a smaller `max_wal_size` or `min_wal_size`.
+    package static let leastWALMegabytes = 8
+    private static let wantedMegabytes = ["max_wal_size": 1024, "min_wal_size": 80, "wal_keep_size": 512]
+    /// Some file systems claim to have no end.
+    private static let largestDisk = 1 << 50
+
+    package let free: Int
+    package let reserve: Int
+
+    package init(free: Int, total: Int) {
+        self.free = min(free, Self.largestDisk)
+        self.reserve = min(max(total / 20, 48 << 20), 2 << 30, total / 4)
+    }
+
+    package static let unlimited = DiskBudget(free: .max, total: .max)
+
+    /// A level is left upwards only with a margin, so that it does not change with every segment.
+    package func room(after previous: Room) -> Room {
+        let margin = self.reserve / 8
+        if self.free < self.reserve + (previous == .scarce ? margin : 0) { return .scarce }
+        return self.free < 2 * self.reserve + (previous == .ample ? 0 : margin) ? .tight : .ample
+    }
+
+    /// Half of the reserve is gone too. What needs room in order to free some has to stop.
+    package var isCritical: Bool { self.free < self.reserve / 2 }
+
+    /// What must be free for a clone of tables of this size.
+    package func neededForClone(of bytes: Int) -> Int { bytes + self.reserve * 3 / 4 }
+
+    package func roomForClone(of bytes: Int, replacing own: Int) -> RoomForClone {
+        let needed = self.neededForClone(of: bytes)
+        return self.free >= needed ? .beside : self.free + own >= needed ? .instead : .none
+    }
+
+    /// The settings that decide how much WAL and how many temporary files there are, cut down to what the disk has.
+    ///
+    /// - Parameters:
+    ///   - walBytes: what the copy's WAL takes now.
+    ///   - backlog: of a primary.
+    package func limits(within settings: [String: String], walBytes: Int = 0, backlog: Backlog = Backlog())
+        -> [String: String]
+    {
+        let available = max(0, self.free + walBytes - self.reserve)
+        let share = max(Self.leastWALMegabytes, Self.roundedMegabytes(available / 4))
+        var megabytes: [String: Int] = [:]
+        for (name, usual) in Self.wantedMegabytes {
+            let wanted = settings[name].flatMap(Self.megabytes) ?? usual
+            megabytes[name] = min(share, max(wanted, name == "wal_keep_size" ? 0 : Self.leastWALMegabytes))
+        }
+        // WAL that the quorum needs always stays: at the reserve, its writers are stopped instead.
+        let tolerated = Int(clamping: min(backlog.ofQuorum, LSN(Self.largestDisk))) + max(available, self.reserve) / 2
+        if self.free < self.reserve || backlog.ofSlowest > tolerated {
+            megabytes["max_slot_wal_keep_size"] = min(tolerated >> 20, Int(Int32.max))
+        }
+        if settings["temp_file_limit"] == nil {
+            megabytes["temp_file_limit"] = max(1, Self.roundedMegabytes(self.free - self.reserve / 2))
+        }
+        return megabytes.mapValues { "\($0)MB" }
+    }
+
+    /// Of a value such as `64MB`, `1.5 GB` or `512`.
+    package static func megabytes(_ text: String) -> Int? {
+        let text = text.trimmed
+        let digits = String(decoding: text.utf8.prefix { $0.isDigit || $0 == UInt8(ascii: ".") }, as: UTF8.self)
+        let shifts = ["B": 0, "kB": 10, "": 20, "MB": 20, "GB": 30, "TB": 40]
+        guard let number = Double(digits), let unit = text.removing(prefix: digits), let shift = shifts[unit.trimmed]
+        else { return nil }
+        return Int(exactly: (number * Double(1 << shift) / Double(1 << 20)).rounded())
+    }
+
+    /// Down to three significant bits, so that the settings seldom change. At most 1 TB, which every such setting accepts.
+    private static func roundedMegabytes(_ bytes: Int) -> Int {
+        let megabytes = min(max(0, bytes) >> 20, 1 << 20)
+        let dropped = max(0, megabytes.bitWidth - megabytes.leadingZeroBitCount - 3)
+        return (megabytes >> dropped) << dropped
+    }
+}

@@ -1,0 +1,65 @@
+/// Who becomes the primary, and when.
+extension FailoverRecord {
+    mutating func hear(_ node: Int, endingAt end: WALPosition, _ testimony: Testimony, awaited: [Int]) {
+        self.fenced[node] = end
+        if self.knowsSickness == true {
+            let others = (self.continuous ?? []).filter { $0 != node }
+            self.continuous = (others + (testimony.isContinuous ? [node] : [])).sorted()
+        }
+        // After all disks were restored from copies, the data may be ahead of the record.
+        if end.timeline >= self.term { self.open(end.timeline + 1) }
+        let missed = awaited + (self.isVouchedFor ? [] : testimony.recovering)
+        guard missed.allSatisfy({ self.fenced[$0] != nil }), self.hasEnoughWitnesses, self.awaitedForCommits.isEmpty,
+            let best = self.bestWitness
+        else { return }
+        if self.knowsSickness == true { self.noteEnding(successor: best) }
+        self.appoint(best)
+    }
+
+    mutating func appoint(_ node: Int) {
+        self.primary = node
+        self.phase = .promoting
+        self.successor = nil
+    }
+
+    /// No witness has all that is known to be acknowledged, and these members may (rule 10).
+    package var awaitedForCommits: [Int] {
+        guard self.phase == .fencing, let acknowledged, self.fenced.values.allSatisfy({ $0 < acknowledged }) else {
+            return []
+        }
+        return self.quorum.members.filter { node in
+            let hasNoCopy = self.nodes[node]?.abstainsIn == self.term && self.nodes[node]?.bytes == 0
+            return self.fenced[node] == nil && !hasNoCopy
+        }
+    }
+
+    /// One of the witnesses that have run throughout has each commit, whatever the others' disks did (rule 9).
+    var isVouchedFor: Bool {
+        self.quorum.members.count { self.continuous?.contains($0) == true } >= self.quorum.witnesses
+    }
+
+    /// Enough members are fenced (rule 1), or the last primary is (rule 8).
+    private var hasEnoughWitnesses: Bool {
+        self.quorum.members.count { self.fenced[$0] != nil } >= self.quorum.witnesses
+            || self.candidates.contains(self.primary)
+    }
+
+    /// A copy outside the quorum may have what a damaged member has lost.
+    private var candidates: [Int] {
+        let outsiders = self.knowsSickness == true ? self.holders.filter { !self.quorum.members.contains($0) } : []
+        return (self.quorum.members + outsiders).filter { self.fenced[$0] != nil }
+    }
+
+    /// The greatest position (rule 2). A sick copy is passed over if the others are known to have every commit.
+    private var bestWitness: Int? {
+        let mayPassOver = self.isVouchedFor && self.quorum.lag == 0
+        let candidates = self.candidates.filter {
+            !mayPassOver || self.continuous?.contains($0) == true || !self.condition(of: $0).isSick
+        }
+        let end = candidates.compactMap { self.fenced[$0] }.max()
+        let best = candidates.filter { self.fenced[$0] == end }
+        let sound = best.filter { self.holders.contains($0) && self.nodes[$0]?.isDamaged != true }
+        return best.first { $0 == self.successor } ?? sound.first { !self.condition(of: $0).isSick } ?? sound.first
+            ?? best.first
+    }
+}

@@ -1,0 +1,107 @@
+/// WAL that a copy has, and the primary lacks.
+package struct Surplus: Codable, Equatable, Sendable {
+    /// It keeps that WAL.
+    package var node: Int
+    /// Of clients.
+    package var commits: Int
+
+    package init(node: Int, commits: Int) {
+        self.node = node
+        self.commits = commits
+    }
+}
+
+/// A stretch of one timeline.
+package struct WALRange: Equatable, Sendable {
+    package var timeline: Int
+    package var start: LSN
+    package var end: LSN
+
+    package var bytes: LSN { self.end - self.start }
+}
+
+/// What failovers have given up.
+extension FailoverRecord {
+    /// What a copy has beyond the primary's history. It is kept before the copy is rewound, replaced or deleted.
+    ///
+    /// - Parameter history: where each of the copy's timelines ends, oldest first.
+    package func surplus(of history: [WALPosition]) -> [WALRange] {
+        let oldest = self.ancestors.first?.timeline ?? 0
+        var start: LSN = 0
+        return history.compactMap { end in
+            defer { start = end.lsn }
+            guard end.timeline >= oldest, end.timeline != self.term else { return nil }
+            let fork = max(start, self.fork(of: end.timeline) ?? start)
+            return end.lsn > fork ? WALRange(timeline: end.timeline, start: fork, end: end.lsn) : nil
+        }
+    }
+
+    /// Whether the node was the primary of that term under `primary-backup`, and has not said yet what was lost.
+    package func awaitsMeasure(of term: Int, by node: Int) -> Bool {
+        self.losses.contains { $0.ended == Service(primary: node, term: term) && $0.bytes == nil }
+    }
+
+    /// Whether clients may have heard of what the node has beyond the end of that term (rule 10).
+    package func mayHaveAcknowledged(surplusOf term: Int, at node: Int) -> Bool {
+        self.awaitsMeasure(of: term, by: node) || self.ending(of: term)?.isDoubtful == true
+    }
+
+    /// A primary sends only what it has flushed, so another copy has more of its timeline only if its own WAL is damaged. Its
+    /// pages may then have changes that no WAL explains.
+    func hasLostOwnWAL(_ node: Int, endingAt end: WALPosition) -> Bool {
+        (self.endings ?? []).contains { ending in
+            guard ending.service.primary == node, end.timeline == ending.service.term else { return false }
+            return end.lsn < self.fork(of: end.timeline) ?? 0
+        }
+    }
+
+    mutating func noteEnding(successor: Int) {
+        guard let service = self.lastService else { return }
+        let isDoubtful = !self.isVouchedFor || self.ending(of: service.term)?.isDoubtful == true
+        let earlier = (self.endings ?? []).filter { $0.service != service }.suffix(Self.maxAncestors - 1)
+        self.endings = earlier + [Ending(service: service, nextTerm: self.term, isDoubtful: isDoubtful)]
+
+        guard let acknowledged, let end = self.fenced[successor], end < acknowledged else { return }
+        let bytes = max(1, acknowledged.lsn - min(acknowledged.lsn, end.lsn))
+        self.add(Loss(ended: service, nextTerm: self.term, maxBytes: bytes, bytes: bytes, isUntraceable: true))
+        self.acknowledged = nil
+    }
+
+    mutating func expectLoss() {
+        guard self.quorum.lag > 0, let ended = self.lastService else { return }
+        // The terms since then have not served. A loss that was already measured is rewound, and stays lost.
+        let earlier = self.losses.lastIndex { $0.ended == ended }.map { self.losses.remove(at: $0) }
+        var loss = Loss(ended: ended, nextTerm: self.term, maxBytes: self.quorum.lag)
+        if let earlier, earlier.bytes ?? 0 > 0 {
+            loss.bytes = earlier.bytes
+            loss.surplus = earlier.surplus
+            loss.isUntraceable = earlier.isUntraceable
+        } else if ended.primary == self.primary {
+            loss.bytes = 0
+        }
+        self.add(loss)
+    }
+
+    /// Returns whether the record has learned anything. Of several copies, the one with the most counts.
+    mutating func measureLoss(in term: Int, bytes: LSN, _ surplus: Surplus?) -> Bool {
+        if let at = self.losses.lastIndex(where: { $0.ended.term == term }) {
+            let known = self.losses[at].bytes
+            let isPrimarysMeasure = known == nil && (surplus == nil || surplus?.node == self.losses[at].ended.primary)
+            guard isPrimarysMeasure || surplus?.commits ?? 0 > 0 && bytes > known ?? 0 else { return false }
+            self.losses[at].bytes = bytes
+            self.losses[at].surplus = surplus
+            self.losses[at].isUntraceable = nil
+            return true
+        }
+        guard let surplus, surplus.commits > 0, let ending = self.ending(of: term), ending.isDoubtful else {
+            return false
+        }
+        self.add(
+            Loss(ended: ending.service, nextTerm: ending.nextTerm, maxBytes: bytes, bytes: bytes, surplus: surplus))
+        return true
+    }
+
+    private func ending(of term: Int) -> Ending? { self.endings?.first { $0.service.term == term } }
+
+    private mutating func add(_ loss: Loss) { self.losses = (self.losses + [loss]).suffix(Self.maxLosses) }
+}

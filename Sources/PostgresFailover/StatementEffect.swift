@@ -1,0 +1,115 @@
+import ByteText
+
+/// What SQL does to the disk, as far as its keywords tell. Of several statements, the greatest counts.
+package enum StatementEffect: Comparable, Sendable {
+    /// `DROP`, `TRUNCATE`, and the control of transactions.
+    case frees
+    /// `DELETE` and `VACUUM`, which need some room first.
+    case reclaims
+    /// Mostly reads, but a function may do anything.
+    case unknown
+    case grows
+
+    private static let byKeyword: [String: StatementEffect] = [
+        "drop": .frees, "truncate": .frees, "begin": .frees, "commit": .frees, "end": .frees, "rollback": .frees,
+        "set": .frees, "delete": .reclaims, "vacuum": .reclaims, "insert": .grows, "update": .grows, "merge": .grows,
+        "create": .grows, "refresh": .grows, "cluster": .grows, "reindex": .grows, "call": .grows, "do": .grows,
+    ]
+
+    /// - Parameter isSingle: the text has one statement, so mostly its first word tells.
+    package init(sql: ArraySlice<UInt8>, isSingle: Bool = false) {
+        var lexer = KeywordLexer(rest: sql)
+        self = .frees
+        while self != .grows, let token = lexer.next() {
+            guard case .word(let first, _) = token else { continue }
+            let isObvious = isSingle && !["with", "copy"].contains(first)
+            let writes = !isObvious && Self.writes(after: first, &lexer)
+            self = max(self, writes ? .grows : Self.byKeyword[first] ?? .unknown)
+            if isSingle { return }
+        }
+    }
+
+    /// Reads to the end of the statement.
+    private static func writes(after first: String, _ lexer: inout KeywordLexer) -> Bool {
+        var previous = first
+        while case .word(let word, let depth)? = lexer.next() {
+            let isLock = ["for", "key"].contains(previous)
+            switch (first, word) {
+            case ("with", "into"): return true
+            case ("with", "update") where !isLock: return true
+            case ("copy", "from") where depth == 0, ("select", "into") where depth == 0: return true
+            default: previous = word
+            }
+        }
+        return false
+    }
+}
+
+/// Finds the words of SQL outside its strings, quoted names and comments.
+private struct KeywordLexer {
+    enum Token {
+        /// In lower case, within so many parentheses.
+        case word(String, depth: Int)
+        case semicolon
+    }
+
+    /// No keyword is longer.
+    private static let maxWordBytes = 12
+
+    var rest: ArraySlice<UInt8>
+    var depth = 0
+
+    mutating func next() -> Token? {
+        while let byte = self.rest.first {
+            if Self.beginsWord(byte) {
+                if let word = self.readWord() { return .word(word, depth: self.depth) }
+                continue
+            }
+            self.rest.removeFirst()
+            switch Unicode.Scalar(byte) {
+            case ";": return .semicolon
+            case "(": self.depth += 1
+            case ")": self.depth -= 1
+            case "'", "\"": self.skip(through: [byte])
+            case "-" where self.rest.first == byte: self.skip(through: [UInt8(ascii: "\n")])
+            case "/" where self.rest.first == UInt8(ascii: "*"): self.skip(through: Array("*/".utf8))
+            case "$": self.skipDollarQuote()
+            default: break
+            }
+        }
+        return nil
+    }
+
+    private static func beginsWord(_ byte: UInt8) -> Bool { byte.isLetter || byte == UInt8(ascii: "_") || byte >= 0x80 }
+
+    /// Nil if it was the `E` of a string with escapes.
+    private mutating func readWord() -> String? {
+        let bytes = self.rest.prefix { Self.beginsWord($0) || $0.isDigit || $0 == UInt8(ascii: "$") }
+        self.rest.removeFirst(bytes.count)
+        let word = String(decoding: bytes.prefix(Self.maxWordBytes).map { $0.isLetter ? $0 | 0x20 : $0 }, as: UTF8.self)
+        guard word == "e", self.rest.first == UInt8(ascii: "'") else { return word }
+        self.rest.removeFirst()
+        while let byte = self.rest.popFirst() {
+            let isDoubled = byte == UInt8(ascii: "'") && self.rest.first == byte
+            if byte == UInt8(ascii: "\\") || isDoubled {
+                _ = self.rest.popFirst()
+            } else if byte == UInt8(ascii: "'") {
+                break
+            }
+        }
+        return nil
+    }
+
+    private mutating func skipDollarQuote() {
+        let dollar = UInt8(ascii: "$")
+        let tag = self.rest.prefix { Self.beginsWord($0) || $0.isDigit }
+        guard tag.first?.isDigit != true, self.rest.dropFirst(tag.count).first == dollar else { return }
+        self.rest.removeFirst(tag.count + 1)
+        self.skip(through: [dollar] + tag + [dollar])
+    }
+
+    private mutating func skip(through end: [UInt8]) {
+        while !self.rest.isEmpty, !self.rest.starts(with: end) { self.rest.removeFirst() }
+        self.rest = self.rest.dropFirst(end.count)
+    }
+}

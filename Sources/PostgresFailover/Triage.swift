@@ -1,0 +1,74 @@
+package import Replication
+
+/// What ails a copy whose node is up.
+package struct Condition: Codable, Equatable, Sendable {
+    package var room: Room
+    /// Its server takes no login or flushes no WAL, or its disk does not answer.
+    package var isHung: Bool
+
+    package init(room: Room = .ample, isHung: Bool = false) {
+        self.room = room
+        self.isHung = isHung
+    }
+
+    package var isSick: Bool { self.isHung || self.room == .scarce }
+}
+
+/// Judges one node's copy, and has a sick primary give way. It needs no disk, so it works while that hangs.
+package struct Triage: Sendable {
+    /// Without a successful probe for this long, a copy is hung.
+    package static let hangTimeout = Nanoseconds.seconds(10)
+    /// Disks of one size fill together, but the standbys' a moment later.
+    private static let scarcityDelay = Nanoseconds.seconds(2)
+
+    package private(set) var condition = Condition()
+    private let me: Int
+    private var probes = Stagnation<Int>()
+    private var room = Stagnation<Room>()
+    private var hasLastingScarcity = false
+
+    package init(node: Int) { self.me = node }
+
+    /// - Parameter probes: counts the successful ones.
+    package mutating func observe(probes: Int, room: Room, now: Instant) {
+        self.condition = Condition(room: room, isHung: self.probes.note(probes, now: now) >= Self.hangTimeout)
+        self.hasLastingScarcity = self.room.note(room, now: now) >= Self.scarcityDelay && room == .scarce
+    }
+
+    /// - Parameter mayDiagnose: the record takes `diagnose`.
+    package func next(_ record: FailoverRecord, in surroundings: Surroundings, mayDiagnose: Bool) -> FailoverCommand? {
+        if mayDiagnose, record.condition(of: self.me) != self.condition {
+            return .diagnose(node: self.me, condition: self.condition)
+        }
+        guard record.primary == self.me, record.phase != .fencing else { return nil }
+        let successors = record.successors(in: surroundings)
+        if self.condition.isHung {
+            // It cannot stop cleanly. Before it serves, no standby is in service that could show its health.
+            let hasOthers = record.holders.contains {
+                $0 != self.me && surroundings.available.contains($0) && !record.condition(of: $0).isHung
+            }
+            let isReplaceable = record.phase == .serving ? !successors.isEmpty : hasOthers
+            return isReplaceable ? .depose(term: record.term) : nil
+        }
+        guard self.hasLastingScarcity, mayDiagnose, record.phase == .serving, record.successor == nil,
+            record.hasRoomForCommits(on: successors), let successor = successors.first,
+            record.condition(of: successor).room == .ample
+        else { return nil }
+        return .handOver(term: record.term, successor: successor)
+    }
+}
+
+extension FailoverRecord {
+    /// Whether the primary refuses statements that add data: it, or too many of its quorum, are down to their reserve.
+    package func refusesGrowth(primaryRoom: Room) -> Bool {
+        let hasScarceStandby = self.quorum.members.contains {
+            $0 != self.primary && self.condition(of: $0).room == .scarce
+        }
+        return primaryRoom == .scarce || hasScarceStandby && !self.hasRoomForCommits(on: self.quorum.members)
+    }
+
+    fileprivate func hasRoomForCommits(on nodes: [Int]) -> Bool {
+        let needed = self.specification?.needed(of: self.holders.count) ?? 1
+        return nodes.count { self.condition(of: $0).room != .scarce } >= needed
+    }
+}

@@ -1,0 +1,159 @@
+import Formats
+
+/// Reads and verifies PostgreSQL's WAL, record by record, for when no server can be asked. The layout is the same in all
+/// supported versions.
+package struct WALReader {
+    /// Why there is no next record.
+    package enum Stop: Error, Equatable {
+        /// It would reach beyond the limit.
+        case incomplete
+        /// The bytes are no record: the WAL ends here, or is damaged.
+        case invalid
+    }
+
+    private struct Header {
+        static let bytes = 24
+        static let checksumOffset = 20
+
+        let raw: [UInt8]
+        var length: Int { Int(self.raw.load(UInt32.self, at: 0)) }
+        var transaction: UInt32 { self.raw.load(UInt32.self, at: 4) }
+        var previous: LSN { self.raw.load(LSN.self, at: 8) }
+        var checksum: UInt32 { self.raw.load(UInt32.self, at: Self.checksumOffset) }
+        private var resourceManager: UInt8 { self.raw[17] }
+        private var operation: UInt8 { self.raw[16] & 0xf0 }
+
+        var switchesSegment: Bool { self.resourceManager == 0 && self.operation == 0x40 }
+        /// `COMMIT`, `PREPARE TRANSACTION` or `COMMIT PREPARED`.
+        var commits: Bool { self.resourceManager == 1 && [0x00, 0x10, 0x30].contains(self.operation & 0x70) }
+        var isMessage: Bool { self.resourceManager == 21 }
+    }
+
+    private enum Interruption: Error {
+        case stop(Stop)
+        /// Crash recovery has given up the record, and continued on this page.
+        case overwritten(page: LSN)
+    }
+
+    package static let pageBytes: LSN = 8192
+    /// The prefix of the logical messages with which a node tests its primary.
+    package static let probePrefix = "kintsugi.probe"
+    private static let maxRecordBytes = 1 << 30
+
+    /// The end of the last record that was read.
+    package private(set) var end: LSN
+    /// Among the records that were read, without the node's own probes.
+    package private(set) var commits = 0
+    private let limit: LSN
+    private let segmentBytes: LSN
+    private let load: (LSN) -> [UInt8]?
+    private var page: (address: LSN, bytes: [UInt8])?
+    private var previousStart: LSN?
+    private var probes: Set<UInt32> = []
+
+    /// - Parameters:
+    ///   - start: where a record begins, or one ends.
+    ///   - load: returns the page at an address.
+    package init(at start: LSN, limit: LSN = .max, segmentBytes: LSN, load: @escaping (LSN) -> [UInt8]?) {
+        self.end = start
+        self.limit = limit
+        self.segmentBytes = segmentBytes
+        self.load = load
+    }
+
+    @discardableResult
+    package mutating func readAll() -> Stop {
+        while true { if let stop = self.readRecord() { return stop } }
+    }
+
+    /// Returns nil if there was one.
+    package mutating func readRecord() -> Stop? {
+        var position = self.end
+        // A corrupt file may name any position.
+        guard position < 1 << 62 else { return .invalid }
+        while true {
+            do {
+                try self.readRecord(at: position)
+                return nil
+            } catch {
+                switch error {
+                case .overwritten(let page): position = page
+                case .stop(let stop): return stop
+                }
+            }
+        }
+    }
+
+    private mutating func readRecord(at end: LSN) throws(Interruption) {
+        let start = end + (end % Self.pageBytes == 0 ? self.headerBytes(ofPage: end) : 0)
+        var position = start
+        var raw: [UInt8] = []
+        try self.read(Header.bytes, at: &position) { raw += $0 }
+        let header = Header(raw: raw)
+        let isLinked = self.previousStart.map { $0 == header.previous } ?? (header.previous < start)
+        guard isLinked, (Header.bytes...Self.maxRecordBytes).contains(header.length) else { throw .stop(.invalid) }
+
+        var checksum: UInt32 = 0
+        var message: [UInt8] = []
+        try self.read(header.length - Header.bytes, at: &position) { bytes in
+            checksum = CRC32C.of(bytes, seed: checksum)
+            if header.isMessage, header.length < Self.pageBytes { message += bytes }
+        }
+        guard CRC32C.of(raw[..<Header.checksumOffset], seed: checksum) == header.checksum else { throw .stop(.invalid) }
+
+        let alignment = header.switchesSegment ? self.segmentBytes : 8
+        self.end = (position + alignment - 1) / alignment * alignment
+        self.previousStart = start
+        if header.isMessage, message.dropLast().reversed().starts(with: Self.probePrefix.utf8.reversed()) {
+            self.probes.insert(header.transaction)
+        }
+        if header.commits, self.probes.remove(header.transaction) == nil { self.commits += 1 }
+    }
+
+    /// Passes on the bytes without the pages' headers.
+    private mutating func read(_ count: Int, at position: inout LSN, _ take: (ArraySlice<UInt8>) -> Void)
+        throws(Interruption)
+    {
+        var remaining = LSN(count)
+        while remaining > 0 {
+            let address = position - position % Self.pageBytes
+            let continuesRecord = position == address
+            if continuesRecord { position += self.headerBytes(ofPage: address) }
+            let length = min(remaining, address + Self.pageBytes - position)
+            guard position + length <= self.limit else { throw .stop(.incomplete) }
+            let page = try self.page(at: address)
+            if continuesRecord { try Self.expectContinuation(on: page, at: address) }
+            let offset = Int(position - address)
+            take(page[offset..<offset + Int(length)])
+            position += length
+            remaining -= length
+        }
+    }
+
+    private static func expectContinuation(on page: [UInt8], at address: LSN) throws(Interruption) {
+        let continues: UInt16 = 1
+        let overwrites: UInt16 = 8
+        let flags = page.load(UInt16.self, at: 2)
+        guard flags & overwrites == 0 else { throw .overwritten(page: address) }
+        guard flags & continues != 0 else { throw .stop(.invalid) }
+    }
+
+    /// A recycled segment has pages with older addresses.
+    private mutating func page(at address: LSN) throws(Interruption) -> [UInt8] {
+        if let page, page.address == address { return page.bytes }
+        guard let bytes = self.load(address), bytes.count == Self.pageBytes,
+            bytes.load(LSN.self, at: 8) == address
+        else { throw .stop(.invalid) }
+        self.page = (address, bytes)
+        return bytes
+    }
+
+    private func headerBytes(ofPage address: LSN) -> LSN { address % self.segmentBytes == 0 ? 40 : 24 }
+}
+
+extension [UInt8] {
+    /// WAL has the byte order of its machine.
+    fileprivate func load<Number: FixedWidthInteger & BitwiseCopyable>(_: Number.Type, at offset: Int) -> Number {
+        self.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset, as: Number.self) }
+    }
+}

@@ -1,0 +1,93 @@
+import Replication
+
+/// What a fenced copy says besides where its WAL ends (rule 9).
+package struct Testimony: Codable, Equatable, Sendable {
+    /// The server has run since it last had all commits. After a restart, a damaged tail would pass for the end of the WAL.
+    package var isContinuous: Bool
+    /// The copies that are up and still getting somewhere with their replay.
+    package var recovering: [Int]
+
+    package init(isContinuous: Bool = false, recovering: [Int] = []) {
+        self.isContinuous = isContinuous
+        self.recovering = recovering
+    }
+}
+
+/// One node's part in choosing a primary: what it has reported, and for whom it wants the choice to wait.
+struct Witness: Sendable {
+    private struct Statement {
+        let term: Int
+        let began: Instant
+        var end: WALPosition
+        var testimony: Testimony
+        var sentAt: Instant
+        /// Of the other copies' `replaySteps`.
+        var replays: [Int: Stagnation<Int>] = [:]
+    }
+
+    /// How long an appointment waits for witnesses that it does not need. One with more WAL would have to be rewound.
+    private static let courtesy = Nanoseconds.seconds(1)
+    /// For a copy whose replay shows no progress. That covers the restart of a server that hangs.
+    private static let patience = Nanoseconds.seconds(15)
+    private static let longestWait = Nanoseconds.seconds(600)
+    /// After a power cut, the other nodes get this long to appear.
+    private static let startUp = Nanoseconds.seconds(3)
+
+    private let me: Int
+    private var startedAt: Instant?
+    private var statement: Statement?
+
+    init(node: Int) { self.me = node }
+
+    mutating func noteRunning(_ now: Instant) { self.startedAt = self.startedAt ?? now }
+
+    /// Whether the record has what this run has said. An earlier run may have had more.
+    func hasTestified(_ end: WALPosition, in record: FailoverRecord) -> Bool {
+        self.statement?.term == record.term && self.statement?.end == end && record.fenced[self.me] == end
+    }
+
+    /// Nil if there is nothing new to say.
+    mutating func testify(
+        _ record: FailoverRecord, _ end: WALPosition, isContinuous: Bool, in surroundings: Surroundings, now: Instant
+    ) -> FailoverCommand? {
+        var statement =
+            self.statement.flatMap { $0.term == record.term ? $0 : nil }
+            ?? Statement(term: record.term, began: now, end: end, testimony: Testimony(), sentAt: now)
+        let recovering = self.recovering(record, &statement, surroundings, now)
+        let testimony = Testimony(isContinuous: isContinuous, recovering: recovering)
+        let isHeard = self.hasTestified(end, in: record)
+        let hasGivenUp = statement.testimony.recovering.contains { !recovering.contains($0) }
+        defer { self.statement = statement }
+        guard !isHeard || hasGivenUp || now - statement.sentAt >= Self.courtesy else { return nil }
+        statement.end = end
+        statement.testimony = testimony
+        statement.sentAt = now
+        let awaited = now - statement.began < Self.courtesy ? self.expected(record, surroundings) : []
+        return .fenced(term: record.term, node: self.me, end: end, awaited: awaited, testimony: testimony)
+    }
+
+    /// The last primary has to restart first, which is worth the wait only if it may have acknowledged more.
+    private func expected(_ record: FailoverRecord, _ surroundings: Surroundings) -> [Int] {
+        let awaitsPrimary = record.quorum.lag > 0 && record.successor == nil
+        return record.quorum.members.filter {
+            surroundings.available.contains($0) && ($0 != record.primary || awaitsPrimary)
+        }
+    }
+
+    private func recovering(
+        _ record: FailoverRecord, _ statement: inout Statement, _ surroundings: Surroundings, _ now: Instant
+    ) -> [Int] {
+        // A space that has never served has no commit to lose.
+        guard record.lastService != nil, now - statement.began < Self.longestWait else { return [] }
+        let isStartingUp = now - (self.startedAt ?? now) < Self.startUp
+        return Set(record.holders + record.quorum.members).sorted().filter { node in
+            guard node != self.me, record.nodes[node]?.abstainsIn != record.term else { return false }
+            guard surroundings.available.contains(node) else {
+                statement.replays[node] = nil
+                return isStartingUp
+            }
+            let steps = record.nodes[node]?.replaySteps ?? 0
+            return statement.replays[node, default: Stagnation()].note(steps, now: now) < Self.patience
+        }
+    }
+}
