@@ -97,10 +97,10 @@ SHIM = """
 static const char *variable(const char *name) { return getenv(name) ? getenv(name) : ""; }
 
 ssize_t send(int socket, const void *bytes, size_t count, int flags) {
-    static _Atomic int steps;
+    static _Atomic int steps, matches;
     ssize_t (*next)(int, const void *, size_t, int) = dlsym(RTLD_NEXT, "send");
     const char *pause = variable("PAUSE_AT_TEXT"), *spoil = variable("SPOIL");
-    if (*pause && memmem(bytes, count, pause, strlen(pause))) raise(SIGSTOP);
+    if (*pause && memmem(bytes, count, pause, strlen(pause)) && ++matches == 1) raise(SIGSTOP);
     char *found = *spoil ? memmem(bytes, count, spoil, strlen(spoil)) : NULL;
     if (found) memcpy(found, variable("SPOIL_WITH"), strlen(variable("SPOIL_WITH")));
     ssize_t sent = next(socket, bytes, count, flags);

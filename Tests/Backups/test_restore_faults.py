@@ -62,13 +62,14 @@ def test_a_restore_outlasts_a_node(tmp_path, shim, kind):
     generator = random.Random(SEED)
     with three_nodes(tmp_path / "k") as (cluster, kintsugi):
         space = backed_up(kintsugi, tmp_path / "b", kind)
-        for pause in [{"PAUSE_AFTER_STEP": generator.randrange(20, 60)}, {"PAUSE_AT_TEXT": "b/c"}]:
+        # Before it creates the staged space, while it loads it, and before the swap.
+        for pause in ["REPLACES", "b/c", "SWAP"]:
             victim = generator.choice(NODES)
-            with restoring(kintsugi, shim, tmp_path / "b", *WORDS, **pause) as restore:
-                assert restore.has_paused()
+            with restoring(kintsugi, shim, tmp_path / "b", *WORDS, PAUSE_AT_TEXT=pause) as restore:
+                assert restore.has_paused(), restore.finish()
                 cluster.kill(victim)
                 code, said = restore.finish()
-            assert code == 0, f"SEED={SEED}: {said}"
+            assert code == 0, f"SEED={SEED}, {pause}: {said}"
             cluster.start(victim)
             assert space.read() == SAVED
             assert list(listed(kintsugi)) == ["default", "shop"]
@@ -139,7 +140,7 @@ def test_postgres_keeps_its_version_or_takes_a_newer_one(tmp_path):
         kintsugi("backup", "create", tmp_path / "new")
         kintsugi("backup", "restore", tmp_path / "new", *WORDS)
 
-        restart()
+        restart("--postgres-bin", f"/usr/lib/postgresql/{old}/bin")
         kintsugi("backup", "restore", tmp_path / "old", *WORDS)
         assert "or later" in kintsugi.refusal("backup", "restore", tmp_path / "new", *WORDS)
         assert space.read() == LIVE
