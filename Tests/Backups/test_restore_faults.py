@@ -81,6 +81,7 @@ def fill(client, megabytes):
         client.set(f"key{at}", os.urandom(250_000))
 
 
+@pytest.mark.long
 def test_building_beside_evicts_nothing(tmp_path, monkeypatch):
     monkeypatch.setitem(ENVIRONMENT, "KINTSUGI_MAX_MEMORY", "16mb")
     with one_node(tmp_path / "k", PORT) as kintsugi:

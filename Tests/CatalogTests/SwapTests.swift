@@ -37,12 +37,14 @@ import Testing
 
     @Test func aSwapPassesOnTheNameAndTheNumberAndMayBeRepeated() throws {
         self.upgrade()
-        let live = self.catalog.spaces.parts(of: try self.ask(self.cache("a", shards: 3)))
+        let first = try self.ask(self.cache("a", shards: 3))
+        let live = self.catalog.spaces.parts(of: first)
         let staged = try self.ask(self.cache("new", replaces: "a", shards: 2))
-        #expect(staged.isStaged && staged.lastingName == "a" && staged.number != live[0].number)
+        #expect(staged.isStaged && staged.lastingName == "a" && staged.number != first.number)
         let swapped = try self.ask(.swap(staged: ["new"]))
-        #expect(swapped.group == staged.group && swapped.number == live[0].number && !swapped.isStaged)
+        #expect(swapped.group == staged.group && swapped.number == first.number && !swapped.isStaged)
         #expect(self.catalog.spaces.spaces.map(\.name) == ["default", "a", "a/2"])
+        #expect(live.count == 3)
         for id in live.map(\.group.id) {
             #expect(self.catalog.spaces.hasDropped(id) && self.catalog.records[id] == nil)
         }
