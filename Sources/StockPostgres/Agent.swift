@@ -9,8 +9,6 @@ import Replication
 /// Carries out the `Supervisor`'s steps for one space, on a thread of its own. PostgreSQL is that thread's child.
 final class Agent {
     private static let idlePause = Nanoseconds.milliseconds(100)
-    /// A fast writer could use up the reserve within `idlePause`.
-    private static let fullDiskPause = Nanoseconds.milliseconds(30)
     /// Between looks at the copy's size, and for a missing PostgreSQL.
     private static let surveyInterval = Nanoseconds.seconds(5)
     /// A damaged copy serves as a standby for this long after an attempt to clone it.
@@ -21,7 +19,6 @@ final class Agent {
     private var supervisor: Supervisor
     private var server: LocalServer?
     private var installations: [Installation] = []
-    private var brake = GrowthBrake()
     private var budget = DiskBudget.unlimited
     /// Of the copy, with its WAL.
     private var ownBytes = 0
@@ -52,7 +49,7 @@ final class Agent {
         while self.space.attention.wait(atMost: 0) {}
         let shared = self.space.shared.value
         let record = shared.record
-        guard let specification = record.specification else { return self.rest(Self.idlePause) }
+        guard let specification = record.specification else { return self.rest() }
         let server = self.server ?? LocalServer(self.space, specification, self.installations)
         self.server = server
         server.specification = specification
@@ -81,16 +78,16 @@ final class Agent {
         switch step {
         case .wait:
             let isUrgent = copy == .replaying && .now - self.steppedAt < .seconds(2)
-            guard isUrgent else { return self.rest(Self.idlePause) }
+            guard isUrgent else { return self.rest() }
             self.space.attention.wait(atMost: .milliseconds(server.running?.sql == nil ? 20 : 2))
         case .lead:
             if let command = server.gate?.next(record, in: shared.view.surroundings) { return self.propose(command) }
-            self.rest(shared.room == .ample ? Self.idlePause : Self.fullDiskPause)
+            self.rest()
         case .propose(let command):
             if self.space.propose(command) != true { return self.pause() }
             if case .promoted = command { self.reportUntraceableLoss() }
         case .initialize: try self.rebuild("creating a PostgreSQL database") { try server.initialize(keepWaiting) }
-        case .start where shared.isStopping, .withdraw, .awaitRoom: self.rest(Self.idlePause)
+        case .start where shared.isStopping, .withdraw, .awaitRoom: self.rest()
         case .start: try self.start(server)
         case .kill: server.kill()
         case .shutDown: server.shutDown(keepWaiting)
@@ -137,10 +134,10 @@ final class Agent {
 
     private func pause() { self.space.attention.wait(atMost: .milliseconds(20)) }
 
-    private func rest(_ length: Nanoseconds) {
+    private func rest() {
         if .now >= self.due.survey { self.survey() }
         self.reporter.publish()
-        self.space.attention.wait(atMost: length)
+        self.space.attention.wait(atMost: Self.idlePause)
     }
 
     /// The first failure is followed up at once, because a failover may depend on it.
@@ -150,7 +147,7 @@ final class Agent {
         self.reporter.failed(self.space.directory.budget.isCritical ? "its disk is full: \(error)" : "\(error)")
         let record = self.space.record
         guard self.reporter.failures > 1, record.primary != self.me || record.phase == .fencing else { return }
-        self.rest(Self.idlePause)
+        self.rest()
         self.space.shared.wait(atMost: Self.idlePause << min(self.reporter.failures - 2, 7)) {
             $0.isEnded || $0.record.term != record.term || $0.record.specification != record.specification ? true : nil
         }
@@ -190,23 +187,13 @@ final class Agent {
     // MARK: The disk
 
     private func watchRoom(_ server: LocalServer, _ record: FailoverRecord) {
-        self.budget = record.keeps(self.me) ? self.space.directory.budget : .unlimited
-        let room = self.space.shared.quietly { shared in
-            shared.room = self.budget.room(after: shared.room)
-            return shared.room
-        }
+        self.budget = self.space.directory.budget
         // A failure for lack of room says nothing about the copy. But a clone may be smaller than a copy that is behind.
         let wouldShrink = record.primaryBytes + self.budget.reserve < self.reporter.bytes
         if self.budget.isCritical, !wouldShrink { server.failedStarts = 0 }
-        guard let running = server.running else { return }
-        // A server that has failed is found by the next look at it.
-        try? self.brake.apply(
-            to: running, in: self.space.directory, isNeeded: record.refusesGrowth(primaryRoom: room),
-            isCritical: self.budget.isCritical)
-        if .now >= self.due.limits {
-            self.due.limits = .now + .seconds(1)
-            server.fitIntoDisk()
-        }
+        guard .now >= self.due.limits else { return }
+        self.due.limits = .now + .seconds(1)
+        server.fitIntoDisk()
     }
 
     private func survey() {

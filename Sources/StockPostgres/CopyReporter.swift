@@ -82,7 +82,10 @@ final class CopyReporter {
         let began = Instant.now
         let copy: CopyState
         do { copy = try server.observe() } catch {
-            self.open(.failure, window: .now - began + .milliseconds(100))
+            // A full disk has an incident of its own.
+            if !self.space.directory.budget.isCritical {
+                self.open(.failure, window: .now - began + .milliseconds(100))
+            }
             throw error
         }
         try self.takeVerdict()

@@ -1,9 +1,16 @@
+import Glibc
 import PostgresFailover
 import Replication
 
-/// Stops a primary's growth while its disk is down to the reserve. The `GrowthGuard` of each session refuses new statements. This
-/// cancels those that are under way, or that write from within a function.
-struct GrowthBrake {
+/// Watches one copy's disk, and stops a primary's growth at the reserve. The `GrowthGuard` of each session refuses new statements.
+/// This cancels those that are under way, or that write from within a function.
+///
+/// It has a thread of its own, which never waits for the disk: a statement that fills one also makes it slow.
+final class GrowthBrake {
+    private static let interval = Nanoseconds.milliseconds(200)
+    /// Within `nearBytes` of the reserve, which a fast writer could otherwise cross unseen.
+    private static let nearInterval = Nanoseconds.milliseconds(20)
+    private static let nearBytes = 256 << 20
     /// For this long after the last cancellation, a cancelled statement is taken for one of these.
     private static let echo = Nanoseconds.seconds(5)
     private static let checkpointInterval = Nanoseconds.seconds(30)
@@ -13,13 +20,43 @@ struct GrowthBrake {
           AND usename <> '\(Role.superuser)'
         """
 
+    private let space: PostgresSpace
+    private var session: (term: Int, sql: AdminSession)?
     private var cancelledAt: Instant?
     private var checkpointDue = Instant(nanoseconds: 0)
 
-    mutating func apply(to server: ServerRun, in directory: CopyDirectory, isNeeded: Bool, isCritical: Bool) throws {
-        guard let gate = server.gate, let sql = server.sql else { return }
-        gate.setGrowth(isRefused: isNeeded, hasCancelled: self.cancelledAt.map { .now - $0 < Self.echo } ?? false)
-        guard isNeeded else { return }
+    init(_ space: PostgresSpace) { self.space = space }
+
+    func run() {
+        while case let shared = self.space.shared.value, !shared.isEnded {
+            let budget = shared.record.keeps(self.space.node.me) ? self.space.directory.budget : .unlimited
+            let room = budget.room(after: shared.room)
+            self.space.shared.quietly { $0.room = room }
+            let isNear = shared.gate != nil && budget.free < budget.reserve + Self.nearBytes
+            if let gate = shared.gate {
+                let isNeeded = shared.record.refusesGrowth(primaryRoom: room)
+                gate.setGrowth(isRefused: isNeeded, hasCancelled: self.hasLatelyCancelled)
+                do {
+                    // A login may take too long once the reserve is reached.
+                    if isNear || isNeeded { try self.connect(to: gate) }
+                    if isNeeded { try self.stopWriters(at: gate, isCritical: budget.isCritical) }
+                } catch { self.session = nil }
+            } else {
+                self.session = nil
+            }
+            usleep(UInt32((isNear ? Self.nearInterval : Self.interval) / 1000))
+        }
+    }
+
+    private var hasLatelyCancelled: Bool { self.cancelledAt.map { .now - $0 < Self.echo } ?? false }
+
+    private func connect(to gate: CommitGate) throws {
+        guard self.session?.term != gate.term else { return }
+        self.session = (gate.term, try AdminSession(self.space.directory.connect()))
+    }
+
+    private func stopWriters(at gate: CommitGate, isCritical: Bool) throws {
+        guard let sql = self.session?.sql else { return }
         let tolerated = isCritical ? StatementEffect.frees : .reclaims
         for row in try sql.rows(of: Self.writers) where row.count == 3 {
             guard StatementEffect(sql: Array(row[1].utf8)[...]) > tolerated, let process = Int32(row[0]),
@@ -37,6 +74,6 @@ struct GrowthBrake {
         // Old WAL goes only at a checkpoint.
         guard .now >= self.checkpointDue else { return }
         self.checkpointDue = .now + Self.checkpointInterval
-        try? AdminSession(directory.connect()).begin("CHECKPOINT")
+        try AdminSession(self.space.directory.connect()).begin("CHECKPOINT")
     }
 }

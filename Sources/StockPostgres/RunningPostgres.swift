@@ -81,6 +81,7 @@ final class RunningPostgres {
             self.spaces[group] = space
             self.node.startThread("pg-agent") { Agent(space).run() }
             self.node.startThread("pg-health") { HealthProbe(space).run() }
+            self.node.startThread("pg-room") { GrowthBrake(space).run() }
             self.node.startThread("pg-scrub") { PageScrubber(space: space, interval: interval).run() }
         }
         for group in self.stored where catalog.isDropped(group) {
