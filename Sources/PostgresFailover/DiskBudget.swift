@@ -17,18 +17,6 @@ package enum RoomForClone: Sendable {
     case none
 }
 
-/// Bytes of a primary's WAL that its connected standbys have yet to flush.
-package struct Backlog: Equatable, Sendable {
-    /// The slowest of those that a commit needs.
-    package var ofQuorum: LSN
-    package var ofSlowest: LSN
-
-    package init(ofQuorum: LSN = 0, ofSlowest: LSN = 0) {
-        self.ofQuorum = ofQuorum
-        self.ofSlowest = ofSlowest
-    }
-}
-
 /// What a copy may take of its disk. The reserve is for the WAL of reads and deletions, and for the node's own log.
 package struct DiskBudget: Equatable, Sendable {
     /// Two segments: PostgreSQL does not start with a smaller `max_wal_size` or `min_wal_size`.
@@ -57,6 +45,9 @@ package struct DiskBudget: Equatable, Sendable {
     /// Half of the reserve is gone too. What needs room in order to free some has to stop.
     package var isCritical: Bool { self.free < self.reserve / 2 }
 
+    /// How far a connected standby may be behind the quorum, as the primary keeps its WAL. Nil while there is ample room.
+    package var toleratedLag: LSN? { self.free < 2 * self.reserve ? LSN(self.reserve) : nil }
+
     /// What must be free for a clone of tables of this size.
     package func neededForClone(of bytes: Int) -> Int { bytes + self.reserve * 3 / 4 }
 
@@ -67,23 +58,14 @@ package struct DiskBudget: Equatable, Sendable {
 
     /// The settings that decide how much WAL and how many temporary files there are, cut down to what the disk has.
     ///
-    /// - Parameters:
-    ///   - walBytes: what the copy's WAL takes now.
-    ///   - backlog: of a primary.
-    package func limits(within settings: [String: String], walBytes: Int = 0, backlog: Backlog = Backlog())
-        -> [String: String]
-    {
+    /// - Parameter walBytes: what the copy's WAL takes now.
+    package func limits(within settings: [String: String], walBytes: Int = 0) -> [String: String] {
         let available = max(0, self.free + walBytes - self.reserve)
         let share = max(Self.leastWALMegabytes, Self.roundedMegabytes(available / 4))
         var megabytes: [String: Int] = [:]
         for (name, usual) in Self.wantedMegabytes {
             let wanted = settings[name].flatMap(Self.megabytes) ?? usual
             megabytes[name] = min(share, max(wanted, name == "wal_keep_size" ? 0 : Self.leastWALMegabytes))
-        }
-        // WAL that the quorum needs always stays: at the reserve, its writers are stopped instead.
-        let tolerated = Int(clamping: min(backlog.ofQuorum, LSN(Self.largestDisk))) + max(available, self.reserve) / 2
-        if self.free < self.reserve || backlog.ofSlowest > tolerated {
-            megabytes["max_slot_wal_keep_size"] = min(tolerated >> 20, Int(Int32.max))
         }
         if settings["temp_file_limit"] == nil {
             megabytes["temp_file_limit"] = max(1, Self.roundedMegabytes(self.free - self.reserve / 2))

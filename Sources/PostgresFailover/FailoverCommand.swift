@@ -74,9 +74,12 @@ extension FailoverRecord {
             guard self.measureLoss(in: term, bytes: bytes, surplus) else { return false }
         case .recover(let term, let node):
             guard term == self.term, self.phase == .fencing, self.fenced[node] != nil else { return false }
+            // The operator has given up what the others had, and no witness vouches for this copy.
+            self.acknowledged = nil
+            self.continuous = nil
+            if self.knowsSickness == true { self.noteEnding(successor: node) }
             self.quorum = CommitQuorum(members: [node], size: 1)
             self.holders = [node]
-            self.acknowledged = nil
             self.appoint(node)
         case .diagnose(let node, let condition):
             var conditions = self.conditions ?? [:]

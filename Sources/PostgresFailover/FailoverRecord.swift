@@ -97,7 +97,11 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
         return self.quorum.lag > 0 ? .primaryBackup : self.quorum.witnesses == 1 ? .inSync : .consensus
     }
 
-    package func keeps(_ node: Int) -> Bool { self.holders.contains(node) || self.quorum.members.contains(node) }
+    /// A primary that was appointed from outside the quorum is a member only once it serves.
+    package func keeps(_ node: Int) -> Bool {
+        self.holders.contains(node) || self.quorum.members.contains(node)
+            || node == self.primary && self.phase != .fencing
+    }
 
     /// Whether a copy that ends there has nothing that the primary lacks.
     package func continues(_ end: WALPosition) -> Bool {

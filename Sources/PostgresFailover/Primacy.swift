@@ -63,11 +63,12 @@ package struct Primacy: Sendable {
         }
     }
 
-    package func backlog(behind end: LSN) -> Backlog {
-        let lags = self.lags(behind: end)
-        let members = self.quorum.members.compactMap { lags[$0]?.flush }.sorted()
-        let needed = members.prefix(self.quorum.size - 1)
-        return Backlog(ofQuorum: needed.last ?? 0, ofSlowest: lags.values.map(\.flush).max() ?? 0)
+    /// The standbys that are this far behind all those that a commit needs.
+    package func stragglers(beyond lag: LSN) -> [Int] {
+        let members = self.quorum.members.compactMap { self.flushed[$0] }.sorted(by: >)
+        guard members.count >= self.quorum.size - 1 else { return [] }
+        let needed = members.prefix(self.quorum.size - 1).last ?? self.released
+        return self.flushed.filter { $0.value < needed - min(needed, lag) }.keys.sorted()
     }
 
     package func counts(_ node: Int) -> Bool { self.flushed[node] != nil }

@@ -22,7 +22,7 @@ package enum StatementEffect: Comparable, Sendable {
         self = .frees
         while self != .grows, let token = lexer.next() {
             guard case .word(let first, _) = token else { continue }
-            let isObvious = isSingle && !["with", "copy"].contains(first)
+            let isObvious = isSingle && !["with", "copy", "explain"].contains(first)
             let writes = !isObvious && Self.writes(after: first, &lexer)
             self = max(self, writes ? .grows : Self.byKeyword[first] ?? .unknown)
             if isSingle { return }
@@ -35,8 +35,8 @@ package enum StatementEffect: Comparable, Sendable {
         while case .word(let word, let depth)? = lexer.next() {
             let isLock = ["for", "key"].contains(previous)
             switch (first, word) {
-            case ("with", "into"): return true
-            case ("with", "update") where !isLock: return true
+            case ("with", "into"), ("explain", "into"), ("explain", "create"): return true
+            case ("with", "update") where !isLock, ("explain", "update") where !isLock: return true
             case ("copy", "from") where depth == 0, ("select", "into") where depth == 0: return true
             default: previous = word
             }

@@ -79,7 +79,8 @@ package struct Supervisor: Sendable {
         if record.primary == self.me, record.phase != .fencing { return self.lead(record, copy, needs, surroundings) }
         func rebuild() -> SupervisorStep { self.rebuild(record, copy, needs.roomForClone, surroundings) }
         switch copy {
-        case .missing where record.primary == self.me && record.lastService == nil: return .initialize
+        case .missing where record.primary == self.me && record.lastService == nil:
+            return needs.roomForClone == .beside ? .initialize : .awaitRoom
         case .missing, .stalled: return record.hasPrimary ? rebuild() : .wait
         case .unusable: return record.hasPrimary ? rebuild() : .start
         case .stopped: return .start

@@ -29,6 +29,8 @@ struct Witness: Sendable {
     private static let courtesy = Nanoseconds.seconds(1)
     /// For a copy whose replay shows no progress. That covers the restart of a server that hangs.
     private static let patience = Nanoseconds.seconds(15)
+    /// For a copy that has found itself hung already.
+    private static let patienceWithHung = Nanoseconds.seconds(4)
     private static let longestWait = Nanoseconds.seconds(600)
     /// After a power cut, the other nodes get this long to appear.
     private static let startUp = Nanoseconds.seconds(3)
@@ -87,7 +89,8 @@ struct Witness: Sendable {
                 return isStartingUp
             }
             let steps = record.nodes[node]?.replaySteps ?? 0
-            return statement.replays[node, default: Stagnation()].note(steps, now: now) < Self.patience
+            let patience = record.condition(of: node).isHung ? Self.patienceWithHung : Self.patience
+            return statement.replays[node, default: Stagnation()].note(steps, now: now) < patience
         }
     }
 }

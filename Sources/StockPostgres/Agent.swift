@@ -22,7 +22,7 @@ final class Agent {
     private var budget = DiskBudget.unlimited
     /// Of the copy, with its WAL.
     private var ownBytes = 0
-    private var due = (survey: Instant.now, repair: Instant.now, limits: Instant.now)
+    private var due = (survey: Instant.now, repair: Instant.now, limits: Instant.now, start: Instant.now)
     private var steppedAt = Instant.now
     private var me: Int { self.space.node.me }
 
@@ -87,7 +87,7 @@ final class Agent {
             if self.space.propose(command) != true { return self.pause() }
             if case .promoted = command { self.reportUntraceableLoss() }
         case .initialize: try self.rebuild("creating a PostgreSQL database") { try server.initialize(keepWaiting) }
-        case .start where shared.isStopping, .withdraw, .awaitRoom: self.rest()
+        case .start where shared.isStopping || .now < self.due.start, .withdraw, .awaitRoom: self.rest()
         case .start: try self.start(server)
         case .kill: server.kill()
         case .shutDown: server.shutDown(keepWaiting)
@@ -146,9 +146,12 @@ final class Agent {
         guard !self.space.isEnded else { return }
         self.reporter.failed(self.space.directory.budget.isCritical ? "its disk is full: \(error)" : "\(error)")
         let record = self.space.record
-        guard self.reporter.failures > 1, record.primary != self.me || record.phase == .fencing else { return }
+        guard self.reporter.failures > 1 else { return }
+        let delay = Self.idlePause << min(self.reporter.failures - 2, 7)
+        // A primary has to give up its term first.
+        if record.primary == self.me, record.phase != .fencing { return self.due.start = .now + delay }
         self.rest()
-        self.space.shared.wait(atMost: Self.idlePause << min(self.reporter.failures - 2, 7)) {
+        self.space.shared.wait(atMost: delay) {
             $0.isEnded || $0.record.term != record.term || $0.record.specification != record.specification ? true : nil
         }
     }
@@ -210,5 +213,6 @@ final class Agent {
 }
 
 extension FailoverRecord {
-    fileprivate var primaryBytes: Int { self.nodes[self.primary]?.bytes ?? 0 }
+    /// Before there is one, what `initdb` writes.
+    fileprivate var primaryBytes: Int { self.lastService == nil ? 48 << 20 : self.nodes[self.primary]?.bytes ?? 0 }
 }

@@ -24,11 +24,14 @@ final class CommitGate: @unchecked Sendable {
         var unmet: LSN?
         /// Of each standby: counts its connections, as only the latest speaks for it.
         var streams: [Int: Int] = [:]
+        var refusedUntil: [Int: Instant] = [:]
         var progress: (lsn: [Int: LSN], count: Int) = ([:], 0)
     }
 
     /// For how long a reply waits while no standby makes progress.
     static let timeout = Nanoseconds.seconds(10)
+    /// Long enough for the checkpoint that deletes a straggler's WAL.
+    private static let stragglerPause = Nanoseconds.seconds(30)
 
     let term: Int
     private let space: PostgresSpace
@@ -76,7 +79,14 @@ final class CommitGate: @unchecked Sendable {
 
     func lags(behind end: LSN) -> [Int: CopyReport.Lag] { self.state.quietly { $0.primacy.lags(behind: end) } }
 
-    func backlog(behind end: LSN) -> Backlog { self.state.quietly { $0.primacy.backlog(behind: end) } }
+    /// Disconnects them for a while, which frees the WAL that they hold.
+    func dropStragglers(beyond lag: LSN) -> [Int] {
+        self.state.quietly { state in
+            let nodes = state.primacy.stragglers(beyond: lag)
+            for node in nodes { state.refusedUntil[node] = .now + Self.stragglerPause }
+            return nodes
+        }
+    }
 
     /// See `GrowthGuard`.
     func setGrowth(isRefused: Bool, hasCancelled: Bool) {
@@ -95,8 +105,10 @@ final class CommitGate: @unchecked Sendable {
             bytes = try growth.clientSent(bytes, isRefusing: self.isRefusingGrowth.load(ordering: .relaxed))
         }
         guarded.onReply = { bytes in
+            // The reply may be held for longer than the node remembers.
+            let hasCancelled = self.hasCancelled.load(ordering: .relaxed)
             try session.onReply(&bytes)
-            bytes = try growth.serverSent(bytes, hasCancelled: self.hasCancelled.load(ordering: .relaxed))
+            bytes = try growth.serverSent(bytes, hasCancelled: hasCancelled)
         }
         self.state.quietly { $0.sessions += 1 }
         guarded.run()
@@ -142,6 +154,10 @@ final class CommitGate: @unchecked Sendable {
 
     /// Relays a standby's replication connection, and reads its acknowledgements as they pass.
     func stream(to node: Int, _ relay: Relay) throws {
+        func isRefused() -> Bool { self.state.quietly { $0.refusedUntil[node].map { .now < $0 } ?? false } }
+        // It would try again at once.
+        if isRefused() { self.state.wait(atMost: .seconds(1)) { $0.isOpen ? nil : true } }
+        guard !isRefused() else { return }
         try relay.passStartupPacket()
         let number = self.state.quietly {
             $0.streams[node, default: 0] += 1
@@ -150,6 +166,7 @@ final class CommitGate: @unchecked Sendable {
         var relay = relay
         var stream = ReplicationStream(term: self.term)
         relay.onRequest = { bytes in
+            guard !isRefused() else { throw Failure("the standby holds too much WAL") }
             try stream.standbySent(bytes)
             guard stream.isOnTimeline, let status = stream.status else { return }
             self.acknowledge(node, number, status.flushed, status.replayed)

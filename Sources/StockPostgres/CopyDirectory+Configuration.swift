@@ -36,7 +36,8 @@ extension CopyDirectory {
 
     /// While the directory is locked, so no process owns the lock files.
     func prepareStandby() throws {
-        for name in ["data/postmaster.pid", "data/promote", "data/postgresql.auto.conf"] { self.remove(name) }
+        for name in ["data/postmaster.pid", "data/promote"] { self.remove(name) }
+        try self.write("", to: "data/postgresql.auto.conf", durably: false)
         try self.makeEmpty("run")
         try self.write("local all all trust\nlocal replication all trust\n", to: "pg_hba.conf", durably: false)
         try self.write("", to: "data/standby.signal", durably: false)

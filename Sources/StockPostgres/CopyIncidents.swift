@@ -57,6 +57,12 @@ final class CopyIncidents {
         }
     }
 
+    /// A new primary counts as the repair of a full disk, which the ledger has to hear of again if it stays full.
+    func primaryChanged(in group: GroupID) {
+        guard self.faults[group]?.contains(.scarcity) == true else { return }
+        self.host.copyFailed(Fault.scarcity.cause, of: group, window: 0)
+    }
+
     /// Nothing can repair it, so the incident ends at once.
     func recordLoss(in group: GroupID, _ description: String) {
         self.host.copyFailed(.rolledBack, of: group, window: 0)

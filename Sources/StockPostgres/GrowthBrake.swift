@@ -13,7 +13,7 @@ final class GrowthBrake {
     private static let nearBytes = 256 << 20
     /// For this long after the last cancellation, a cancelled statement is taken for one of these.
     private static let echo = Nanoseconds.seconds(5)
-    private static let checkpointInterval = Nanoseconds.seconds(30)
+    private static let checkpointInterval = Nanoseconds.seconds(15)
     private static let writers = """
         SELECT pid, left(query, 1000), extract(epoch FROM query_start) FROM pg_stat_activity
         WHERE backend_xid IS NOT NULL AND state = 'active' AND backend_type = 'client backend'
@@ -40,6 +40,7 @@ final class GrowthBrake {
                     // A login may take too long once the reserve is reached.
                     if isNear || isNeeded { try self.connect(to: gate) }
                     if isNeeded { try self.stopWriters(at: gate, isCritical: budget.isCritical) }
+                    if let lag = budget.toleratedLag { try self.dropStragglers(at: gate, beyond: lag) }
                 } catch { self.session = nil }
             } else {
                 self.session = nil
@@ -71,7 +72,16 @@ final class GrowthBrake {
                 WHERE pid = \(process) AND extract(epoch FROM query_start) = \(row[2])
                 """)
         }
-        // Old WAL goes only at a checkpoint.
+        try self.requestCheckpoint()
+    }
+
+    private func dropStragglers(at gate: CommitGate, beyond lag: LSN) throws {
+        if gate.dropStragglers(beyond: lag).isEmpty { return }
+        try self.requestCheckpoint()
+    }
+
+    /// Old WAL goes only at a checkpoint.
+    private func requestCheckpoint() throws {
         guard .now >= self.checkpointDue else { return }
         self.checkpointDue = .now + Self.checkpointInterval
         try AdminSession(self.space.directory.connect()).begin("CHECKPOINT")

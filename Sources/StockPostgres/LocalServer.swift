@@ -94,9 +94,7 @@ final class LocalServer {
     }
 
     private func measureLimits() -> [String: String] {
-        self.directory.budget.limits(
-            within: self.specification.settings, walBytes: self.directory.walBytes,
-            backlog: self.running?.backlog ?? Backlog())
+        self.directory.budget.limits(within: self.specification.settings, walBytes: self.directory.walBytes)
     }
 
     // MARK: Steps

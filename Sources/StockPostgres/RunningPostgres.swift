@@ -184,6 +184,7 @@ final class RunningPostgres {
         }
         guard !shared.isDropped, self.supervised.updateValue(state, forKey: space.group) != state else { return }
         self.host.supervise(space.group, as: state)
+        self.incidents.primaryChanged(in: space.group)
     }
 
     private static func term(_ number: Int) -> Term { Term.first(ofEra: 1) - 1 + Term(UInt32(clamping: number)) }

@@ -69,12 +69,6 @@ final class ServerRun {
         self.fencedAt = logOffset
     }
 
-    /// Of a primary, at this moment.
-    var backlog: Backlog? {
-        guard let gate, let text = try? self.sql?.run("SELECT pg_current_wal_flush_lsn()").first else { return nil }
-        return LSN(postgres: text).map(gate.backlog)
-    }
-
     // MARK: Steps
 
     func follow(_ uplink: Uplink) {

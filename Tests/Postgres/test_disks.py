@@ -50,6 +50,8 @@ def test_a_table_that_fills_all_disks_can_be_read_and_dropped(cluster, disks, sh
                 prepared.execute("insert into t values (%s)", [3], prepare=True)
             assert prepared.execute("select count(*) from t").fetchone() == (2,)
             assert not accepts(shop, "update t set id = -id", a)
+            # Its first scan sets hint bits, and writes much WAL for that.
+            prepared.execute("select count(*) from (select from log limit 5000) rows")
             with prepared.transaction():
                 prepared.execute("table t")
                 prepared.execute("drop table log")
@@ -69,6 +71,13 @@ def test_one_statement_that_would_fill_the_disks_is_cancelled(shop):
     eventually("writes to resume", lambda: accepts(shop, "insert into t values (1)"))
     assert (shop.roles()[0], shop.info()["postgres"]["timeline"]) == (a, timeline)
     assert sum((shop.path(node) / "data").stat().st_ino == inode for node, inode in zip(NODES, inodes)) >= 2
+
+
+def test_a_space_that_does_not_fit_is_refused(disks, shop, refusal):
+    with contextlib.ExitStack() as stack:
+        for disk in disks.values():
+            stack.enter_context(disk.filled(leaving=60 << 20))
+        assert "MiB more free disk" in refusal("space", "create", "other", "--kind", "postgres")
 
 
 def test_a_full_primary_hands_over_and_is_not_cloned(cluster, disks, shop):

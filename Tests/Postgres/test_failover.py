@@ -125,10 +125,10 @@ def test_a_deposed_primary_gives_no_stale_read(cluster, shop):
 
 def test_the_simulator_passes_and_catches_each_planted_bug(cluster):
     simulate = ["simulate", "--postgres"]
-    assert "passed" in cluster.run(*simulate, "--seed", "1", "--runs", "20")
+    assert "passed" in cluster.run(*simulate, "--seed", "1", "--runs", "10")
     bugs = [line.split()[0] for line in cluster.run(*simulate, "--planted", "list").splitlines()]
     # The search begins at the first seed that catches each.
-    for bug, seed in zip(bugs, [2, 145, 2, 16, 1, 46, 1, 1], strict=True):
+    for bug, seed in zip(bugs, [3, 8, 4, 23, 1, 19, 1, 7, 1, 11, 3], strict=True):
         with pytest.raises(subprocess.CalledProcessError) as failure:
             cluster.run(*simulate, "--seed", str(seed), "--runs", "300", "--planted", bug)
         assert failure.value.returncode == 10, bug

@@ -88,6 +88,15 @@ import Testing
         #expect(!self.record.mayHaveAcknowledged(surplusOf: 2, at: a))
     }
 
+    @Test mutating func aCopyOutsideTheQuorumMayHaveTheMostAndThenStays() {
+        self.record.apply(.count(epoch: self.record.epoch, quorum: CommitQuorum(members: [a, b], size: 2)))
+        self.depose()
+        for (node, lsn) in [(a, 20), (b, 30), (c, 40)] as [(Int, LSN)] { self.step(node, at: lsn) }
+        #expect(self.record.primary == c)
+        self.record.apply(.place(epoch: self.record.epoch, holders: [a, b]))
+        #expect(self.record.keeps(c))
+    }
+
     @Test mutating func aCopyIsNotPromotedOnTheWordOfItsEarlierRun() {
         self.depose()
         self.step(c, at: 40, isContinuous: true)
@@ -160,6 +169,23 @@ import Testing
         }
         let cure: FailoverCommand = fault.isHung ? .depose(term: 2) : .handOver(term: 2, successor: b)
         #expect(triage.next(self.record, in: self.all, mayDiagnose: true) == (isShared ? nil : cure))
+    }
+
+    @Test func onlyAStandbyThatNoCommitNeedsIsAStraggler() {
+        var primacy = Primacy(self.record, fork: 10)
+        primacy.standby(b, flushed: 20, replayed: 20)
+        #expect(primacy.stragglers(beyond: 100) == [])
+        primacy.standby(c, flushed: 120, replayed: 20)
+        #expect(primacy.stragglers(beyond: 100) == [])
+        primacy.standby(c, flushed: 121, replayed: 20)
+        #expect(primacy.stragglers(beyond: 100) == [b])
+    }
+
+    @Test mutating func whatARecoveryGivesUpMayHaveBeenAcknowledged() {
+        self.depose()
+        self.step(b, at: 20, isContinuous: true)
+        self.record.apply(.recover(term: 3, node: b))
+        #expect(self.record.primary == b && self.record.mayHaveAcknowledged(surplusOf: 2, at: a))
     }
 
     @Test func aNodeThatWasFrozenDoesNotTakeItsCopyForHung() {

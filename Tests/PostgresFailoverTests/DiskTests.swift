@@ -8,17 +8,6 @@ import Testing
         #expect(limits["wal_keep_size"] == "512MB")
     }
 
-    @Test func onlyWALThatTheQuorumDoesNotNeedIsGivenUp() {
-        func kept(free: Int, quorum: LSN, slowest: LSN) -> String? {
-            let backlog = Backlog(ofQuorum: quorum << 20, ofSlowest: slowest << 20)
-            return DiskBudget(free: free << 20, total: 500 << 20).limits(within: [:], backlog: backlog)[
-                "max_slot_wal_keep_size"]
-        }
-        #expect(kept(free: 248, quorum: 150, slowest: 200) == nil)
-        #expect(kept(free: 248, quorum: 10, slowest: 200) == "110MB")
-        #expect(kept(free: 10, quorum: 300, slowest: 300) == "324MB")
-    }
-
     @Test func aSmallDiskCutsThemToWhatStillStarts() {
         let wanted = ["max_wal_size": "4", "wal_keep_size": "1GB"]
         #expect(DiskBudget(free: 176 << 20, total: 250 << 20).limits(within: wanted)["wal_keep_size"] == "32MB")
@@ -47,6 +36,7 @@ import Testing
     @Test(arguments: [
         ("/* drop */ INSERT into t values (1)", StatementEffect.grows), ("select 1; create table t ()", .grows),
         ("with x as (update t set a = 1) table x", .grows), ("copy t (a) from stdin", .grows),
+        ("explain analyze insert into t default values", .grows),
         ("select * into u from t", .grows), ("select E'\\'; ', 1; update t set a = 1", .grows),
         ("copy (select a from t) to stdout", .unknown), ("with x as (select from t for update) table x", .unknown),
         ("select '; insert', $a$; insert $$ $a$, \"; insert\" -- ; insert", .unknown), ("select $1; '", .unknown),
