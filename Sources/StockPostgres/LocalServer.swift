@@ -85,7 +85,8 @@ final class LocalServer {
 
     /// A disk that is too full for the new limits is no reason to stop the server.
     func fitIntoDisk() {
-        guard let running else { return }
+        // The signal would end a server that has only just started.
+        guard let running, running.state != .replaying else { return }
         let written = self.limits
         let limits = self.measureLimits()
         guard limits != written else { return }
