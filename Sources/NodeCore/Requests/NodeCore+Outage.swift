@@ -38,9 +38,12 @@ extension NodeCore {
         let bypassed = self.peers.filter(self.isReachedOnlyByOthers).map(\.member.node)
         guard outage.isCutOff || !bypassed.isEmpty || self.outage != outage else { return }
         for entrance in self.groups as [Entrance] + self.guests {
-            entrance.isOutOfReach = outage.isCutOff ? !self.canDecide(entrance) : self.needs(bypassed, entrance)
-            guard entrance.isOutOfReach, self.guests[entrance.id].map({ $0 === entrance }) ?? true else { continue }
-            outage.spaces.insert(entrance.id)
+            // A copy beside a guest is never marked. `outage` would not show that mark, so nothing would clear it,
+            // and the copy would refuse the guest's clients once it took them over.
+            let hasClients = self.guests[entrance.id].map { $0 === entrance } ?? true
+            entrance.isOutOfReach =
+                hasClients && (outage.isCutOff ? !self.canDecide(entrance) : self.needs(bypassed, entrance))
+            if entrance.isOutOfReach { outage.spaces.insert(entrance.id) }
         }
         guard outage != self.outage else { return }
         self.isolation.outage = outage
