@@ -70,7 +70,10 @@ package struct DiskBudget: Equatable, Sendable {
         if settings["temp_file_limit"] == nil {
             megabytes["temp_file_limit"] = max(1, Self.roundedMegabytes(self.free - self.reserve / 2))
         }
-        return megabytes.mapValues { "\($0)MB" }
+        var limits = megabytes.mapValues { "\($0)MB" }
+        // The first read of new rows writes their whole pages to the WAL.
+        if self.free < 2 * self.reserve, settings["wal_compression"] == nil { limits["wal_compression"] = "on" }
+        return limits
     }
 
     /// Of a value such as `64MB`, `1.5 GB` or `512`.

@@ -13,16 +13,19 @@ final class GrowthBrake {
     private static let nearBytes = 256 << 20
     /// For this long after the last cancellation, a cancelled statement is taken for one of these.
     private static let echo = Nanoseconds.seconds(5)
-    private static let checkpointInterval = Nanoseconds.seconds(15)
-    private static let writers = """
-        SELECT pid, left(query, 1000), extract(epoch FROM query_start) FROM pg_stat_activity
-        WHERE backend_xid IS NOT NULL AND state = 'active' AND backend_type = 'client backend'
-          AND usename <> '\(Role.superuser)'
+    private static let checkpointInterval = Nanoseconds.seconds(5)
+    /// Between two looks. More than commits and the removal of tables write.
+    private static let floodBytes: LSN = 256 << 10
+    private static let statements = """
+        SELECT pid, left(query, 1000), extract(epoch FROM query_start), backend_xid IS NOT NULL FROM pg_stat_activity
+        WHERE state = 'active' AND backend_type IN ('client backend', 'autovacuum worker')
+          AND usename IS DISTINCT FROM '\(Role.superuser)'
         """
 
     private let space: PostgresSpace
     private var session: (term: Int, sql: AdminSession)?
     private var cancelledAt: Instant?
+    private var walEnd: LSN?
     private var checkpointDue = Instant(nanoseconds: 0)
 
     init(_ space: PostgresSpace) { self.space = space }
@@ -59,7 +62,9 @@ final class GrowthBrake {
     private func stopWriters(at gate: CommitGate, isCritical: Bool) throws {
         guard let sql = self.session?.sql else { return }
         let tolerated = isCritical ? StatementEffect.frees : .reclaims
-        for row in try sql.rows(of: Self.writers) where row.count == 3 {
+        // A read writes WAL too, when it is the first of new rows. It gets further each time that it is repeated.
+        let stopsReaders = try self.isFlooding(sql) && isCritical
+        for row in try sql.rows(of: Self.statements) where row.count == 4 && (row[3] == "t" || stopsReaders) {
             guard StatementEffect(sql: Array(row[1].utf8)[...]) > tolerated, let process = Int32(row[0]),
                 Double(row[2]) != nil
             else { continue }
@@ -75,14 +80,21 @@ final class GrowthBrake {
         try self.requestCheckpoint()
     }
 
+    private func isFlooding(_ sql: AdminSession) throws -> Bool {
+        let before = self.walEnd
+        self.walEnd = try sql.run("SELECT pg_current_wal_insert_lsn()").first.flatMap { LSN(postgres: $0) }
+        guard let before, let end = self.walEnd else { return false }
+        return end > before + Self.floodBytes
+    }
+
     private func dropStragglers(at gate: CommitGate, beyond lag: LSN) throws {
         if gate.dropStragglers(beyond: lag).isEmpty { return }
         try self.requestCheckpoint()
     }
 
-    /// Old WAL goes only at a checkpoint.
+    /// Old WAL goes only at a checkpoint. But one that cannot write its files ends the server.
     private func requestCheckpoint() throws {
-        guard .now >= self.checkpointDue else { return }
+        guard .now >= self.checkpointDue, self.space.directory.budget.free >= CopyDirectory.segmentBytes else { return }
         self.checkpointDue = .now + Self.checkpointInterval
         try AdminSession(self.space.directory.connect()).begin("CHECKPOINT")
     }

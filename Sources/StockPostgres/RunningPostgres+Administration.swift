@@ -172,6 +172,11 @@ extension FailoverRecord {
             let nodes = awaited.map(String.init).joined(separator: " or ")
             return "its WAL lacks acknowledged commits: start node \(nodes), or see `kintsugi space recover`"
         }
+        if self.phase == .fencing, let report = self.nodes[node], report.abstainsIn == self.term, report.bytes == 0,
+            self.lastService != nil
+        {
+            return "its data is missing, and there is no primary to copy it from"
+        }
         guard condition.room == .scarce else { return nil }
         let refusal = node == self.primary ? ", so statements that add data are refused" : ""
         return "its disk is almost full\(refusal): drop or truncate a table, or make room"

@@ -1,5 +1,7 @@
 """Damaged WAL, and standbys that take no connections."""
 
+import contextlib
+import fcntl
 import os
 import signal
 import subprocess
@@ -38,6 +40,20 @@ def cut_power(cluster, space):
         os.close(server)
 
 
+def start(cluster, *nodes):
+    """Does not wait for their copies."""
+    cluster.start(*nodes, waits=False)
+    eventually("the nodes", lambda: all("ready node=" in cluster.log(node) for node in nodes))
+
+
+@contextlib.contextmanager
+def locked(directory):
+    descriptor = os.open(directory, os.O_RDONLY)
+    fcntl.flock(descriptor, fcntl.LOCK_EX)
+    yield
+    os.close(descriptor)
+
+
 def metric(cluster, node, name):
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     lines = opener.open(f"http://{HOST}:{cluster.base_port + 400 + node}/metrics").read().decode().splitlines()
@@ -67,9 +83,10 @@ def test_a_primary_that_lost_its_tail_does_not_overwrite_slower_standbys(cluster
     lose_wal(shop.path(a), *end)
     inode = (shop.path(a) / "data").stat().st_ino
     # The standbys' servers cannot start while their directories are locked.
-    hold = ["flock", shop.path(b), "flock", shop.path(c), "sleep", "4"]
-    with subprocess.Popen(hold):
-        cluster.start(*NODES, waits=False)
+    with locked(shop.path(b)), locked(shop.path(c)):
+        start(cluster, *NODES)
+        time.sleep(4)
+    shop.roles()
     assert shop.run("select count(*) from t") == [200000]
     assert shop.roles()[0] != a
     assert (shop.path(a) / "data").stat().st_ino != inode, "its pages may be ahead of its WAL"
@@ -87,8 +104,7 @@ def test_the_space_waits_for_the_only_copy_that_has_the_commits(cluster, shop):
             time.sleep(1.5)
         cut_power(cluster, shop)
     lose_wal(shop.path(a), *end)
-    cluster.start(a, c, waits=False)
-    eventually("the nodes", lambda: all("ready node=" in cluster.log(node) for node in (a, c)))
+    start(cluster, a, c)
     eventually("the advice", lambda: f"lacks acknowledged commits: start node {b}" in cluster.say("space", "list"))
     cluster.start(b)
     assert shop.run("table t order by 1") == [1, 2, 3]
@@ -106,8 +122,7 @@ def test_a_loss_beyond_the_fault_model_is_reported_and_kept(cluster, create):
             connection.execute("insert into t values (1)")
             cut_power(cluster, space)
     lose_wal(space.path(a), *end)
-    cluster.start(a, c, waits=False)
-    eventually("the nodes", lambda: all("ready node=" in cluster.log(node) for node in (a, c)))
+    start(cluster, a, c)
     assert space.run("table t", a) == []
     cluster.start(b)
     eventually("the loss", lambda: space.info()["postgres"]["wal_bytes_lost"])
@@ -168,8 +183,7 @@ def test_two_standbys_without_connections_serve_after_a_power_cut(cluster, shop)
     importer = open_many_savepoints(shop, roles)
     cut_power(cluster, shop)
     importer.close()
-    cluster.start(b, c, waits=False)
-    eventually("the nodes", lambda: all("ready node=" in cluster.log(node) for node in (b, c)))
+    start(cluster, b, c)
     assert shop.run("table t", b) == [0]
     cluster.start(a)
 
