@@ -79,9 +79,16 @@ package struct RestoreJob {
             }
         }
         let nodes = try self.cluster.ask(.node(.list), for: NodeList.self).voters ?? 1
-        return try RestorePlan(
+        let plan = try RestorePlan(
             self.sources.map(\.definition), existing: existing, nodes: nodes, replaces: self.replaces,
             merges: self.merges, incomplete: incomplete)
+        for source in self.sources where source.isRenamed {
+            let kind = source.definition.kind
+            guard let live = existing.first(where: { $0.name == source.name }), live.kind != kind else { continue }
+            throw BackupError(
+                "'\(live.name)' is of the kind \(live.kind), not \(kind): choose another name, or drop it first")
+        }
+        return plan
     }
 
     private func carryOut(_ step: RestorePlan.Step, by restorer: SpaceRestorer) throws {
@@ -89,7 +96,7 @@ package struct RestoreJob {
             self.sources.filter { $0.name == space.name }.map { SpaceRestorer.Order(source: $0, definition: space) }
         }
         switch step {
-        case .create: try restorer.create(orders[0])
+        case .create: try SpaceReplacement(orders, by: restorer).create()
         case .replace: try SpaceReplacement(orders, by: restorer).run()
         case .fillDefault: try restorer.fillDefault(orders[0], replaces: self.replaces)
         case .merge: try restorer.merge(orders[0], overwrites: self.replaces)

@@ -87,13 +87,18 @@ package struct RestoreSource {
     private mutating func checkBucket(_ reader: SpaceReader) throws {
         var stream = try BucketStream(reader)
         var namesBytes = 0
+        var hasMatch = self.prefix.isEmpty
         self.losses = try stream.forEach(under: self.prefix) { entry in
+            if entry.key.starts(with: self.prefix) { hasMatch = true }
             namesBytes += Self.memoryPerName + entry.key.count + (entry.file?.metadata.count ?? 0)
             for offset in stride(from: 0, to: entry.size, by: BucketLoader.smallBytes) {
                 _ = try reader.read(min(BucketLoader.smallBytes, entry.size - offset))
             }
         }
         self.namesBytes = namesBytes
+        guard hasMatch || self.losses.cause != nil else {
+            throw BackupError("the backup has no object whose key begins with \(listed(keys: [self.prefix]))")
+        }
     }
 
     private mutating func checkCache(_ reader: SpaceReader) throws {

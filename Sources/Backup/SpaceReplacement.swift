@@ -1,9 +1,15 @@
 import AdminAPI
 import BackupFormat
+import Client
 
-/// Replaces live spaces: builds their successors beside them, and swaps
+/// Replaces live spaces, or adds a new one: builds them under temporary names, and swaps
 /// (docs/decisions/0054-restore-beside-and-swap.md).
 final class SpaceReplacement {
+    /// How a node says that it has created a space that does not serve, which includes one that was dropped at once.
+    private static let unreadyPhrases = [
+        "was created, but", "still waiting", "the primary did not answer", "the change was not confirmed",
+    ]
+
     private let orders: [SpaceRestorer.Order]
     private let restorer: SpaceRestorer
     /// The spaces that it may have created beside the live ones.
@@ -21,11 +27,26 @@ final class SpaceReplacement {
         guard let staged = try self.sparingLiveSpaces(self.buildBeside) else {
             return try self.replaceInPlace(because: "the nodes have no room for two copies of it")
         }
-        do { try self.restorer.swap(staged) } catch {
-            throw BackupError("swapping: \(error). The space is whole, either as it was or as restored")
-        }
+        try self.restorer.swap(staged)
         self.temporaries = []
         for order in self.orders { try self.restorer.protect(order.definition) }
+    }
+
+    /// Adds the spaces, which replace nothing. The temporary name tells each from one that somebody else creates.
+    func create() throws {
+        defer { try? self.dropTemporaries() }
+        for order in self.orders { try self.create(order) }
+    }
+
+    private func create(_ order: SpaceRestorer.Order) throws {
+        guard self.restorer.canSwap else { return try self.restorer.createInPlace(order) }
+        let staged = try self.withTemporary(like: order.definition) { staged in
+            try self.restorer.fill(staged, order)
+            return staged.name
+        }
+        try self.restorer.swap([staged], into: order.definition.name)
+        self.temporaries.removeAll { $0 == staged }
+        try self.restorer.protect(order.definition)
     }
 
     /// Returns the names of the staged spaces, or nil if they do not fit.
@@ -59,17 +80,19 @@ final class SpaceReplacement {
         for order in self.orders { try self.restorer.drop(order.definition.name) }
         var failures: [String] = []
         for order in self.orders {
-            do { try self.restorer.create(order) } catch { failures.append(phrase(for: error)) }
+            do { try self.create(order) } catch {
+                failures.append("\(phrase(for: error)). The former '\(order.definition.name)' is deleted already")
+            }
         }
         guard failures.isEmpty else { throw BackupError(failures.joined(separator: "; ")) }
     }
 
     private func sparingLiveSpaces<Value>(_ body: () throws -> Value) throws -> Value {
-        do { return try body() } catch { throw BackupError("\(phrase(for: error)). The live space is as it was") }
+        do { return try body() } catch { throw BackupError("\(phrase(for: error)). \(SpaceRestorer.nothingReplaced)") }
     }
 
     /// Each attempt gets an empty space of a new name, so that nothing of an earlier one can arrive in it or be swapped
-    /// in.
+    /// in. If somebody else drops that space, no further attempt follows.
     private func withTemporary<Value>(like definition: SpaceDefinition, _ body: (SpaceInfo) throws -> Value) throws
         -> Value
     {
@@ -79,11 +102,20 @@ final class SpaceReplacement {
         } else {
             temporary.settings.number = nil
         }
+        var created: String?
         return try self.restorer.cluster.retrying {
+            if let created, try self.restorer.space(named: created) == nil { throw DropWatch.failure(created) }
+            created = nil
             if temporary.name != definition.name { try self.restorer.drop(temporary.name) }
             temporary.name = "\(definition.name.prefix(40)).restore-\(String(UInt32.random(in: 0 ... .max), radix: 16))"
             self.temporaries.append(temporary.name)
-            return try body(self.restorer.createEmpty(temporary))
+            let space: SpaceInfo
+            do { space = try self.restorer.createEmpty(temporary) } catch let error as ClientError {
+                if Self.unreadyPhrases.contains(where: { error.description.contains($0) }) { created = temporary.name }
+                throw error
+            }
+            created = space.name
+            return try DropWatch(space.name, in: self.restorer.cluster).run { try body(space) }
         }
     }
 

@@ -13,6 +13,7 @@ final class SpaceRestorer {
         var definition: SpaceDefinition
     }
 
+    static let nothingReplaced = "This restore has not replaced it"
     /// In which nodes free the memory and the files of a dropped space.
     private static let freeingTime: UInt64 = 10_000_000_000
 
@@ -43,23 +44,13 @@ final class SpaceRestorer {
 
     // MARK: The steps of a plan
 
-    func create(_ order: Order) throws {
-        let name = order.definition.name
-        var isRepeated = false
-        var exists = false
-        do {
-            try self.cluster.retrying {
-                if isRepeated { try self.drop(name) }
-                isRepeated = true
-                exists = false
-                let space = try self.createEmpty(order.definition)
-                exists = true
-                try self.fill(space, order)
-            }
-        } catch  where exists {
+    /// For nodes that cannot swap. It fills the space only once: a second attempt would have to drop it, and cannot tell
+    /// whether the name is still its own.
+    func createInPlace(_ order: Order) throws {
+        let space = try self.cluster.retrying { try self.createEmpty(order.definition) }
+        do { try DropWatch(space.name, in: self.cluster).run { try self.fill(space, order) } } catch {
             throw BackupError(
-                "\(phrase(for: error)). The space is incomplete: remove the cause, and repeat with --replace"
-            )
+                "\(phrase(for: error)). The space is incomplete: remove the cause, and repeat with --replace")
         }
         try self.protect(order.definition)
     }
@@ -105,9 +96,10 @@ final class SpaceRestorer {
         let node = self.cluster.nodes.first { self.canSwap || self.upgradedNodes.contains($0.id) }
         if node == nil { settings.postgresVersion = nil }
         let request = SpaceRequest.create(name: definition.name, kind: definition.kind, settings: settings)
-        guard let space = try self.cluster.askOnce(.space(request), at: node, for: SpaceList.self).spaces.first else {
-            throw ClientError(description: "the new space is not listed")
-        }
+        // Unlike a plain wait, this one still gets the answer if the process is suspended meanwhile.
+        let list = try Impatience.with(
+            { nil }, { try self.cluster.askOnce(.space(request), at: node, for: SpaceList.self) })
+        guard let space = list.spaces.first else { throw ClientError(description: "the new space is not listed") }
         if let wanted = definition.settings.postgresVersion, let version = space.postgres?.version, version < wanted {
             try self.drop(space.name)
             throw BackupError("it needs PostgreSQL \(wanted) or later, and the nodes have \(version)")
@@ -163,8 +155,22 @@ final class SpaceRestorer {
     }
 
     /// Repeats it if the outcome is unknown. When it returns, every node that answers serves the new spaces.
-    func swap(_ staged: [String]) throws {
-        _ = try self.cluster.ask(.space(.swap(staged: staged)), for: SpaceList.self)
+    ///
+    /// - Parameter freeName: that of a new space, which must replace nothing.
+    func swap(_ staged: [String], into freeName: String? = nil) throws {
+        var mayHaveSwapped = false
+        do {
+            try self.cluster.retrying {
+                if let freeName { try self.checkIsFree(freeName, for: staged) }
+                do { _ = try self.cluster.askOnce(.space(.swap(staged: staged)), for: SpaceList.self) } catch {
+                    if error is ClientError { mayHaveSwapped = true }
+                    throw error
+                }
+            }
+        } catch {
+            let outcome = mayHaveSwapped ? "The space is either as it was or as restored" : Self.nothingReplaced
+            throw BackupError("swapping: \(error). \(outcome)")
+        }
         self.lastDrop = monotonicNow()
         self.awaitCatalogs()
     }
@@ -191,6 +197,13 @@ final class SpaceRestorer {
         func fits(_ room: RestoreRoom) -> Bool { room.fitsInPlace(order.source.need, of: live) }
         guard !fits(self.room(for: space, isEnough: fits)) else { return }
         throw BackupError("the nodes lack the memory or the disk space for it, even in place of the live space")
+    }
+
+    /// Once the staged space is swapped in or dropped, a swap changes nothing.
+    private func checkIsFree(_ name: String, for staged: [String]) throws {
+        let names = try self.cluster.askOnce(.space(.list), for: SpaceList.self).spaces.map(\.name)
+        guard names.contains(name), staged.contains(where: names.contains) else { return }
+        throw BackupError("somebody else has created '\(name)' during the restore")
     }
 
     /// A node brings its catalog up to date before it lists the spaces.

@@ -57,6 +57,20 @@ package struct RestoreChoice {
         }
     }
 
+    /// The latest backup of each other cluster, if it has spaces that this choice lacks. Unreadable ones are skipped.
+    package func passedOver(in repository: Repository) throws -> [(backup: BackupName, spaces: [String])] {
+        var seen: Set<String?> = [self.manifest.origin(as: self.name)]
+        var others: [(backup: BackupName, spaces: [String])] = []
+        for name in try repository.backups().reversed() where name.isFinished && !seen.contains(name.series) {
+            guard let other = try? repository.intactManifest(of: name), let origin = other.origin(as: name),
+                seen.insert(origin).inserted
+            else { continue }
+            let spaces = other.spaces.map(\.definition.name).filter { !self.manifest.existing.contains($0) }
+            if !spaces.isEmpty { others.append((name, spaces)) }
+        }
+        return others
+    }
+
     private func refuseIfOthersHoldData(
         among earlier: [BackupName], in repository: Repository, _ holdsData: (Manifest.Space) throws -> Bool
     ) throws {

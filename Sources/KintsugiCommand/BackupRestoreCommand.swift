@@ -57,6 +57,13 @@ extension BackupCommand {
                     "\(source.space.definition.name) comes from the earlier backup \(source.backup.id) of "
                         + localDate(Int(source.started)))
             }
+            if self.id == nil, self.space.isEmpty {
+                for other in try choice.passedOver(in: repository) {
+                    warn(
+                        "backup \(other.backup.id) of another cluster has \(other.spaces.joined(separator: ", ")), "
+                            + "which this one lacks: to restore that backup, pass --id")
+                }
+            }
             let failures = try origin.whileReading(choice.backups) { try Self.run(&job, warn: warn) } + choice.gaps
             guard failures.isEmpty else {
                 let others = sources.count > 1 ? ". Other spaces are restored" : ""

@@ -276,10 +276,12 @@ struct SpaceCommand: ParsableCommand {
     }
 
     static func table(_ spaces: [SpaceInfo]) -> String {
+        let width = max(16, spaces.map(\.name.utf8.count).max() ?? 0) + 2
         let heading =
-            "space             kind      number  strategy        copies  leader        keys         bytes  survives  on"
+            "space".padded(to: width)
+            + "kind      number  strategy        copies  leader        keys         bytes  survives  on"
         let rows = spaces.map { space in
-            space.name.padded(to: 18) + space.kind.padded(to: 10)
+            space.name.padded(to: width) + space.kind.padded(to: 10)
                 + (space.number.map { "\($0)" } ?? "-").padded(to: 8) + space.strategy.padded(to: 16)
                 + "\(space.copies)".padded(to: 8) + (space.leader.map { "\($0)" } ?? "-").padded(to: 6)
                 + (space.keys.map { "\($0)" } ?? "-").leftPadded(to: 12) + "\(space.bytes)".leftPadded(to: 14)

@@ -50,6 +50,7 @@ extension SpaceCommand {
                     message:
                         "\(self.file) has keys in database \(highest). Only the space 'default' has several: 0 to 15.")
             }
+            try Self.checkQuota(of: space, for: file)
             if !space.leaderless.isEmpty { note("waiting for a leader of \(space.leaderless.joined(separator: ", "))") }
             let sender = CacheSender(addresses: try CacheAddresses(self.target), number: number)
             try sender.makeRoom(in: self.name, replaces: self.replace)
@@ -76,6 +77,19 @@ extension SpaceCommand {
             return space
         }
 
+        private static func checkQuota(of space: SpaceInfo, for file: CacheFile) throws {
+            guard let quota = space.maxmemory, let policy = space.maxmemory_policy, !policy.hasPrefix("allkeys") else {
+                return
+            }
+            let needed = try file.leastMemory(withExpiringKeys: !policy.hasPrefix("volatile"))
+            guard needed > quota else { return }
+            throw CommandFailure(
+                code: 1,
+                message:
+                    "\(file.path) needs at least \(size(needed)), and the quota of \(space.name) is \(size(quota)): "
+                    + "raise it with `kintsugi space alter --maxmemory`. Nothing was changed.")
+        }
+
         private static func send(_ file: CacheFile, by sender: CacheSender) throws {
             var writing = Progress("imported")
             var comparing = Progress("compared")
@@ -92,7 +106,8 @@ extension SpaceCommand {
                     }
                 }
             } catch let error as ClientError {
-                throw CommandFailure(code: 1, message: "\(error.description). The space holds a part of the file.")
+                let reason = error.description.hasSuffix(".") ? String(error.description.dropLast()) : error.description
+                throw CommandFailure(code: 1, message: "\(reason). The space holds a part of the file.")
             }
             if evicted > 0 { note("Warning: the cache has evicted \(evicted) of the file's keys.") }
         }

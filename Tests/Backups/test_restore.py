@@ -105,6 +105,49 @@ def test_a_second_restore_ends_the_first(kintsugi, shim, tmp_path):
     assert space.read() == NEW
 
 
+@pytest.mark.parametrize("kind", ["cache", "database", "files"])
+def test_a_restore_ends_when_its_space_is_dropped(kintsugi, shim, tmp_path, kind):
+    backed_up(kintsugi, tmp_path, kind)
+    pause = {"cache": "b/c", "database": "kintsugi.pages", "files": "b/c"}[kind]
+    with restoring(kintsugi, shim, tmp_path, "--space", "shop", "--as", "new", PAUSE_AT_TEXT=pause) as restore:
+        assert restore.has_paused()
+        kintsugi("space", "drop", list(listed(kintsugi))[-1])
+        other = Space.create(kintsugi, "new", kind, NEW)
+        code, said = restore.finish()
+    assert code == 1 and "was dropped while" in said, said
+    assert other.read() == NEW
+    assert list(listed(kintsugi)) == ["default", "shop", "new"]
+
+
+def test_a_restore_spares_a_space_that_takes_its_name(kintsugi, shim, tmp_path):
+    backed_up(kintsugi, tmp_path, "cache")
+    with restoring(kintsugi, shim, tmp_path, "--space", "shop", "--as", "new", PAUSE_AT_TEXT="b/c") as restore:
+        assert restore.has_paused()
+        other = Space.create(kintsugi, "new", "cache", NEW)
+        code, said = restore.finish()
+    assert code == 1 and "somebody else" in said, said
+    assert other.read() == NEW
+
+
+def test_a_wrong_name_or_prefix_is_refused(kintsugi, tmp_path):
+    backed_up(kintsugi, tmp_path, "files")
+    other = Space.create(kintsugi, "other", "cache", NEW)
+    words = ["backup", "restore", tmp_path, "--space", "shop"]
+    assert "kind cache" in kintsugi.refusal(*words, "--as", "other", "--replace")
+    assert "no object" in kintsugi.refusal(*words, "--prefix", "b/x")
+    assert other.read() == NEW
+
+
+def test_an_import_that_exceeds_the_quota_deletes_nothing(kintsugi, tmp_path):
+    Space.create(kintsugi, "large", "cache", {}).cache().mset({f"k{number}": "old" for number in range(3000)})
+    kintsugi("space", "export", "large", tmp_path / "rdb")
+    small = Space.create(kintsugi, "small", "cache", {"precious": b"1"})
+    kintsugi("space", "alter", "small", "--maxmemory", "20kb")
+    message = kintsugi.refusal("space", "import", "small", tmp_path / "rdb", "--replace")
+    assert small.read() == {"precious": b"1"}
+    assert "Nothing was changed" in message
+
+
 def test_clients_of_a_cache_follow_the_swap(kintsugi, tmp_path):
     space = Space.create(kintsugi, "shop", "cache", OLD)
     client = space.cache()

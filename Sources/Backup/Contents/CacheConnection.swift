@@ -55,7 +55,7 @@ final class CacheConnection {
             do { return try self.attempt(commands, in: database) } catch {
                 self.client = nil
                 self.next += 1
-                guard monotonicNow() < deadline else { throw error }
+                guard monotonicNow() < deadline, Impatience.objection == nil else { throw error }
                 usleep(100_000)
             }
         }
