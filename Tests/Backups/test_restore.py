@@ -177,7 +177,7 @@ def test_caches_get_the_numbers_that_they_have_exchanged(kintsugi, tmp_path):
     assert [first.read(), second.read()] == [items("a"), items("b")]
 
 
-@pytest.mark.parametrize("kind", ["sharded", "database", "files"])
+@pytest.mark.parametrize("kind", ["sharded", "database", "files", pytest.param("postgres", marks=LONG)])
 def test_as_restores_beside_the_live_space(kintsugi, tmp_path, kind):
     space = backed_up(kintsugi, tmp_path, kind)
     assert kintsugi("backup", "restore", tmp_path, "--space", "shop", "--as", "old")["spaces"] == ["old"]
