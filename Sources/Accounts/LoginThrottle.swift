@@ -23,7 +23,8 @@ package struct LoginThrottle: Sendable {
         if now >= self.windowBegan + Self.window {
             let isAdjacent = now < self.windowBegan + 2 * Self.window
             self.suspects = isAdjacent ? Set(self.failures.filter { $0.value >= Self.maxFailures }.keys) : []
-            (self.windowBegan, self.failures) = (now, [:])
+            self.windowBegan = now
+            self.failures = [:]
         }
         // Addresses beyond the limit share one count.
         let key = self.failures[address] != nil || self.failures.count < Self.maxAddresses ? address : ""

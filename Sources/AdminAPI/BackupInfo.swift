@@ -68,9 +68,6 @@ package struct BackupStatus: Codable, Equatable, Sendable {
         package var spaces: [String]?
         package var exclude: [String]?
 
-        /// Nodes of earlier versions drop `keep_daily` and the fields after it, and would delete what those keep.
-        package static let optionsVersion = 8
-
         package init(target: String, every_seconds: UInt32, keep: UInt32, since: UInt32) {
             self.target = target
             self.every_seconds = every_seconds

@@ -9,7 +9,8 @@ extension SpaceInfo {
             field(first).map { _ in Set(shards.flatMap { field($0) ?? [] }).sorted() }
         }
         self = first
-        (self.shards, self.slots) = (shards, nil)
+        self.shards = shards
+        self.slots = nil
         self.strategy = shards.map(\.strategy).first { $0 != first.asked?.strategy } ?? first.strategy
         self.copies = shards.map(\.copies).first { $0 != first.asked?.copies } ?? first.copies
         self.leader = shards.allSatisfy { $0.leader != nil } ? first.leader : nil

@@ -4,6 +4,7 @@ import Catalog
 import Client
 import Glibc
 import Platform
+import Replication
 
 /// Creates, fills and drops the spaces of one restore.
 final class SpaceRestorer {
@@ -39,8 +40,8 @@ final class SpaceRestorer {
         // It is answered once a new cluster has agreed on its version.
         _ = try cluster.ask(.backup(.status), for: BackupStatus.self)
         let list = try cluster.ask(.node(.list), for: NodeList.self)
-        self.canSwap = list.version ?? 0 >= Int(SpaceTable.swapVersion)
-        self.upgradedNodes = list.nodes.filter { $0.version ?? 0 >= Int(SpaceTable.swapVersion) }.map(\.id)
+        self.canSwap = list.version ?? 0 >= Int(Feature.spaceSwaps.version)
+        self.upgradedNodes = list.nodes.filter { $0.version ?? 0 >= Int(Feature.spaceSwaps.version) }.map(\.id)
     }
 
     // MARK: The steps of a plan

@@ -105,7 +105,8 @@ package struct RestorePlan: Equatable {
             self.warnings.append("\(space.name) loses min-copies \(least), which needs as many nodes")
         }
         if nodes == 1, let strategy = space.settings.strategy, strategy != "consensus" {
-            (space.settings.strategy, space.settings.maxLag) = ("consensus", nil)
+            space.settings.strategy = "consensus"
+            space.settings.maxLag = nil
             self.warnings.append("\(space.name) gets the strategy consensus, because \(strategy) needs two nodes")
         }
         return space

@@ -13,9 +13,9 @@ extension CacheMachine: StateMachine, DigestedState {
             return .done
         }
         self.contentLimit = call.stateLimit
-        self.isBeforeVersion5 = call.version < 5
-        self.isBeforeVersion7 = call.version < 7
-        if call.version >= 7 { self.hasVersion7State = true }
+        self.isBeforeVersion5 = call.version < Feature.sealedScripts.version
+        self.isBeforeVersion7 = call.version < Feature.eviction.version
+        if !self.isBeforeVersion7 { self.hasVersion7State = true }
         self.budget = call.budget
         defer {
             call.budget = self.budget

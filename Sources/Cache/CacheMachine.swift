@@ -151,7 +151,8 @@ package final class CacheMachine {
         _ command: UnsafeRawBufferPointer, random: UInt64, clock: WallTime, reply: inout ReplyBuffer
     ) -> ReadOutcome {
         self.isReading = true
-        (self.isBeforeVersion5, self.isBeforeVersion7) = (false, false)
+        self.isBeforeVersion5 = false
+        self.isBeforeVersion7 = false
         self.readClock = clock
         self.needsTime = false
         self.randomBits = random

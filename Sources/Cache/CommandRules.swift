@@ -25,7 +25,9 @@ package struct CommandRules: Equatable, Sendable {
     package init(
         readable: [[UInt8]], writable: [[UInt8]], channels: [[UInt8]], allows: (CommandSpec, _ name: String) -> Bool
     ) {
-        (self.readable, self.writable, self.channels) = (readable + writable, writable, channels)
+        self.readable = readable + writable
+        self.writable = writable
+        self.channels = channels
         self.hasAllKeys = writable.contains(Self.everything)
         for spec in CommandTable.specs where spec.kind != .internal {
             var isAllowed = allows(spec, "\(spec.name)")
@@ -111,7 +113,10 @@ package struct CommandRules: Equatable, Sendable {
         }
         guard reader.isComplete else { return nil }
         self.allowed = Array(allowed)
-        (self.deniedSubcommands, self.readable, self.writable, self.channels) = (lists[0], lists[1], lists[2], lists[3])
+        self.deniedSubcommands = lists[0]
+        self.readable = lists[1]
+        self.writable = lists[2]
+        self.channels = lists[3]
         self.hasAllKeys = lists[2].contains(Self.everything)
     }
 }

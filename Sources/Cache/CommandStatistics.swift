@@ -47,7 +47,10 @@ package final class CommandStatistics {
         for at in self.commands.indices { self.commands[at] = Command() }
         self.subcommands = [:]
         self.errors = [:]
-        (self.hits, self.misses, self.expired, self.evicted) = (0, 0, 0, 0)
+        self.hits = 0
+        self.misses = 0
+        self.expired = 0
+        self.evicted = 0
     }
 
     @inline(__always)

@@ -168,7 +168,9 @@ extension FieldReader {
             let keys = record.list({ $0.text() }), let channels = record.list({ $0.text() })
         else { return nil }
         var account = Account(name: name, salt: salt)
-        (account.isEnabled, account.credentials, account.grants) = (isEnabled == 1, credentials, grants)
+        account.isEnabled = isEnabled == 1
+        account.credentials = credentials
+        account.grants = grants
         account.redis = RedisRules(commands: commands, keys: keys, channels: channels)
         return account
     }

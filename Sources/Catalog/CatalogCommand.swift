@@ -36,46 +36,91 @@ package enum CatalogCommand: Sendable {
     /// From version 8 on. Answered with the space.
     case protect(name: String, isOn: Bool)
 
-    /// The first bytes of the commands that need `SpaceTable.swapVersion`.
-    enum Tag {
+    /// A command's first byte. The numbers are in the log for ever.
+    enum Opcode: UInt8 {
+        case report = 1
+        case create = 2
+        case drop = 3
+        case retire = 4
+        case changeGroups = 5
+        case changeNodes = 6
+        case tail = 7
+        case alter = 8
+        case recover = 9
+        case raise = 10
+        case place = 11
+        case setQuota = 12
+        case accounts = 13
+        case backups = 14
+        case layout = 15
         /// A `create` whose wish replaces another space.
-        static let stage: UInt8 = 20
-        static let swap: UInt8 = 21
-        static let protect: UInt8 = 22
+        case stage = 20
+        case swap = 21
+        case protect = 22
+
+        init?(of command: UnsafeRawBufferPointer) {
+            guard let first = command.first else { return nil }
+            self.init(rawValue: first)
+        }
+
+        /// Until the nodes have agreed on it, the command does nothing.
+        var feature: Feature? {
+            switch self {
+            case .report, .create, .drop, .retire, .changeGroups, .changeNodes, .tail, .alter, .recover, .raise, .place:
+                nil
+            case .setQuota: .eviction
+            case .accounts: .users
+            case .backups: .backups
+            case .layout: .balancing
+            case .stage, .swap, .protect: .spaceSwaps
+            }
+        }
     }
 
-    /// Whether it drops a space, or may be needed before a drop. Told by the first byte.
-    static func drops(_ command: UnsafeRawBufferPointer) -> Bool { [3, Tag.swap, Tag.protect].contains(command.first) }
+    /// Whether it drops a space, or may be needed before a drop.
+    static func drops(_ command: UnsafeRawBufferPointer) -> Bool {
+        [.drop, .swap, .protect].contains(Opcode(of: command))
+    }
+
+    private var opcode: Opcode {
+        switch self {
+        case .report: .report
+        case .create(let wish): wish.replaces == nil ? .create : .stage
+        case .drop: .drop
+        case .alter: .alter
+        case .setQuota: .setQuota
+        case .retire: .retire
+        case .changeGroups: .changeGroups
+        case .changeNodes: .changeNodes
+        case .tail: .tail
+        case .recover: .recover
+        case .raise: .raise
+        case .place: .place
+        case .accounts: .accounts
+        case .backups: .backups
+        case .layout: .layout
+        case .swap: .swap
+        case .protect: .protect
+        }
+    }
 
     package func encoded() -> [UInt8] {
+        var out = FieldWriter()
+        out.put(self.opcode.rawValue)
         switch self {
         case .report(let incident):
-            return [1] + incident.encoded()
+            return out.bytes + incident.encoded()
         case .create(let wish):
-            var out = FieldWriter()
-            out.put(wish.replaces == nil ? 2 : Tag.stage)
             out.put(wish)
             if let name = wish.replaces { out.put(name) }
-            return out.bytes
         case .swap(let staged):
-            var out = FieldWriter()
-            out.put(Tag.swap)
             out.list(staged) { $0.put($1) }
-            return out.bytes
         case .protect(let name, let isOn):
-            var out = FieldWriter()
-            out.put(Tag.protect)
             out.put(name)
             out.put(UInt8(isOn ? 1 : 0))
-            return out.bytes
         case .drop(let name):
-            var out = FieldWriter()
-            out.put(UInt8(3))
             out.put(name)
-            return out.bytes
         case .alter(let change):
-            var out = FieldWriter()
-            out.put(UInt8(8))
             out.put(change.name)
             out.put(change.minCopies ?? 0)
             out.put(UInt8(change.maxLag == nil ? 0 : 1))
@@ -83,62 +128,32 @@ package enum CatalogCommand: Sendable {
             if change.strategy != nil || change.copies != nil { out.put(change.strategy?.rawValue ?? .max) }
             if let copies = change.copies { out.put(copies) }
             if change.copies != nil, !change.voters.isEmpty { out.put(change.voters) }
-            return out.bytes
         case .setQuota(let name, let bytes):
-            var out = FieldWriter()
-            out.put(UInt8(12))
             out.put(name)
             out.put(bytes)
-            return out.bytes
         case .retire(let member):
-            var out = FieldWriter()
-            out.put(UInt8(4))
             out.put(member)
-            return out.bytes
         case .changeGroups(let changes):
-            return [5] + GroupRecords.encode(changes)
+            return out.bytes + GroupRecords.encode(changes)
         case .changeNodes(let change, let version):
-            var out = FieldWriter()
-            out.put(UInt8(6))
             out.put(version)
             change.encode(into: &out)
-            return out.bytes
         case .tail(let word):
-            var out = FieldWriter()
-            out.put(UInt8(7))
             word.encode(into: &out)
-            return out.bytes
         case .recover(let recovery):
-            var out = FieldWriter()
-            out.put(UInt8(9))
             recovery.encode(into: &out)
-            return out.bytes
         case .place(let changes):
-            var out = FieldWriter()
-            out.put(UInt8(11))
             for change in changes { change.encode(into: &out) }
-            return out.bytes
         case .accounts(let command):
-            var out = FieldWriter()
-            out.put(UInt8(13))
             command.encode(into: &out)
-            return out.bytes
         case .backups(let record):
-            var out = FieldWriter()
-            out.put(UInt8(14))
             record.encode(into: &out)
-            return out.bytes
         case .layout(let change):
-            var out = FieldWriter()
-            out.put(UInt8(15))
             change.encode(into: &out)
-            return out.bytes
         case .raise(let version):
-            var out = FieldWriter()
-            out.put(UInt8(10))
             out.put(version)
-            return out.bytes
         }
+        return out.bytes
     }
 
     /// Why a change of the nodes, or of what was cut off, was refused; nil: it was made.
@@ -146,7 +161,7 @@ package enum CatalogCommand: Sendable {
         reply.withUnsafeBytes { bytes in
             var reader = FieldReader(bytes)
             guard reader.take(UInt8.self) != 1 else { return nil }
-            return CatalogRefusal(reader.text() ?? "its answer does not read")
+            return CatalogRefusal(reader.text() ?? "cannot parse the catalog's reply")
         }
     }
 
@@ -156,8 +171,10 @@ package enum CatalogCommand: Sendable {
             var reader = FieldReader(bytes)
             switch reader.take(UInt8.self) {
             case 0: return .failure(CatalogRefusal(reader.text() ?? "no reason is given"))
-            case 1: return reader.space().map { .success($0) } ?? .failure(CatalogRefusal("its answer does not read"))
-            default: return .failure(CatalogRefusal("its answer does not read"))
+            case 1:
+                return reader.space().map { .success($0) }
+                    ?? .failure(CatalogRefusal("cannot parse the catalog's reply"))
+            default: return .failure(CatalogRefusal("cannot parse the catalog's reply"))
             }
         }
         return try answer.get()

@@ -17,6 +17,8 @@ package final class CatalogMachine: StateMachine, DigestedState {
     package private(set) var version = CatalogMachine.firstVersion
     /// The last one before nodes agreed on any.
     package static let firstVersion: UInt16 = 2
+    /// What the reply to an accepted command begins with.
+    private static let done: [UInt8] = [1]
     /// Counts changes of `spaces`, `register` and `retired` here: no part of the state.
     package private(set) var changes: UInt64 = 0
     /// Of the groups that do not vote.
@@ -51,25 +53,39 @@ package final class CatalogMachine: StateMachine, DigestedState {
     }
 
     package func apply(_ command: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {
-        switch command.first {
-        case 1: self.take(command)
-        case 4: self.retire(command)
-        case 2, 3, 8: call.reply.append(contentsOf: self.changeSpaces(command))
-        case 5:
-            let changes = GroupRecords.decode(UnsafeRawBufferPointer(rebasing: command[1...]))
-            self.records.apply(changes ?? [], at: call.time)
-        case 6: call.reply.append(contentsOf: self.changeNodes(command))
-        case 7: call.reply.append(contentsOf: self.changeTails(command))
-        case 9: call.reply.append(contentsOf: self.recover(command))
-        case 10: self.raise(command)
-        case 11: self.place(command)
-        case 12 where self.version >= 7: call.reply.append(contentsOf: self.changeSpaces(command))
-        case 13 where self.version >= 7: call.reply.append(contentsOf: self.changeAccounts(command))
-        case 14 where self.version >= 7: call.reply.append(contentsOf: self.backups.apply(command))
-        case 15 where self.version >= 7: self.changeLayout(command)
-        case CatalogCommand.Tag.stage, CatalogCommand.Tag.swap, CatalogCommand.Tag.protect:
-            if self.version >= SpaceTable.swapVersion { call.reply.append(contentsOf: self.changeSpaces(command)) }
-        default: break
+        guard let opcode = CatalogCommand.Opcode(of: command), self.version >= opcode.feature?.version ?? 0 else {
+            return .done
+        }
+        let body = UnsafeRawBufferPointer(rebasing: command[1...])
+        var reader = FieldReader(body)
+        do throws(CatalogRefusal) {
+            switch opcode {
+            case .report: self.take(command)
+            case .retire: self.retire(&reader)
+            case .changeGroups: self.records.apply(GroupRecords.decode(body) ?? [], at: call.time)
+            case .raise: self.raise(&reader)
+            case .place: self.place(&reader)
+            case .layout: self.changeLayout(&reader)
+            case .backups: call.reply.append(contentsOf: self.backups.apply(command))
+            case .changeNodes:
+                try self.changeNodes(&reader)
+                call.reply.append(contentsOf: Self.done)
+            case .tail:
+                try self.changeTails(&reader)
+                call.reply.append(contentsOf: Self.done)
+            case .recover:
+                try self.recover(&reader)
+                call.reply.append(contentsOf: Self.done)
+            case .accounts:
+                try self.changeAccounts(&reader)
+                call.reply.append(contentsOf: Self.done)
+            case .create, .stage, .drop, .alter, .setQuota, .swap, .protect:
+                var reply = FieldWriter()
+                reply.put(try self.changeSpaces(opcode, &reader))
+                call.reply.append(contentsOf: Self.done + reply.bytes)
+            }
+        } catch {
+            call.reply.append(contentsOf: error.reply(at: self.version))
         }
         return .done
     }
@@ -78,29 +94,26 @@ package final class CatalogMachine: StateMachine, DigestedState {
     package func growth(by command: UnsafeRawBufferPointer) -> Int { 0 }
     package func freesDisk(_ command: UnsafeRawBufferPointer) -> Bool { CatalogCommand.drops(command) }
 
-    private func raise(_ command: UnsafeRawBufferPointer) {
-        var reader = FieldReader(UnsafeRawBufferPointer(rebasing: command[1...]))
+    private func raise(_ reader: inout FieldReader) {
         guard let version = reader.take(UInt16.self), version > self.version else { return }
         // An upgraded cluster moves data only when asked. One that comes from the first version has no placed space yet.
-        if self.version > Self.firstVersion, self.version < 7, version >= 7 { self.layout.apply(.setMode(.leaders)) }
+        let beginsBalancing = self.version < Feature.balancing.version && version >= Feature.balancing.version
+        if beginsBalancing, self.version > Self.firstVersion { self.layout.apply(.setMode(.leaders)) }
         self.version = version
     }
 
-    private func changeLayout(_ command: UnsafeRawBufferPointer) {
-        var reader = FieldReader(UnsafeRawBufferPointer(rebasing: command[1...]))
+    private func changeLayout(_ reader: inout FieldReader) {
         guard let change = Layout.Change.read(&reader), reader.isAtEnd else { return }
         self.layout.apply(change)
         self.layout.follow(self.register, self.spaces)
     }
 
-    private func retire(_ command: UnsafeRawBufferPointer) {
-        var reader = FieldReader(UnsafeRawBufferPointer(rebasing: command[1...]))
+    private func retire(_ reader: inout FieldReader) {
         guard let member = reader.member(), reader.isAtEnd, !self.retired.contains(member) else { return }
         self.retired.append(member)
     }
 
-    private func place(_ command: UnsafeRawBufferPointer) {
-        var reader = FieldReader(UnsafeRawBufferPointer(rebasing: command[1...]))
+    private func place(_ reader: inout FieldReader) {
         while let change = PlacementChange(&reader) {
             // A node that is leaving ends as soon as it holds nothing.
             if case .take(let node) = change.change, self.register.isLeaving(node) { continue }
@@ -114,45 +127,25 @@ package final class CatalogMachine: StateMachine, DigestedState {
         }
     }
 
-    private func changeNodes(_ command: UnsafeRawBufferPointer) -> [UInt8] {
-        var reader = FieldReader(UnsafeRawBufferPointer(rebasing: command[1...]))
-        var reply = FieldWriter()
-        do throws(CatalogRefusal) {
-            guard let version = reader.take(UInt64.self), let change = NodeRegister.Change(&reader), reader.isAtEnd
-            else { throw CatalogRefusal("the command does not read") }
-            var register = self.register
-            try register.apply(change, madeOf: version)
-            self.register = register
-            self.accounts.follow(register.nodes.map(\.member.node))
-            self.layout.follow(register, self.spaces)
-            if case .forget(let member) = change, !self.retired.contains(member) { self.retired.append(member) }
-            reply.put(UInt8(1))
-        } catch {
-            reply.put(UInt8(0))
-            reply.put(error.description)
-        }
-        return reply.bytes
+    private func changeNodes(_ reader: inout FieldReader) throws(CatalogRefusal) {
+        guard let version = reader.take(UInt64.self), let change = NodeRegister.Change(&reader), reader.isAtEnd
+        else { throw .malformed }
+        var register = self.register
+        try register.apply(change, madeOf: version)
+        self.register = register
+        self.accounts.follow(register.nodes.map(\.member.node))
+        self.layout.follow(register, self.spaces)
+        if case .forget(let member) = change, !self.retired.contains(member) { self.retired.append(member) }
     }
 
-    private func changeAccounts(_ command: UnsafeRawBufferPointer) -> [UInt8] {
-        var reader = FieldReader(UnsafeRawBufferPointer(rebasing: command[1...]))
-        var reply = FieldWriter()
-        do throws(CatalogRefusal) {
-            guard let change = AccountRecords.Command(&reader), reader.isAtEnd else {
-                throw CatalogRefusal("the command does not read")
-            }
-            try self.accounts.apply(change, nodes: self.register.nodes.map(\.member.node))
-            reply.put(UInt8(1))
-        } catch {
-            reply.put(UInt8(0))
-            reply.put(error.description)
+    private func changeAccounts(_ reader: inout FieldReader) throws(CatalogRefusal) {
+        guard let change = AccountRecords.Command(&reader), reader.isAtEnd else {
+            throw .malformed
         }
-        return reply.bytes
+        try self.accounts.apply(change, nodes: self.register.nodes.map(\.member.node))
     }
 
-    private func changeTails(_ command: UnsafeRawBufferPointer) -> [UInt8] {
-        var reader = FieldReader(UnsafeRawBufferPointer(rebasing: command[1...]))
-        var reply = FieldWriter()
+    private func changeTails(_ reader: inout FieldReader) throws(CatalogRefusal) {
         let isDone: Bool
         switch TailLedger.Word(&reader) {
         case .kept(let file, let group, let first, let term):
@@ -177,88 +170,75 @@ package final class CatalogMachine: StateMachine, DigestedState {
             isDone = true
         case nil: isDone = false
         }
-        reply.put(UInt8(isDone ? 1 : 0))
-        if !isDone { reply.put("there is no such item") }
-        return reply.bytes
+        guard isDone else { throw CatalogRefusal("there is no such item") }
     }
 
-    private func recover(_ command: UnsafeRawBufferPointer) -> [UInt8] {
-        var reader = FieldReader(UnsafeRawBufferPointer(rebasing: command[1...]))
-        var reply = FieldWriter()
-        if let recovery = Recovery(&reader), self.spaces[recovery.group] != nil,
+    private func recover(_ reader: inout FieldReader) throws(CatalogRefusal) {
+        guard let recovery = Recovery(&reader), self.spaces[recovery.group] != nil,
             case var record = self.records[recovery.group] ?? .ofVotingGroup,
             record.recover(from: recovery.primary, recovery.end, madeOf: recovery.version)
-        {
-            if self.spaces[recovery.group]?.placement != nil {
-                let nodes = recovery.lost.map(\.node).filter { $0 != recovery.primary.member.node }
-                for copy in record.copies where nodes.contains(copy.node) || recovery.lost.contains(copy) {
-                    _ = record.apply(.exclude(copy), madeOf: record.version)
-                }
-                self.spaces.giveUp(nodes, of: recovery, in: record.term)
-            }
-            self.records[recovery.group] = record
-            for member in recovery.lost where !recovery.keepsDisks && !self.retired.contains(member) {
-                self.retired.append(member)
-            }
-            reply.put(UInt8(1))
-        } else {
-            reply.put(UInt8(0))
-            reply.put("who leads the space, or counts in it, has changed meanwhile: look again")
+        else {
+            throw CatalogRefusal(
+                "the space's primary or its in-sync replicas have changed meanwhile: try again",
+                formerly: "who leads the space, or counts in it, has changed meanwhile: look again")
         }
-        return reply.bytes
+        if self.spaces[recovery.group]?.placement != nil {
+            let nodes = recovery.lost.map(\.node).filter { $0 != recovery.primary.member.node }
+            for copy in record.copies where nodes.contains(copy.node) || recovery.lost.contains(copy) {
+                _ = record.apply(.exclude(copy), madeOf: record.version)
+            }
+            self.spaces.giveUp(nodes, of: recovery, in: record.term)
+        }
+        self.records[recovery.group] = record
+        for member in recovery.lost where !recovery.keepsDisks && !self.retired.contains(member) {
+            self.retired.append(member)
+        }
     }
 
-    private func changeSpaces(_ command: UnsafeRawBufferPointer) -> [UInt8] {
-        var reader = FieldReader(UnsafeRawBufferPointer(rebasing: command[1...]))
-        var reply = FieldWriter()
-        do throws(CatalogRefusal) {
-            var spaces = self.spaces
-            let space: Space
-            if command[0] == 2 || command[0] == CatalogCommand.Tag.stage, var wish = reader.wish() {
-                if command[0] == CatalogCommand.Tag.stage { wish.replaces = reader.text() ?? "" }
-                if wish.isPlaced { wish.members.removeAll { self.register.isLeaving($0.node) } }
-                space = try spaces.create(wish, version: self.version, layout: self.layout)
-                for part in spaces.parts(of: space) where part.strategy.isAppointed {
-                    self.records[part.group.id] = GroupRecord(
-                        strategy: part.strategy, era: 1, copies: part.group.members,
-                        minCopies: part.needed(of: part.group.members.count))
-                }
-            } else if command[0] == 3, let name = reader.text() {
-                space = try spaces.drop(name)
-                for part in self.spaces.parts(of: space) { self.records[part.group.id] = nil }
-            } else if command[0] == CatalogCommand.Tag.swap, let staged = reader.list({ $0.text() }) {
-                space = try spaces.swap(staged)
-                for old in self.spaces.spaces where spaces[old.group.id] == nil { self.records[old.group.id] = nil }
-            } else if command[0] == CatalogCommand.Tag.protect, let name = reader.text(),
-                let isOn = reader.take(UInt8.self)
-            {
-                space = try spaces.protect(name, isOn: isOn == 1)
-            } else if command[0] == 12, let name = reader.text(), let bytes = reader.take(UInt64.self) {
-                space = try spaces.setQuota(of: name, to: bytes)
-            } else if command[0] == 8, let name = reader.text(), let minCopies = reader.take(UInt8.self),
-                let hasLag = reader.take(UInt8.self), let maxLag = reader.maxLag()
-            {
-                let strategy = reader.take(UInt8.self).flatMap(Strategy.init)
-                let before = spaces[name]
-                var change = SpaceTable.Change(
-                    name: name, minCopies: minCopies == 0 ? nil : minCopies, maxLag: hasLag == 0 ? nil : maxLag,
-                    strategy: strategy, copies: reader.take(UInt8.self))
-                change.voters = reader.members() ?? []
-                space = try spaces.alter(change, version: self.version, nodes: self.register.nodes.map(\.node))
-                let parts = spaces.parts(of: space)
-                if let before, space.strategy != before.strategy { try self.wish(parts, insteadOf: before.strategy) }
-                for part in parts where minCopies > 0 { self.records[part.group.id]?.need(Int(minCopies)) }
-            } else {
-                throw CatalogRefusal("the command does not read")
+    private func changeSpaces(_ opcode: CatalogCommand.Opcode, _ reader: inout FieldReader) throws(CatalogRefusal)
+        -> Space
+    {
+        var spaces = self.spaces
+        let space: Space
+        if opcode == .create || opcode == .stage, var wish = reader.wish() {
+            if opcode == .stage { wish.replaces = reader.text() ?? "" }
+            if wish.isPlaced { wish.members.removeAll { self.register.isLeaving($0.node) } }
+            space = try spaces.create(wish, version: self.version, layout: self.layout)
+            for part in spaces.parts(of: space) where part.strategy.isAppointed {
+                self.records[part.group.id] = GroupRecord(
+                    strategy: part.strategy, era: 1, copies: part.group.members,
+                    minCopies: part.needed(of: part.group.members.count))
             }
-            self.spaces = spaces
-            reply.put(UInt8(1))
-            reply.put(space)
-        } catch {
-            reply.put(UInt8(0))
-            reply.put(error.description)
+        } else if opcode == .drop, let name = reader.text() {
+            space = try spaces.drop(name)
+            for part in self.spaces.parts(of: space) { self.records[part.group.id] = nil }
+        } else if opcode == .swap, let staged = reader.list({ $0.text() }) {
+            space = try spaces.swap(staged)
+            for old in self.spaces.spaces where spaces[old.group.id] == nil { self.records[old.group.id] = nil }
+        } else if opcode == .protect, let name = reader.text(),
+            let isOn = reader.take(UInt8.self)
+        {
+            space = try spaces.protect(name, isOn: isOn == 1)
+        } else if opcode == .setQuota, let name = reader.text(), let bytes = reader.take(UInt64.self) {
+            space = try spaces.setQuota(of: name, to: bytes)
+        } else if opcode == .alter, let name = reader.text(), let minCopies = reader.take(UInt8.self),
+            let hasLag = reader.take(UInt8.self), let maxLag = reader.maxLag()
+        {
+            let strategy = reader.take(UInt8.self).flatMap(Strategy.init)
+            let before = spaces[name]
+            var change = SpaceTable.Change(
+                name: name, minCopies: minCopies == 0 ? nil : minCopies, maxLag: hasLag == 0 ? nil : maxLag,
+                strategy: strategy, copies: reader.take(UInt8.self))
+            change.voters = reader.members() ?? []
+            space = try spaces.alter(change, version: self.version, nodes: self.register.nodes.map(\.node))
+            let parts = spaces.parts(of: space)
+            if let before, space.strategy != before.strategy { try self.wish(parts, insteadOf: before.strategy) }
+            for part in parts where minCopies > 0 { self.records[part.group.id]?.need(Int(minCopies)) }
+        } else {
+            throw .malformed
         }
-        return reply.bytes
+        self.spaces = spaces
+        return space
     }
 
     /// A space is to recover by another strategy: its leader sees the wish, and carries it out (`NodeCore+Strategy`).
@@ -284,7 +264,9 @@ package final class CatalogMachine: StateMachine, DigestedState {
             }
             guard record.isComplete else {
                 throw CatalogRefusal(
-                    "not all copies of '\(space.name)' count now: its strategy changes only where none is away or behind"
+                    "not all copies of '\(space.name)' are in sync: change its strategy when none is down or behind",
+                    formerly:
+                        "not all copies of '\(space.name)' count now: its strategy changes only where none is away or behind"
                 )
             }
         }
@@ -295,7 +277,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
     /// Takes a report. Total: whatever the bytes, there is an outcome; false where they mean nothing.
     @discardableResult
     package func take(_ command: UnsafeRawBufferPointer) -> Bool {
-        guard command.count > 1, command[0] == 1 else { return false }
+        guard command.count > 1, CatalogCommand.Opcode(of: command) == .report else { return false }
         var offset = 1
         guard let report = Incident(command, at: &offset), offset == command.count, report.accounts.count == 1 else {
             return false

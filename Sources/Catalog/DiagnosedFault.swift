@@ -45,7 +45,9 @@ package struct DiagnosedFault: Sendable {
         if records.contains(where: \.isOfNetwork) {
             self.locate(records.filter(\.isOfNetwork))
         } else if let disk = records.last(where: { $0.cause == .diskLost || $0.cause == .diskStuck }) {
-            (self.kind, self.cause, self.nodes) = (.data, disk.cause.text, [disk.node])
+            self.kind = .data
+            self.cause = disk.cause.text
+            self.nodes = [disk.node]
             self.isDiskLost = disk.cause == .diskLost
             self.timing =
                 (witnessed.first { self.isDiskLost && $0.node == disk.node && $0.span.hasEnded == disk.span.hasEnded }
@@ -53,7 +55,9 @@ package struct DiagnosedFault: Sendable {
             self.isUnfinished = disk.incident.closed == nil
             self.lacksMajority = self.isDiskLost && disk.number == 0
         } else if let shortest = unwitnessed.min(by: { $0.span.length < $1.span.length }) {
-            (self.cause, self.timing, self.isTotal) = (shortest.cause.text, shortest.incident, true)
+            self.cause = shortest.cause.text
+            self.timing = shortest.incident
+            self.isTotal = true
             self.nodes = Set(records.map(\.node)).sorted()
         } else {
             self.timing = (witnessed.first(where: \.incident.isPlanned) ?? witnessed.first ?? first).incident

@@ -200,7 +200,8 @@ package struct GroupRecord: Sendable, Hashable {
         guard version == self.version else { return false }
         // A group that votes, or one of a cluster that was made anew: nobody comes back whom the record names.
         if !self.strategy.isAppointed || !self.copies.contains(primary.member) {
-            (self.copies, self.minCopies) = ([primary.member], 1)
+            self.copies = [primary.member]
+            self.minCopies = 1
         }
         // Nobody could elect it. Its space still asks for consensus, so its leader goes back to that by itself.
         if !self.strategy.isAppointed { self.strategy = .inSync }

@@ -131,7 +131,8 @@ package struct NodeRegister: Equatable, Sendable {
             self.nodes[try self.place(of: node)].address = address
         case .forget(let member):
             guard let at = self.nodes.firstIndex(where: { $0.member == member && $0.isLeaving }) else {
-                throw CatalogRefusal("node \(member.node) is not to go")
+                throw CatalogRefusal(
+                    "node \(member.node) is not being removed", formerly: "node \(member.node) is not to go")
             }
             self.nodes.remove(at: at)
         }
@@ -147,7 +148,9 @@ package struct NodeRegister: Equatable, Sendable {
 
     private func checkLast(_ node: NodeID) throws(CatalogRefusal) {
         guard self.nodes.contains(where: { $0.node != node && $0.part == .member }) else {
-            throw CatalogRefusal("node \(node) is the last one: what it holds would be gone")
+            throw CatalogRefusal(
+                "node \(node) is the last one: its data would be lost",
+                formerly: "node \(node) is the last one: what it holds would be gone")
         }
     }
 }

@@ -83,5 +83,21 @@ package struct GroupConfiguration: Equatable, Sendable {
 /// Why the catalog does not do what it was asked: one sentence.
 package struct CatalogRefusal: Error, Equatable, Sendable, CustomStringConvertible {
     package var description: String
-    package init(_ description: String) { self.description = description }
+    private var formerWording: String?
+
+    static let malformed = CatalogRefusal("cannot parse the command", formerly: "the command does not read")
+
+    /// - Parameter formerly: the text before `Feature.plainRefusals`. Replicas of all versions must compute the same reply.
+    package init(_ description: String, formerly: String? = nil) {
+        self.description = description
+        self.formerWording = formerly
+    }
+
+    /// The reply to a command of the catalog: u8 0 and the reason.
+    func reply(at version: UInt16) -> [UInt8] {
+        var reply = FieldWriter()
+        reply.put(UInt8(0))
+        reply.put(version < Feature.plainRefusals.version ? self.formerWording ?? self.description : self.description)
+        return reply.bytes
+    }
 }

@@ -45,7 +45,8 @@ package struct SpacePlacement: Equatable, Sendable {
     /// For a space that was on all nodes. Any of them may have a copy, and the group's leader corrects `voters`.
     init(voters: [MemberID], everywhereOn nodes: [NodeID]) {
         self.init(founders: voters)
-        (self.version, self.holders) = (Self.beyondRegisters, nodes.sorted())
+        self.version = Self.beyondRegisters
+        self.holders = nodes.sorted()
     }
 
     /// Such a group's memberships carry versions of the register. Starting above them all, the placement takes over, and a
@@ -77,7 +78,8 @@ package struct SpacePlacement: Equatable, Sendable {
         switch change {
         case .want(let wanted, let resting):
             guard !wanted.isEmpty else { return false }
-            (self.wanted, self.resting) = (wanted.sorted(), resting.sorted())
+            self.wanted = wanted.sorted()
+            self.resting = resting.sorted()
             self.version += 1
         case .take(let node):
             guard self.wants(node), !self.holders.contains(node) else { return false }
@@ -136,16 +138,18 @@ extension SpacePlacement {
     package func wish(copies: Int, among candidates: [Candidate], by register: NodeRegister) -> Change? {
         let successors = self.holders.compactMap(register.successor)
         var (chosen, rest) = ([Candidate](), candidates)
-        func rank(_ candidate: Candidate) -> (Int, Int, Int, Int, Int, NodeID) {
+        func rank(_ candidate: Candidate) -> HolderRank {
             let isWanted = self.wants(candidate.node)
             let hasCopy = self.holders.contains(candidate.node)
-            let claim =
-                isWanted ? 0 : hasCopy ? 1 : !candidate.hasRoom ? 4 : successors.contains(candidate.node) ? 2 : 3
-            let counts = isWanted && self.members.voters.contains { $0.node == candidate.node }
-            return (
-                counts ? 0 : 1, candidate.isUp || isWanted && hasCopy && !counts ? 0 : 1, claim,
-                candidate.zone.crowding(beside: chosen.map(\.zone)), candidate.load, candidate.node
-            )
+            let claim: HolderRank.Claim =
+                if isWanted { .wanted } else if hasCopy { .holder } else if !candidate.hasRoom {
+                    .withoutRoom
+                } else if successors.contains(candidate.node) { .successor } else { .ordinary }
+            let votes = isWanted && self.members.voters.contains { $0.node == candidate.node }
+            return HolderRank(
+                votes: votes, isPresent: candidate.isUp || isWanted && hasCopy && !votes, claim: claim,
+                crowding: candidate.zone.crowding(beside: chosen.map(\.zone)), load: candidate.load,
+                node: candidate.node)
         }
         while chosen.count < copies, let best = rest.indices.min(by: { rank(rest[$0]) < rank(rest[$1]) }) {
             chosen.append(rest.remove(at: best))
@@ -154,6 +158,26 @@ extension SpacePlacement {
         let resting = Array(self.holders.filter(register.isAside).prefix(copies - wanted.count))
         guard !wanted.isEmpty, wanted != self.wanted || resting != self.resting else { return nil }
         return .want(wanted, resting: resting)
+    }
+}
+
+/// The lowest gets or keeps a copy first.
+private struct HolderRank: Comparable {
+    enum Claim: Comparable {
+        case wanted, holder, successor, ordinary, withoutRoom
+    }
+
+    var votes: Bool
+    var isPresent: Bool
+    var claim: Claim
+    var crowding: Int
+    var load: Int
+    var node: NodeID
+
+    static func < (a: Self, b: Self) -> Bool {
+        if a.votes != b.votes { return a.votes }
+        if a.isPresent != b.isPresent { return a.isPresent }
+        return (a.claim, a.crowding, a.load, a.node) < (b.claim, b.crowding, b.load, b.node)
     }
 }
 
@@ -175,9 +199,13 @@ extension SpacePlacement {
             let holders = reader.nodes(), let voters = reader.members(), let learners = reader.members(),
             let floor = reader.position(), let settledAt = reader.position()
         else { return nil }
-        (self.version, self.wanted, self.resting, self.holders) = (version, wanted, resting, holders)
+        self.version = version
+        self.wanted = wanted
+        self.resting = resting
+        self.holders = holders
         self.members = Membership(voters: voters, learners: learners)
-        (self.floor, self.settledAt) = (floor, settledAt)
+        self.floor = floor
+        self.settledAt = settledAt
     }
 }
 
@@ -220,7 +248,8 @@ package struct PlacementChange: Equatable, Sendable {
 
     init?(_ reader: inout FieldReader) {
         guard let group = reader.take(UInt64.self), let version = reader.take(UInt64.self) else { return nil }
-        (self.group, self.version) = (GroupID(rawValue: group), version)
+        self.group = GroupID(rawValue: group)
+        self.version = version
         switch reader.take(UInt8.self) {
         case 1:
             guard let wanted = reader.nodes(), let resting = reader.nodes() else { return nil }

@@ -27,6 +27,7 @@ package struct SpaceShard: Equatable, Sendable {
             let end = reader.take(UInt16.self),
             first < end, end <= Self.slotCount
         else { return nil }
-        (self.parent, self.slots) = (GroupID(rawValue: parent), Int(first)..<Int(end))
+        self.parent = GroupID(rawValue: parent)
+        self.slots = Int(first)..<Int(end)
     }
 }

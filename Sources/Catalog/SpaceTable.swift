@@ -6,8 +6,6 @@ package struct SpaceTable: Equatable, Sendable {
     /// Databases 0 to 15 are `default`'s.
     package static let firstNumber: UInt32 = 16
     static let requestableNumbers = Self.firstNumber...1_000_000_000
-    /// From this version on spaces can be staged, swapped and protected.
-    package static let swapVersion: UInt16 = 8
 
     /// In the order of their creation, which is that of their groups.
     package private(set) var spaces = [
@@ -75,13 +73,14 @@ package struct SpaceTable: Equatable, Sendable {
         if let other = self[wish.name], !other.isHidden {
             throw CatalogRefusal("there is a space '\(wish.name)' already")
         }
-        guard wish.kind != .postgres || version >= 7 else { throw CatalogRefusal("the command does not read") }
+        let rules = wish.kind.rules
+        guard rules.creation.holds(at: version) else { throw .malformed }
         guard wish.replaces != wish.name, wish.replaces != self.spaces[0].name else {
             throw CatalogRefusal("a space replaces neither itself nor 'default'")
         }
         guard Self.isName(wish.name, of: wish.kind), Self.isName(wish.replaces ?? wish.name, of: wish.kind) else {
             throw CatalogRefusal(
-                wish.kind == .files
+                rules.isBucket
                     ? "the name of a space of files has 3 to 63 of a-z 0-9 . -"
                     : "a space's name has 1 to 63 of a-z 0-9 . _ -")
         }
@@ -93,26 +92,26 @@ package struct SpaceTable: Equatable, Sendable {
             throw CatalogRefusal("a space has at least one copy, and min-copies is not more than copies")
         }
         try Self.check(wish.strategy, of: wish.kind, wish.maxLag, version)
-        let requested = version >= 7 ? wish.number : nil
+        let requested = version >= Feature.chosenNumbers.version ? wish.number : nil
         if let requested {
-            guard wish.kind == .cache, Self.requestableNumbers.contains(requested) else {
+            guard rules.holdsKeys, Self.requestableNumbers.contains(requested) else {
                 throw CatalogRefusal("only a cache has a number, from 16 to 1,000,000,000")
             }
             if wish.replaces == nil, let owner = self[number: requested] {
                 throw CatalogRefusal("the number \(requested) belongs to the space '\(owner.name)'")
             }
         }
-        let shards = version >= 7 ? wish.shards.map { Int($0) } : nil
+        let shards = version >= Feature.shards.version ? wish.shards.map { Int($0) } : nil
         if let shards { try self.check(shards: shards, of: wish) }
         var space = Space(
-            name: wish.name, kind: wish.kind, number: wish.kind == .cache ? requested ?? self.nextNumber : nil,
+            name: wish.name, kind: wish.kind, number: rules.holdsKeys ? requested ?? self.nextNumber : nil,
             strategy: wish.strategy, copies: wish.copies, minCopies: wish.minCopies, maxLag: wish.maxLag,
             group: GroupConfiguration(id: GroupID(space: self.nextGroup, shard: 0), members: wish.members))
 
         if let name = wish.replaces {
             space.succession = Succession(stagedName: wish.name, name: name, number: requested)
             // No space had this number or will have it, so a restore that was given up cannot write into another.
-            if wish.kind == .cache { space.number = Self.requestableNumbers.upperBound &+ self.nextGroup }
+            if rules.holdsKeys { space.number = Self.requestableNumbers.upperBound &+ self.nextGroup }
         } else if let number = space.number {
             self.nextNumber = max(self.nextNumber, number + 1)
         }
@@ -142,7 +141,7 @@ package struct SpaceTable: Equatable, Sendable {
     }
 
     private func check(shards: Int, of wish: Wish) throws(CatalogRefusal) {
-        guard wish.kind == .cache, wish.isPlaced else { throw CatalogRefusal("only caches have shards") }
+        guard wish.kind.rules.holdsKeys, wish.isPlaced else { throw CatalogRefusal("only caches have shards") }
         guard (1...SpaceShard.maxCount).contains(shards) else {
             throw CatalogRefusal("a cache has 1 to \(SpaceShard.maxCount) shards")
         }
@@ -154,9 +153,11 @@ package struct SpaceTable: Equatable, Sendable {
     private func founders(for wish: Wish, beside shards: ArraySlice<Space>, in layout: Layout) -> [MemberID] {
         let load = self.load
         var (chosen, rest) = ([MemberID](), wish.members)
-        func rank(_ member: MemberID) -> (Int, Int, Int, MemberID) {
-            let crowding = layout.zone(of: member.node).crowding(beside: chosen.map { layout.zone(of: $0.node) })
-            return (crowding, shards.count { $0.group.members.contains(member) }, load[member.node] ?? 0, member)
+        func rank(_ member: MemberID) -> FounderRank {
+            FounderRank(
+                crowding: layout.zone(of: member.node).crowding(beside: chosen.map { layout.zone(of: $0.node) }),
+                shards: shards.count { $0.group.members.contains(member) }, copies: load[member.node] ?? 0,
+                member: member)
         }
         while chosen.count < wish.copies, let best = rest.indices.min(by: { rank(rest[$0]) < rank(rest[$1]) }) {
             chosen.append(rest.remove(at: best))
@@ -219,7 +220,8 @@ package struct SpaceTable: Equatable, Sendable {
     {
         let first = try self.position(of: change.name)
         let (space, voters) = (self.spaces[first], change.voters.filter { nodes.contains($0.node) })
-        if version >= 7, space.placement == nil, !voters.isEmpty, space.kind == .cache || space.kind == .database {
+        let mayBePlaced = version >= Feature.latePlacement.version && space.rules.placement != .never
+        if mayBePlaced, space.placement == nil, !voters.isEmpty {
             self.spaces[first].placement = SpacePlacement(voters: voters, everywhereOn: nodes)
         }
         for at in self.spaces.indices where self.spaces[at].parent == space.parent {
@@ -231,7 +233,9 @@ package struct SpaceTable: Equatable, Sendable {
     private mutating func alter(at: Int, _ change: Change, _ version: UInt16) throws(CatalogRefusal) {
         if let copies = change.copies {
             guard self.spaces[at].placement != nil else {
-                throw CatalogRefusal("'\(change.name)' is on every node, and stays so")
+                throw CatalogRefusal(
+                    "'\(change.name)' is on every node, and its number of copies cannot be changed",
+                    formerly: "'\(change.name)' is on every node, and stays so")
             }
             guard copies >= max(1, change.minCopies ?? self.spaces[at].minCopies) else {
                 throw CatalogRefusal("a space has at least one copy, and min-copies is not more than copies")
@@ -240,7 +244,9 @@ package struct SpaceTable: Equatable, Sendable {
         }
         if let minCopies = change.minCopies {
             guard minCopies > 0, minCopies <= self.spaces[at].copies else {
-                throw CatalogRefusal("min-copies is 1 to \(self.spaces[at].copies), which is how many copies there are")
+                throw CatalogRefusal(
+                    "min-copies is 1 to \(self.spaces[at].copies), the number of copies",
+                    formerly: "min-copies is 1 to \(self.spaces[at].copies), which is how many copies there are")
             }
             self.spaces[at].minCopies = minCopies
         }
@@ -262,17 +268,17 @@ package struct SpaceTable: Equatable, Sendable {
         throws(CatalogRefusal)
     {
         guard strategy.fateOfTail == .quarantined else { return }
-        // What is cut off of files cannot be replayed: it rests on what stood before it.
-        guard kind == .cache || kind == .database && version >= 5 else {
-            throw CatalogRefusal(
-                "\(strategy.name) is for \(version >= 5 ? "caches and databases" : "caches alone so far")")
+        guard kind.rules.primaryBackup.holds(at: version) else {
+            let kinds = version >= Feature.stampedCommits.version ? "caches and databases" : "caches alone so far"
+            throw CatalogRefusal("\(strategy.name) is for \(kinds)")
         }
         guard Self.isAllowed(maxLag) else { throw Self.noLag }
     }
 
     private static func isAllowed(_ lag: MaxLag) -> Bool { lag.writes > 0 && lag.bytes > 0 && lag.time > 0 }
     private static let noLag = CatalogRefusal(
-        "with a max-lag of 0 nothing could be acknowledged: in-sync is for that")
+        "max-lag must be above 0: to lose no write, use the strategy in-sync",
+        formerly: "with a max-lag of 0 nothing could be acknowledged: in-sync is for that")
 
     mutating func setQuota(of name: String, to bytes: UInt64) throws(CatalogRefusal) -> Space {
         let at = try self.position(of: name)
@@ -283,7 +289,9 @@ package struct SpaceTable: Equatable, Sendable {
     mutating func drop(_ name: String) throws(CatalogRefusal) -> Space {
         let at = try self.position(of: name)
         guard self.spaces[at].group.id != .default else {
-            throw CatalogRefusal("the space 'default' stays: FLUSHALL empties it")
+            throw CatalogRefusal(
+                "the space 'default' cannot be dropped: FLUSHALL empties it",
+                formerly: "the space 'default' stays: FLUSHALL empties it")
         }
         let space = self.spaces[at]
         guard !space.isProtected else { throw CatalogRefusal(Self.refusal(ofProtected: name)) }
@@ -328,7 +336,7 @@ package struct SpaceTable: Equatable, Sendable {
 
     private mutating func rename(_ staged: Space, number: UInt32?) throws(CatalogRefusal) {
         let first = try self.position(of: staged.name)
-        if staged.kind == .cache {
+        if staged.rules.holdsKeys {
             let number = number ?? self.nextNumber
             if let owner = self[number: number] {
                 throw CatalogRefusal("the number \(number) belongs to the space '\(owner.name)'")
@@ -344,16 +352,29 @@ package struct SpaceTable: Equatable, Sendable {
 
     package static func isName(_ name: String, of kind: SpaceKind) -> Bool {
         let bytes = name.utf8
-        return (kind == .files ? 3 : 1)...63 ~= bytes.count
+        return (kind.rules.isBucket ? 3 : 1)...63 ~= bytes.count
             && bytes.allSatisfy { byte in
                 switch byte {
                 case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "0")...UInt8(ascii: "9"),
                     UInt8(ascii: "."), UInt8(ascii: "-"):
                     true
-                case UInt8(ascii: "_"): kind != .files
+                case UInt8(ascii: "_"): !kind.rules.isBucket
                 default: false
                 }
             }
+    }
+}
+
+/// The lowest gets a copy of a new space first.
+private struct FounderRank: Comparable {
+    var crowding: Int
+    /// Of the same cache, that it holds.
+    var shards: Int
+    var copies: Int
+    var member: MemberID
+
+    static func < (a: Self, b: Self) -> Bool {
+        (a.crowding, a.shards, a.copies, a.member) < (b.crowding, b.shards, b.copies, b.member)
     }
 }
 

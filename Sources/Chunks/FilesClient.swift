@@ -86,10 +86,10 @@ package struct FilesClient: Sendable {
     }
 
     /// Whether all nodes have agreed on at least this protocol version.
-    package func hasAgreed(on version: UInt16) async throws -> Bool {
-        if try await self.view().agreedVersion >= version { return true }
+    package func hasAgreed(on feature: Feature) async throws -> Bool {
+        if try await self.view().agreedVersion >= feature.version { return true }
         _ = try await self.currentSpaces()
-        return try await self.view().agreedVersion >= version
+        return try await self.view().agreedVersion >= feature.version
     }
 
     /// Reports the progress of a space, and returns the current view.
@@ -140,7 +140,7 @@ package struct FilesClient: Sendable {
     private func write(_ bytes: [UInt8], to group: GroupID, pauses: Int, _ answer: @escaping (SpaceAnswer) -> Void) {
         let (gateway, spaces) = self.node.value
         guard pauses > 0, (spaces.appliedState(of: group) as? FilesMachine)?.isPackingBehind == true,
-            spaces.contentsView.agreedVersion >= Pack.version
+            spaces.contentsView.agreedVersion >= Feature.packs.version
         else { return gateway.write(bytes, to: group, answer) }
         self.loop.assumeIsolated().scheduleTask(in: Self.pause) {
             self.write(bytes, to: group, pauses: pauses - 1, answer)

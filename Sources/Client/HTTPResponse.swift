@@ -91,8 +91,12 @@ package struct HTTPResponse: Sendable {
         let numbers = [words[1], words[3], words[4], words[5], words[6]].compactMap { Int32($0) }
         guard numbers.count == 5, let month = months.firstIndex(of: String(words[2])) else { return nil }
         var parts = tm()
-        (parts.tm_mday, parts.tm_mon, parts.tm_year) = (numbers[0], Int32(month), numbers[1] &- 1900)
-        (parts.tm_hour, parts.tm_min, parts.tm_sec) = (numbers[2], numbers[3], numbers[4])
+        parts.tm_mday = numbers[0]
+        parts.tm_mon = Int32(month)
+        parts.tm_year = numbers[1] &- 1900
+        parts.tm_hour = numbers[2]
+        parts.tm_min = numbers[3]
+        parts.tm_sec = numbers[4]
         return timegm(&parts)
     }
 }

@@ -77,7 +77,8 @@ package final class ConsoleServer {
         let pipeline = channel.pipeline.syncOperations
         if let tls = self.options.tls { try pipeline.addHandler(TLSHandler(tls, refusal: Self.wantsTLS)) }
         var limits = NIOHTTPDecoderLimitConfiguration()
-        (limits.maxHeaderFieldSize, limits.maxHeaderListSize) = (64 << 10, 64 << 10)
+        limits.maxHeaderFieldSize = 64 << 10
+        limits.maxHeaderListSize = 64 << 10
         // NIO's error handler would answer malformed bytes in the middle of a stream.
         try pipeline.configureHTTPServerPipeline(
             withPipeliningAssistance: false, withErrorHandling: false, withEncoderConfiguration: .init(),

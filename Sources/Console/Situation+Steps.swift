@@ -54,7 +54,7 @@ extension Situation {
         let unreachable = (self.own.status.peers ?? []).filter { !$0.up }.map(\.id)
         let running = self.nodes(in: "cut-off").map(\.id).filter(unreachable.contains)
         // Voters first. Of those, the one that was heard last has the least to catch up on.
-        func rank(_ node: Overview.Node) -> (Int, Int, Int) {
+        func rank(_ node: Overview.Node) -> (spare: Int, silence: Int, id: Int) {
             let votes = self.own.nodes.contains { $0.id == node.id && $0.spaces > 0 }
             return (votes ? 0 : 1, node.silence_ms ?? .max, node.id)
         }

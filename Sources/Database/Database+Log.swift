@@ -123,7 +123,8 @@ extension Database {
                         if isMissed || isSilent && self.doubtedPulse == pulse {
                             step = .seize(tenure: holder.tenure)
                         } else if isSilent, !self.isBusy {
-                            (step, self.doubtedPulse) = (.ask, pulse)
+                            step = .ask
+                            self.doubtedPulse = pulse
                         }
                     }
                 }

@@ -209,7 +209,8 @@ package final class Database: @unchecked Sendable {
         self.generation += 1
         self.reservationEpoch += 1
         for outcome in self.unsent { outcome.end(result) }
-        (self.unsent, self.unsentRows) = ([], [])
+        self.unsent = []
+        self.unsentRows = []
         self.draft = Draft(on: self.published.pages)
         self.last = nil
     }

@@ -222,7 +222,8 @@ package final class DatabaseSession {
         self.statements = [:]
         if let connection, !connection.isIdle { try? connection.run("ROLLBACK") }
         self.former = self.connection.take()
-        (self.wroteIn, self.watcher) = (nil, nil)
+        self.wroteIn = nil
+        self.watcher = nil
     }
 
     /// SQLite's number for the schema, which grows with each change. Nil within a transaction that may have changed it:
@@ -324,7 +325,9 @@ package final class DatabaseSession {
     private func forget() {
         self.connection?.watched = [:]
         self.turn = nil
-        (self.draws, self.drawsSinceSavepoint, self.hasSetSequence) = (SequenceDraws(), [:], false)
+        self.draws = SequenceDraws()
+        self.drawsSinceSavepoint = [:]
+        self.hasSetSequence = false
         self.savepoints = []
         self.pinned = nil
     }

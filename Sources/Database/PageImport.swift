@@ -44,7 +44,8 @@ package struct PageImport {
         guard let first else { return }
         let placeholder = Self.empty(like: first, count: self.count)
         try self.commit(behind: placeholder, isLast: false)
-        (self.placeholder, self.batch) = (placeholder, [:])
+        self.placeholder = placeholder
+        self.batch = [:]
     }
 
     package func finish() throws {

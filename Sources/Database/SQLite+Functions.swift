@@ -28,7 +28,8 @@ extension SQLiteConnection {
         let minimum: Int
         let body: ([SQLValue]) throws -> SQLValue
         init(_ minimum: Int, _ body: @escaping ([SQLValue]) throws -> SQLValue) {
-            (self.minimum, self.body) = (minimum, body)
+            self.minimum = minimum
+            self.body = body
         }
     }
 
@@ -90,7 +91,9 @@ extension SQLiteConnection {
         let greatest: Int64
         let error: FunctionError
         init(_ range: ClosedRange<Int64>, _ error: FunctionError) {
-            (self.least, self.greatest, self.error) = (range.lowerBound, range.upperBound, error)
+            self.least = range.lowerBound
+            self.greatest = range.upperBound
+            self.error = error
         }
     }
 

@@ -1,3 +1,4 @@
+import Replication
 internal import Replication
 
 /// The commands by which a node keeps a space's placement and writers up to date.
@@ -14,7 +15,7 @@ extension ChunkReconciler {
             if writer.settled > own.settled {
                 steps.append(.send(.settle(node: self.me.node.rawValue, writer: own.writer, below: writer.settled)))
             }
-        } else if view.agreedVersion >= FilesCommand.sessionVersion
+        } else if view.agreedVersion >= Feature.mountSessions.version
             || (placement.members + view.voters).contains(self.me)
         {
             steps.append(.claim)
@@ -52,7 +53,7 @@ extension ChunkReconciler {
             awaySince[holder.writer] = isDue ? now : since
             guard isDue else { continue }
             let node = holder.member.node.rawValue
-            if view.agreedVersion >= FilesCommand.sessionVersion, !header.placement.members.contains(holder.member) {
+            if view.agreedVersion >= Feature.mountSessions.version, !header.placement.members.contains(holder.member) {
                 commands.append(.dismiss(node: node, writer: holder.writer))
             } else if let last = disk.stored(in: self.group)?.last(where: { $0.writer == holder.writer })?.number,
                 last >= holder.settled, last < .max

@@ -240,7 +240,8 @@ package struct ChunkReconciler: Sendable {
             self.idlePause = self.isBusy ? self.timing.busy : min(2 * self.idlePause, self.timing.idle)
             pause = max(self.timing.busy, self.idlePause)
         }
-        (self.isBusy, self.hasFailed) = (false, false)
+        self.isBusy = false
+        self.hasFailed = false
         self.restsUntil = now + pause
         self.headerDue = now + pause
         return .rest(pause)
@@ -252,12 +253,16 @@ package struct ChunkReconciler: Sendable {
         let placement = page.placement
         if placement.isSpread, placement.version != self.plannedFor {
             // Other slots are this node's now.
-            (self.plannedFor, self.comparison, self.surplus) = (placement.version, nil, [])
+            self.plannedFor = placement.version
+            self.comparison = nil
+            self.surplus = []
             self.recovery?.owed = nil
             if self.header != nil { self.wake() }
         }
         guard self.header != nil else {
-            (self.header, self.chores, self.mayCompare) = (page, nil, true)
+            self.header = page
+            self.chores = nil
+            self.mayCompare = true
             return
         }
         guard var comparison = self.comparison.take() else { return }
@@ -303,7 +308,8 @@ package struct ChunkReconciler: Sendable {
         let (owed, missedBefore) = (self.recovery?.owed ?? [], self.missed)
         self.unsurveyed = comparison.missing.filter { owed.contains($0.name) || missedBefore.contains($0.name) }[...]
         self.missed = missing
-        (self.surplus, self.hadSurplus) = (comparison.surplus[...], !comparison.surplus.isEmpty)
+        self.surplus = comparison.surplus[...]
+        self.hadSurplus = !comparison.surplus.isEmpty
         self.compared = comparison.changes
         self.considerRecovered()
     }
@@ -312,7 +318,8 @@ package struct ChunkReconciler: Sendable {
         guard let recovery = self.recovery, recovery.owed?.isEmpty ?? false else { return }
         self.recovered = Recovery(round: recovery.round, placement: recovery.placement)
         self.recovery = nil
-        (self.isDiskFull, self.isProbingDisk) = (false, false)
+        self.isDiskFull = false
+        self.isProbingDisk = false
         self.wake()
     }
 
@@ -381,7 +388,8 @@ package struct ChunkReconciler: Sendable {
         self.isProbingDisk = outcomes.contains { $0.outcome == .diskFull }
         if self.isProbingDisk {
             self.isDiskFull = true
-            (self.transfers, self.unsurveyed) = ([], [])
+            self.transfers = []
+            self.unsurveyed = []
             if self.recovery == nil {
                 self.recovery = self.recovered
                 self.recovery!.owed = self.missed.subtracting(self.lost)

@@ -68,7 +68,8 @@ package struct LockTable: Sendable {
             if !old.hasOwner(of: new) || !old.touches(new) {
                 kept.append(old)
             } else if old.mode == new.mode {
-                (first, last) = (min(first, old.range.lowerBound), max(last, old.range.upperBound))
+                first = min(first, old.range.lowerBound)
+                last = max(last, old.range.upperBound)
             } else {
                 if old.range.lowerBound < new.range.lowerBound {
                     kept.append(old.covering(old.range.lowerBound...new.range.lowerBound - 1))

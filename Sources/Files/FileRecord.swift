@@ -251,7 +251,8 @@ struct FileRecord {
         let extent = Extent(bytes, at: 48)
         self.extent = extent.length == 0 ? nil : extent
         let flags = bytes.word(at: 32)
-        (self.isDeleteMarker, self.isDraft) = (flags & Flag.deleteMarker != 0, flags & Flag.draft != 0)
+        self.isDeleteMarker = flags & Flag.deleteMarker != 0
+        self.isDraft = flags & Flag.draft != 0
         if flags & Flag.hasVersion != 0 { self.version = VersionID(number: bytes.word(at: 64)) }
         var offset = self.version == .null ? 64 : 72
         if flags & Flag.hasInode != 0 {

@@ -184,23 +184,16 @@ package enum FilesCommand: Hashable, Sendable {
     /// A mount's change, which takes effect at most once. These are not nested.
     indirect case numbered(MountTicket, FilesCommand)
 
-    /// From this version on mounts have sessions, and nodes that keep no chunks may write them.
-    package static let sessionVersion: UInt16 = 7
-    /// From this version on buckets have public access, versioning and lifecycle rules.
-    package static let webVersion: UInt16 = 7
-    /// From this version on there are inodes, leases and times of directories.
-    package static let inodeVersion: UInt16 = 7
-
-    /// That entries have from which on all nodes' programs know the command.
+    /// The entry version from which all nodes know the command.
     var version: UInt16 {
         switch self {
-        case .pack: Pack.version
-        case .spread, .locate: Placement.spreadVersion
-        case .leased: Self.inodeVersion
-        case .write(let source, _, _, _) where source.needsInodes: Self.inodeVersion
-        case .unlink, .rename, .write(.parts, _, _, _), .write(.several, _, _, _): 3
-        case .dismiss, .openSession, .closeSession, .numbered, .restore: Self.sessionVersion
-        case .amend, .configure, .removeVersions, .close: Self.webVersion
+        case .pack: Feature.packs.version
+        case .spread, .locate: Feature.spreadChunks.version
+        case .leased: Feature.inodes.version
+        case .write(let source, _, _, _) where source.needsInodes: Feature.inodes.version
+        case .unlink, .rename, .write(.parts, _, _, _), .write(.several, _, _, _): Feature.mounts.version
+        case .dismiss, .openSession, .closeSession, .numbered, .restore: Feature.mountSessions.version
+        case .amend, .configure, .removeVersions, .close: Feature.bucketSettings.version
         default: 2
         }
     }

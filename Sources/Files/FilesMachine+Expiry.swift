@@ -49,7 +49,8 @@ extension FilesMachine {
             if let examined {
                 sweep.position = examined + [0]
             } else if let next = Sweep.Phase(rawValue: sweep.phase.rawValue + 1) {
-                (sweep.phase, sweep.position) = (next, [])
+                sweep.phase = next
+                sweep.position = []
             } else {
                 self.sweep = Sweep(due: WallTime(nanoseconds: .seconds(Lifecycle.midnight(days: 0, after: now))))
                 return

@@ -20,7 +20,9 @@ extension FilesMachine {
             return try self.lock(inode, lock)
         case .create(let key, let tag, let metadata, let contents, let serial):
             var record = FileRecord()
-            (record.modified, record.tag, record.metadata) = (time, tag, metadata)
+            record.modified = time
+            record.tag = tag
+            record.metadata = metadata
             record.isDraft = self.versioning != nil
             return .written(try self.create(key, record, contents, serial: serial, lease: lease))
         case .patch(let patch): return try self.patch(patch, at: time)

@@ -77,7 +77,8 @@ extension FilesMachine {
         try self.checkIsFree(key)
         guard links.count < Self.maxLinks else { throw .limitReached }
         var record = self.record(links[0].file)
-        (record.inode.number, record.isDraft) = (address.inode, false)
+        record.inode.number = address.inode
+        record.isDraft = false
         let file = self.publish(self.share(links[0].file, from: 0, length: record.size), record, at: key, time: time)
             .number
         for link in [links[0], Link(file: file, key: key)] { self.track(link, of: address.inode) }

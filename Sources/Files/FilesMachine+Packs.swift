@@ -104,7 +104,8 @@ extension FilesMachine {
         guard var piece = self.packed(number), offset <= piece.length, length <= piece.length - offset else {
             return nil
         }
-        (piece.offset, piece.length) = (offset, length)
+        piece.offset = offset
+        piece.length = length
         return .packed(piece)
     }
 
@@ -131,7 +132,9 @@ extension FilesMachine {
             next = number + 1
             guard (1...Chunk.maxBytes).contains(bytes.count) else { continue }
             if filled > 0, filled + bytes.count > packBytes {
-                (packs, inFullPacks, filled) = (packs + 1, loose.count, 0)
+                packs = packs + 1
+                inFullPacks = loose.count
+                filled = 0
             }
             loose.append((number, bytes))
             filled += bytes.count

@@ -35,7 +35,9 @@ extension FilesMachine {
         let (supply, size) = try self.gather(source, [], copies: links.count)
         defer { self.drop(supply) }
         var patch = FilePatch(InodeAddress(self.inode(of: file), key: key))
-        (patch.tag, patch.truncation, patch.changed) = (new.tag, 0, new.modified.nanoseconds)
+        patch.tag = new.tag
+        patch.truncation = 0
+        patch.changed = new.modified.nanoseconds
         patch.writes = [FilePatch.Write(at: 0, from: 0, length: size)]
         for link in links {
             let revised = self.rewrite(link, by: patch, from: supply, at: new.modified)

@@ -90,7 +90,8 @@ extension FilesMachine {
     func markDeleted(_ key: [UInt8], at time: WallTime) -> ObjectNotes {
         guard self.keepsVersions(of: key) else { return ObjectNotes() }
         var marker = FileRecord()
-        (marker.modified, marker.isDeleteMarker) = (time, true)
+        marker.modified = time
+        marker.isDeleteMarker = true
         marker.version = self.makeWay(for: marker, at: key, time: time)
         self.addToHistory([], marker, at: key, time: time)
         return ObjectNotes(version: marker.version, isDeleteMarker: true)

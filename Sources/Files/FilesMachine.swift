@@ -106,7 +106,7 @@ package final class FilesMachine: StateMachine {
         // A program that does not know the command says just this.
         var reply = FilesReply.refused(.malformed)
         if let command = try? FilesCommand(command), command.version <= call.version {
-            self.inodeTime = call.version >= FilesCommand.inodeVersion ? call.time : nil
+            self.inodeTime = call.version >= Feature.inodes.version ? call.time : nil
             reply = self.outcome(of: command, at: call.time, version: call.version)
             switch (command, reply) {
             case (.write(_, .object(let key, _), _, _), .written(let file)),
@@ -134,7 +134,7 @@ package final class FilesMachine: StateMachine {
     private func carryOut(
         _ command: FilesCommand, at time: WallTime, version: UInt16, isFromMount: Bool
     ) throws(FilesReply.Refusal) -> FilesReply {
-        let mayAllWrite = version >= FilesCommand.sessionVersion
+        let mayAllWrite = version >= Feature.mountSessions.version
         switch command {
         case .claim(let member, let run, let address):
             return try self.claim(member, run: run, address: address, mayAllWrite: mayAllWrite)

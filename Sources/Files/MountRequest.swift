@@ -13,7 +13,7 @@ package enum MountRequest: Hashable, Sendable {
     case store(to: ContentDestination, EntityTag, metadata: [UInt8])
     /// The patch's data follows.
     case patch(lease: UInt64, FilePatch)
-    /// Of the node's disk. It is refused until the cluster has agreed on `FilesCommand.inodeVersion`.
+    /// Of the node's disk. It is refused until the cluster has agreed on `Feature.inodes`.
     case capacity
     /// A change that takes effect at most once.
     indirect case numbered(MountTicket, MountRequest)

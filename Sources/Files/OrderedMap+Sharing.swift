@@ -12,7 +12,8 @@ extension OrderedMap {
             var (run, leaf, entry) = (0, 0, 0)
 
             mutating func skip(leaves: Int = 1, in map: OrderedMap) {
-                (self.leaf, self.entry) = (self.leaf + leaves, 0)
+                self.leaf = self.leaf + leaves
+                self.entry = 0
                 if self.leaf == map.runs[self.run].count { (self.run, self.leaf) = (self.run + 1, 0) }
             }
         }
@@ -23,7 +24,8 @@ extension OrderedMap {
         private var otherPlace = Place()
 
         init(of map: OrderedMap, from other: OrderedMap) {
-            (self.map, self.other) = (map, other)
+            self.map = map
+            self.other = other
             if map.isSame(as: other) { (self.place.run, self.otherPlace.run) = (map.runs.count, other.runs.count) }
         }
 
@@ -94,11 +96,13 @@ extension OrderedMap {
         while run < self.runs.count {
             guard otherRun < other.runs.count else {
                 bytes += self.runs[run][leaf...].reduce(0) { $0 + $1.bytes.count }
-                (run, leaf) = (run + 1, 0)
+                run = run + 1
+                leaf = 0
                 continue
             }
             let shared = sharedLeaves(self.runs[run], from: leaf, other.runs[otherRun], from: otherLeaf)
-            (leaf, otherLeaf) = (leaf + shared, otherLeaf + shared)
+            leaf = leaf + shared
+            otherLeaf = otherLeaf + shared
             if shared == 0 {
                 let (mine, theirs) = (self.runs[run][leaf], other.runs[otherRun][otherLeaf])
                 let order = mine.compare(mine.count - 1, with: theirs.lastKey)

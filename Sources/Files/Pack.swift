@@ -18,7 +18,6 @@ package struct Pack: Hashable, Sendable {
     /// They fill the chunk, in this order.
     package var items: [Item]
 
-    package static let version: UInt16 = 7
     /// In one entry.
     static let maxItems = 1024
     /// Of a pack, unless a single item is larger. With less than this in memory, nothing is packed.
@@ -78,7 +77,7 @@ package struct PackingTurn: Sendable {
     package mutating func isDue(
         _ work: UInt64?, at me: MemberID, of group: GroupID, _ view: ContentsView, now: Instant
     ) -> Bool {
-        guard let work, view.agreedVersion >= Pack.version else { return false }
+        guard let work, view.agreedVersion >= Feature.packs.version else { return false }
         guard let waiting = self.waiting, waiting.work == work else {
             self.waiting = (work, now)
             let nodes = view.voters.filter(view.reachable.contains)

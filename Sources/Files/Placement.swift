@@ -35,7 +35,6 @@ package struct Placement: Hashable, Sendable {
     }
 
     package static let maxMembers = 64
-    package static let spreadVersion: UInt16 = 7
 
     package init() {}
 

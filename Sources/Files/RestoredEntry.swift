@@ -69,10 +69,13 @@ extension FilesMachine {
                 continue
             }
             var record = FileRecord()
-            (record.modified, record.tag, record.metadata) = (file.modified, file.tag, file.metadata)
+            record.modified = file.modified
+            record.tag = file.tag
+            record.metadata = file.metadata
             record.inode.changed = file.status?.changed
             if let status = file.status, status.inode != 0, entry.key.last != NameTree.slash {
-                (record.inode.number, record.inode.links) = (status.inode, status.links)
+                record.inode.number = status.inode
+                record.inode.links = status.links
             }
             let number = self.publish(try self.take(entry.contents), record, at: entry.key, time: time).number
             if record.inode.links > 1 { self.track(Link(file: number, key: entry.key), of: self.inode(of: number)) }

@@ -56,7 +56,8 @@ package struct Restoration: Sendable, Equatable {
 
     init(_ reader: inout ByteReader) throws(MalformedBytes) {
         self.logs = try reader.diskLogs()
-        (self.restored, self.absent) = ([], [])
+        self.restored = []
+        self.absent = []
         for _ in 0..<(try reader.read(UInt32.self)) { self.restored.append(try reader.member()) }
         for _ in 0..<(try reader.read(UInt32.self)) { self.absent.append(try reader.member()) }
     }

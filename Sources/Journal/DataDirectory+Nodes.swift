@@ -23,7 +23,9 @@ extension DataDirectory {
         for other in kept + [given] {
             guard let other, other.cluster == seed.cluster else { continue }
             if other.keyVersion > present.keyVersion {
-                (present.key, present.otherKey, present.keyVersion) = (other.key, other.otherKey, other.keyVersion)
+                present.key = other.key
+                present.otherKey = other.otherKey
+                present.keyVersion = other.keyVersion
             }
             guard other.version > present.version else { continue }
             present.members = other.members

@@ -45,7 +45,8 @@ private final class HeapFile: SlotFile {
     private let close: @Sendable (Int32) -> Void
 
     init(_ path: String, close: @escaping @Sendable (Int32) -> Void) throws {
-        (self.path, self.close) = (path, close)
+        self.path = path
+        self.close = close
         self.fd = try Files.create(path, truncates: false)
     }
 

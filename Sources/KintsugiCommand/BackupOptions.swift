@@ -123,7 +123,9 @@ func withBackupProgress<Value>(_ body: (@escaping BackupProgress) throws -> Valu
     defer { line.end() }
     return try body { activity, bytes in
         if activity != current {
-            (line, current, total) = (Progress("done, \(activity.escapedForTerminal())"), activity, 0)
+            line = Progress("done, \(activity.escapedForTerminal())")
+            current = activity
+            total = 0
         }
         total += bytes
         line.show(total)

@@ -3,6 +3,7 @@ import ArgumentParser
 import Backup
 import BackupFormat
 import ByteText
+import Replication
 import Terminal
 
 extension BackupCommand {
@@ -60,7 +61,8 @@ extension BackupCommand {
             schedule.exclude = self.spaces.exclude.isEmpty ? nil : self.spaces.exclude
             guard schedule != plain else { return }
             let version = try cluster.ask(.node(.list), for: NodeList.self).version ?? 0
-            guard version >= BackupStatus.Schedule.optionsVersion else {
+            // Earlier nodes drop `keep_daily` and the fields after it, and would delete what those keep.
+            guard version >= Feature.backupOptions.version else {
                 throw BackupError(
                     "--keep-daily, --keep-weekly, --keep-monthly, --space and --exclude need all nodes upgraded")
             }

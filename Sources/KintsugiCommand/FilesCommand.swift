@@ -207,7 +207,7 @@ extension FileCopies {
         for part in self.lost.prefix(20) {
             let place = part.snapshot.map { " in the snapshot \($0)" } ?? ""
             text +=
-                "\nno copy within reach: \(part.file.escapedForTerminal())\(place), \(size(Int(part.length))) at \(part.offset)"
+                "\nno reachable copy: \(part.file.escapedForTerminal())\(place), \(size(Int(part.length))) at \(part.offset)"
         }
         if self.lost.count > 20 { text += "\nand \(self.lost.count - 20) more parts: --json shows them" }
         if let damaged { text += "\n\(damaged) damaged places were found, \(self.repaired ?? 0) are repaired" }

@@ -21,9 +21,11 @@ enum MemoryLimit {
             let roots: [String]
             let file: String
             if fields[1].isEmpty {
-                (roots, file) = ([mounts, mounts + "/unified"], "memory.max")
+                roots = [mounts, mounts + "/unified"]
+                file = "memory.max"
             } else if fields[1].split(separator: ",").contains("memory") {
-                (roots, file) = ([mounts + "/memory"], "memory.limit_in_bytes")
+                roots = [mounts + "/memory"]
+                file = "memory.limit_in_bytes"
             } else {
                 continue
             }

@@ -31,7 +31,8 @@ enum Quantity {
                 // Less than a millisecond is not 0, which turns some settings off.
                 part > 0 || Double(number) == 0
             else { return nil }
-            (sum, previous) = (sum + part, unit)
+            sum = sum + part
+            previous = unit
         }
         return sum
     }

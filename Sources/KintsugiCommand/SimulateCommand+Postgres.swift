@@ -24,7 +24,8 @@ extension SimulateCommand {
             do { try world.run() } catch {
                 throw CommandFailure(code: error.isOfSafety ? 10 : 11, message: "--seed \(first &+ run): \(error)")
             }
-            (terms, replies) = (terms + world.terms, replies + world.replies)
+            terms = terms + world.terms
+            replies = replies + world.replies
         }
         let text = "\(runs) runs from seed \(first) passed: \(terms) terms, \(replies) replies"
         print(self.json ? encoded(["runs": runs, "terms": terms, "replies": replies]) : text)

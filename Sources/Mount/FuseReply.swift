@@ -58,6 +58,7 @@ extension fuse_open_out {
     /// The third field's name depends on the version of the kernel's headers.
     init(fh: UInt64, flags: UInt32) {
         self.init()
-        (self.fh, self.open_flags) = (fh, flags)
+        self.fh = fh
+        self.open_flags = flags
     }
 }

@@ -341,7 +341,8 @@ extension MountedSpace {
 
     func forgetChanges(of node: Node) {
         node.image?.revert(to: node.file?.size ?? 0)
-        (node.uncertainCommit, node.fence) = (nil, nil)
+        node.uncertainCommit = nil
+        node.fence = nil
         node.newFields = []
         node.dirtyRounds = 0
     }

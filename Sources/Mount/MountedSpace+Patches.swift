@@ -18,7 +18,8 @@ extension MountedSpace {
             self.fill(&patch, from: image, objectSize: node.file?.size ?? 0)
             patch.tag = self.nextTag(of: node, series: node.file?.inode ?? node.number)
             node.newFields.insert(.modified)
-            (node.uncertainCommit, node.uncertainSize) = (patch.tag, image.size)
+            node.uncertainCommit = patch.tag
+            node.uncertainSize = image.size
         }
         patch.lines = node.attributes.lines(of: node.newFields)
         let reply: FilesReply

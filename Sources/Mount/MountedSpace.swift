@@ -330,7 +330,8 @@ package final class MountedSpace: Sendable {
         let new = self.attributes(of: file, isDirectory: node.isDirectory)
         if node === self.tree.root {
             if file.status != node.file?.status {
-                (node.attributes.modified, node.attributes.changed) = (new.modified, new.changed)
+                node.attributes.modified = new.modified
+                node.attributes.changed = new.changed
             }
         } else if !node.isDirty {
             node.attributes = new

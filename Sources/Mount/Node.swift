@@ -175,7 +175,9 @@ final class Tree: @unchecked Sendable {
                 self.unplace(node)
             }
         }
-        (node.parent, node.shownName, node.name) = (parent, shownName, name)
+        node.parent = parent
+        node.shownName = shownName
+        node.name = name
         self.children[place] = node
     }
 
@@ -184,7 +186,9 @@ final class Tree: @unchecked Sendable {
         node.aliases.removeAll { $0.parent.id == place.parent && $0.shownName == place.shownName }
         guard node.parent?.id == place.parent, node.shownName == place.shownName, let next = node.aliases.popLast()
         else { return }
-        (node.parent, node.shownName, node.name) = (next.parent, next.shownName, next.name)
+        node.parent = next.parent
+        node.shownName = next.shownName
+        node.name = next.name
     }
 
     func add(_ node: Node, to parent: Node, _ shownName: [UInt8], _ name: [UInt8]) {

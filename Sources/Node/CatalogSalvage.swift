@@ -46,7 +46,7 @@ package struct CatalogSalvage {
         let node = draft.identity.node
         let now = Clock.wall
         // The other commands need this version. No older node is left that could hold it back.
-        var commands: [CatalogCommand] = [.raise(to: WireCodec.recoveryVersion)]
+        var commands: [CatalogCommand] = [.raise(to: Feature.recovery.version)]
         let table = self.catalog.accounts.table
         if table.masterKey == nil, let key = self.derivedMasterKey {
             let event = AuditEvent(

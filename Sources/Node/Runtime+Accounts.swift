@@ -147,7 +147,9 @@ extension Runtime {
             self.accounts.audit.append(event, limit: Self.maxPendingAuditEvents)
         }
         let events = self.accounts.audit.events
-        guard !events.isEmpty, !self.accounts.isRecording, self.hasServed, self.core.agreedVersion >= 7 else { return }
+        guard !events.isEmpty, !self.accounts.isRecording, self.hasServed, self.core.hasAgreed(on: .users) else {
+            return
+        }
         (self.accounts.audit, self.accounts.isRecording) = (AuditLog(), true)
         self.write(CatalogCommand.accounts(.record(events)).encoded(), to: .system) { answer in
             self.accounts.isRecording = false

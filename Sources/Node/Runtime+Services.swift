@@ -23,10 +23,16 @@ extension Runtime {
     func detachServices() {
         self.supervisor?.stop()
         for server in self.servers { server.stop() }
-        (self.services, self.servers, self.clients) = ([], [], nil)
+        self.services = []
+        self.servers = []
+        self.clients = nil
     }
 
     func service(for kind: SpaceKind) -> (any RunningService)? { self.services.first { $0.kind == kind }?.service }
+
+    func service(where isWanted: (KindRules) -> Bool) -> (any RunningService)? {
+        self.services.first { isWanted($0.kind.rules) }?.service
+    }
 
     func serves(_ kind: SpaceKind) -> Bool { self.configuration.services.contains { $0.kind == kind } }
 

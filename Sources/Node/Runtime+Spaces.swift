@@ -112,7 +112,7 @@ extension Runtime: SpaceDirectory {
         self.read([], in: part.group.id) { reply in
             if case .reply = reply { return self.awaitLeaders(of: parts.dropFirst(), until: end, answer) }
             // A database cannot be read without a copy, but its leader announces itself.
-            guard part.kind == .database, part.placement != nil, .now() < end else { return answer(false) }
+            guard part.rules.hasLocalSessions, part.placement != nil, .now() < end else { return answer(false) }
             guard self.core.status(of: part).leader == nil else { return answer(true) }
             self.loop.assumeIsolated().scheduleTask(in: .milliseconds(20)) {
                 self.awaitLeaders(of: parts, until: end, answer)

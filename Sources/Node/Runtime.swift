@@ -114,7 +114,7 @@ final class Runtime {
             cluster: parts.identity.cluster, me: parts.identity.member, history: parts.identity.history,
             founders: parts.nodes.peers.map(\.member), seed: UInt64.random(in: 0...UInt64.max),
             makeMachine: Self.machineMaker(parts.services))
-        core.makeShard = parts.services.first { $0.kind == .cache }?.service.makeShard
+        core.makeShard = parts.services.compactMap(\.service.makeShard).first
         core.mayPlaceDefault = core.makeShard != nil
         core.strategy = parts.nodes.strategy
         core.register = NodeRegister(parts.nodes)

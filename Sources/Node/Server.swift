@@ -315,7 +315,8 @@ package final class Server: Sendable {
         }
         let outcome = try await end.futureResult.hop(to: servers).get()
         let unanswered = self.stopping.withLock { state in
-            (state.ask, state.action) = (nil, nil)
+            state.ask = nil
+            state.action = nil
             return Array(state.pending.values)
         }
         for pending in unanswered { pending.abandon() }

@@ -19,7 +19,7 @@ extension ServiceHost {
     // MARK: Databases on some nodes (`NodeCore+SQLSessions`)
 
     package var hasPlacedDatabases: Bool {
-        self.node.core.spaces.contains { $0.kind == .database && $0.placement != nil }
+        self.node.core.spaces.contains { $0.rules.hasLocalSessions && $0.placement != nil }
     }
 
     package func sqlHost(of space: GroupID) -> NodeID? { self.node.core.sqlHost(of: space) }

@@ -62,9 +62,9 @@ package struct ServiceHost {
     }
     package var usedMemory: Int { self.node.core.usedMemory(with: .default) }
     package func memoryUse(of space: GroupID) -> MemoryUse? { self.node.core.memoryUse(of: space) }
-    /// All nodes support protocol version 7, although they may not have agreed on it yet.
-    package var supportsVersion7: Bool { self.node.core.supports(version: 7) }
-    package var agreedVersion: UInt16 { self.node.core.agreedVersion }
+    /// All nodes know the feature, although they may not have agreed on it yet.
+    package func supports(_ feature: Feature) -> Bool { self.node.core.supports(feature) }
+    package func hasAgreed(on feature: Feature) -> Bool { self.node.core.hasAgreed(on: feature) }
     package var peakMemory: Int { self.node.core.peakMemory }
     package var isDiskWell: Bool { self.node.core.disk.isWell }
     package var metrics: NodeMetrics { self.node.metrics }

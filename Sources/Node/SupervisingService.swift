@@ -27,7 +27,7 @@ package protocol SupervisingService: RunningService {
 }
 
 extension Runtime {
-    var supervisor: (any SupervisingService)? { self.service(for: .postgres) as? any SupervisingService }
+    var supervisor: (any SupervisingService)? { self.service(where: \.isSupervised) as? any SupervisingService }
 }
 
 extension ServiceHost {

@@ -143,12 +143,12 @@ package final class NodeCore {
             // Whether its files went is not known.
             self.effects.obsoleteSnapshots.append((group.group, below: .max, keeping: []))
         }
-        self.open(.system, .cache, .consensus, founders: configuration.founders)
+        self.open(.system, .standard, .consensus, founders: configuration.founders)
         // A catalog without a snapshot begins with `default` on every node. Any other has to be read first.
         if !configuration.mayPlaceDefault
             || recovered[.system]?.snapshot == nil && recovered[.default]?.isDropped != true
         {
-            self.open(.default, .cache, configuration.strategy, founders: configuration.founders)
+            self.open(.default, .standard, configuration.strategy, founders: configuration.founders)
         }
         self.meet(self.wake(.system)!.replica.membership)
         self.resumeRollback()

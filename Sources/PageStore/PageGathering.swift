@@ -39,8 +39,12 @@ package final class PageGathering: SlotHolder {
 
     /// - Parameter isOwn: the pages were here. Where it is not known in which slots, all of the heap is read to find them.
     package init(_ list: PageList, at index: LogIndex, after fileBytes: Int, isOwn: Bool, on shelf: PageShelf) throws {
-        (self.list, self.index, self.fileBytes) = (list, index, fileBytes)
-        (self.shelf, self.failures, self.leavesRemnant) = (shelf, shelf.failures, !isOwn)
+        self.list = list
+        self.index = index
+        self.fileBytes = fileBytes
+        self.shelf = shelf
+        self.failures = shelf.failures
+        self.leavesRemnant = !isOwn
         let own = try shelf.find(list, at: index)
         let known = own.map { [$0] } ?? shelf.allPages
         self.slots = list.names.enumerated().map { position, name in

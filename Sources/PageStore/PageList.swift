@@ -17,7 +17,8 @@ package struct PageName: Equatable, Sendable {
     init(of page: UnsafeRawBufferPointer, key: HashKey) {
         var hasher = SipHasher128(key: key)
         hasher.combine(page)
-        (self.hash, self.checksum) = (hasher.finalize(), CRC32C.of(page))
+        self.hash = hasher.finalize()
+        self.checksum = CRC32C.of(page)
     }
 
     fileprivate init(_ reader: inout ByteReader) throws(MalformedBytes) {

@@ -95,7 +95,9 @@ package final class PageShelf {
     var remnant: PageGathering.Remnant?
 
     fileprivate init(_ group: GroupID, in directory: any PageDirectory, key: HashKey) throws {
-        (self.group, self.directory, self.key) = (group, directory, key)
+        self.group = group
+        self.directory = directory
+        self.key = key
         self.heap = PageHeap(try directory.open(PageList.heapName(group)))
         let prefix = "\(group.rawValue)-"
         for name in directory.names where name.hasPrefix(prefix) && name.hasSuffix(".slots") {

@@ -10,7 +10,9 @@ package final class PageWriteBack: SlotHolder {
     private(set) var slots: [UInt32] = []
 
     package init(on shelf: PageShelf) {
-        (self.shelf, self.failures, self.known) = (shelf, shelf.failures, shelf.allPages)
+        self.shelf = shelf
+        self.failures = shelf.failures
+        self.known = shelf.allPages
         shelf.admit(self)
     }
 

@@ -43,6 +43,8 @@ package struct PageStretch: Sendable {
             bytes += PageName.bytes + (source.isChanged(at: end) ? PageName.pageBytes : 0)
             end += 1
         } while end < count && bytes < maxBytes
-        (self.source, self.positions, self.bytes) = (source, first..<end, bytes)
+        self.source = source
+        self.positions = first..<end
+        self.bytes = bytes
     }
 }

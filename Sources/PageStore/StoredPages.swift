@@ -73,7 +73,10 @@ package final class StoredPages: Sendable, SlotHolder {
     let heap: PageHeap
 
     init(_ list: PageList, at slots: [UInt32], in heap: PageHeap, index: LogIndex) {
-        (self.list, self.slots, self.heap, self.index) = (list, slots, heap, index)
+        self.list = list
+        self.slots = slots
+        self.heap = heap
+        self.index = index
     }
 
     package var count: Int { self.slots.count }

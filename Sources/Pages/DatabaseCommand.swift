@@ -1,4 +1,5 @@
 package import Formats
+import Replication
 
 /// What a process that runs SQL says to the group of a database.
 package struct DatabaseCommand {
@@ -26,7 +27,9 @@ package struct DatabaseCommand {
     }
 
     /// The first version of entries that has this command.
-    var firstVersion: UInt16 { self.action == .reserve || self.action == .releaseReserved ? 7 : 0 }
+    var firstVersion: UInt16 {
+        self.action == .reserve || self.action == .releaseReserved ? Feature.reservedSequences.version : 0
+    }
 
     /// What a `part` or a commit was made of. A late one that does not fit what is there changes nothing.
     package struct Basis: Equatable, Sendable {

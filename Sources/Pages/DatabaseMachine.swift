@@ -28,7 +28,8 @@ package final class DatabaseMachine: PagedState {
     }
 
     package init(_ views: DatabaseViews, cache: PageCache) {
-        (self.views, self.state) = (views, DatabaseState(cache: cache))
+        self.views = views
+        self.state = DatabaseState(cache: cache)
     }
 
     package func apply(_ command: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {

@@ -34,8 +34,8 @@ package struct DatabaseState: Sendable {
     ///   - version: of the entry.
     ///   - index: of the entry.
     package mutating func apply(_ bytes: UnsafeRawBufferPointer, version: UInt16, index: LogIndex) -> DatabaseReply {
-        if version >= 6 { self.isPaged = true }
-        let stamps = version >= 5 || self.stamp != 0
+        if version >= Feature.pagedSnapshots.version { self.isPaged = true }
+        let stamps = version >= Feature.stampedCommits.version || self.stamp != 0
         guard let command = try? DatabaseCommand(bytes), version >= command.firstVersion,
             stamps || bytes[0] < DatabaseCommand.hasStamp
         else {

@@ -30,7 +30,8 @@ package struct Draft: Sendable {
     /// nothing is kept twice.
     package mutating func adopt(_ committed: PageTable) {
         let executed = self.pages
-        (self.pages, self.sealed) = (committed.forDraft, committed)
+        self.pages = committed.forDraft
+        self.sealed = committed
         for number in self.changed { self.pages.take(number, from: executed) }
     }
 

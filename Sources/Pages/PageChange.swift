@@ -77,12 +77,18 @@ final class PageChange: Sendable {
     private let checksum: UInt32
 
     init(_ page: Page, index: LogIndex) {
-        (self.index, self.whole, self.version) = (index, page, .zero)
-        (self.ranges, self.limit, self.checksum) = ([], 0, 0)
+        self.index = index
+        self.whole = page
+        self.version = .zero
+        self.ranges = []
+        self.limit = 0
+        self.checksum = 0
     }
 
     init(_ ranges: PageRanges, after old: PageChange?, checksum: UInt32, index: LogIndex) {
-        (self.index, self.whole, self.checksum) = (index, nil, checksum)
+        self.index = index
+        self.whole = nil
+        self.checksum = checksum
         self.version = Hash128(low: Self.versions.add(1, ordering: .relaxed).newValue, high: 0)
         var all: [UInt8] = []
         all.reserveCapacity((old?.ranges.count ?? 0) + ranges.bytes.count)
@@ -92,7 +98,8 @@ final class PageChange: Sendable {
             self.ranges = all.withUnsafeBytes { PageRanges(checked: $0).merged }
             self.limit = 2 * self.ranges.count + 512
         } else {
-            (self.ranges, self.limit) = (all, old?.limit ?? 2 * all.count + 512)
+            self.ranges = all
+            self.limit = old?.limit ?? 2 * all.count + 512
         }
     }
 

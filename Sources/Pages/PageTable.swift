@@ -145,7 +145,10 @@ package struct PageTable: Sendable {
     /// since then. O(changed pages).
     package mutating func rest(on stored: StoredPages) {
         let (branches, first) = (self.branches, self.firstChange.take())
-        (self.stored, self.branches, self.changedPages, self.changedBytes) = (stored, [], 0, 0)
+        self.stored = stored
+        self.branches = []
+        self.changedPages = 0
+        self.changedBytes = 0
         self[1] = first
         for case let (high, branch?) in branches.enumerated() {
             for case let (middle, leaf?) in branch.enumerated() {

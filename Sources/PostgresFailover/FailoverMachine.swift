@@ -18,7 +18,7 @@ package final class FailoverMachine: StateMachine {
 
     package func apply(_ command: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {
         let command = AdminJSON.decode(FailoverCommand.self, from: String(decoding: command, as: UTF8.self))
-        if call.version >= FailoverRecord.sicknessVersion { self.record.knowsSickness = true }
+        if call.version >= Feature.sickPostgres.version { self.record.knowsSickness = true }
         let tookEffect = command.map { self.record.apply($0) } ?? false
         call.reply.append(tookEffect ? 1 : 0)
         if tookEffect { self.onChange() }
@@ -49,6 +49,7 @@ package final class FailoverMachine: StateMachine {
         guard isLast else { return }
         guard let record = AdminJSON.decode(FailoverRecord.self, from: String(decoding: self.restoring, as: UTF8.self))
         else { throw Malformed() }
-        (self.record, self.restoring) = (record, [])
+        self.record = record
+        self.restoring = []
     }
 }

@@ -43,8 +43,6 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
         package var isDoubtful: Bool
     }
 
-    /// The entry version from which the record knows damaged WAL, hangs and full disks.
-    package static let sicknessVersion: UInt16 = 8
     /// A copy that is more timelines behind is cloned.
     package static let maxAncestors = 64
     package static let maxLosses = 1000
@@ -75,7 +73,7 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
 
     // From version 8 on. Until then these are nil, so that older nodes store the same bytes.
 
-    /// Set by the first entry of `sicknessVersion`.
+    /// Set by the first entry that knows `Feature.sickPostgres`.
     package var knowsSickness: Bool?
     /// While fencing: the witnesses that have run throughout (rule 9).
     package var continuous: [Int]?

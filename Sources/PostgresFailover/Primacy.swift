@@ -38,8 +38,12 @@ package struct Primacy: Sendable {
     private var sampledAt = Instant(nanoseconds: 0)
 
     package init(_ record: FailoverRecord, fork: LSN) {
-        (self.term, self.me, self.fork) = (record.term, record.primary, fork)
-        (self.quorum, self.epoch, self.released) = (record.quorum, record.epoch, fork + 1)
+        self.term = record.term
+        self.me = record.primary
+        self.fork = fork
+        self.quorum = record.quorum
+        self.epoch = record.epoch
+        self.released = fork + 1
     }
 
     /// A standby counts once it has replayed a record of this term, because only then does it report this term when fenced.
@@ -96,7 +100,8 @@ package struct Primacy: Sendable {
         if record.epoch > self.epoch { (self.quorum, self.epoch, self.change) = (record.quorum, record.epoch, nil) }
         self.isServing = record.phase == .serving
         if now - self.sampledAt >= Self.sampleInterval {
-            (self.demand, self.sampledAt) = ((self.demand.now, self.demand.now, self.demand.recent), now)
+            self.demand = (self.demand.now, self.demand.now, self.demand.recent)
+            self.sampledAt = now
         }
         if let change, change.isProposed { return .count(epoch: self.epoch, quorum: change.quorum) }
 

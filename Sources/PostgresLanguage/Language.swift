@@ -124,7 +124,8 @@ package enum PostgresLanguage {
 
 extension Translator {
     fileprivate func translate(_ root: Node, _ source: String) throws -> Statement {
-        (self.root, self.topLevelWith) = (root, Self.topLevelWith(of: root))
+        self.root = root
+        self.topLevelWith = Self.topLevelWith(of: root)
         var statement = try self.statement(root, source)
         // Afterwards, as the translator has better words for what it refuses itself.
         try FieldCheck.check(root, in: self.schema)

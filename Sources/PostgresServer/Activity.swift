@@ -22,7 +22,9 @@ final class Activity: Sendable {
         let now = Functions.clock()
         self.facts.withLock { facts in
             facts.state = "active"
-            (facts.query, facts.queryBegan, facts.stateBegan) = (query, now, now)
+            facts.query = query
+            facts.queryBegan = now
+            facts.stateBegan = now
         }
     }
 

@@ -43,7 +43,8 @@ struct BinaryCopyParser {
         while case .some(let row) = try Self.row(&reader, of: self.rest.count) {
             guard case .fields(let fields) = row else {
                 guard reader.isAtEnd else { throw Self.wrong("received copy data after EOF marker") }
-                (self.isEnded, place) = (true, reader.place)
+                self.isEnded = true
+                place = reader.place
                 break
             }
             try take(fields)

@@ -56,7 +56,8 @@ extension Functions {
         try self.strict(connection, "pg_text", nil, atLeast: 2) { arguments in
             var type = PostgresType(declaration: Self.text(arguments[1]))
             if arguments.count > 3 {
-                (type.length, type.scale) = (Self.integer(arguments[2]), Self.integer(arguments[3]))
+                type.length = Self.integer(arguments[2])
+                type.scale = Self.integer(arguments[3])
             }
             return WireValue.text(arguments[0], as: type).map { .text($0) } ?? .null
         }
@@ -149,13 +150,15 @@ extension Functions {
                     continue
                 }
                 if byte == text[place] || !isEscaped && byte == UInt8(ascii: "_") {
-                    (place, wanted) = (place + 1, wanted + (isEscaped ? 2 : 1))
+                    place = place + 1
+                    wanted = wanted + (isEscaped ? 2 : 1)
                     continue
                 }
             }
             guard let last = retry else { return false }
             retry = (last.place + 1, last.wanted)
-            (place, wanted) = (last.place + 1, last.wanted)
+            place = last.place + 1
+            wanted = last.wanted
         }
         return pattern[wanted...].allSatisfy { $0 == UInt8(ascii: "%") }
     }

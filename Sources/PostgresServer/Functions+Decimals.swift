@@ -120,7 +120,8 @@ extension Functions {
                     isSpecial = true
                     continue
                 }
-                (sum, squares) = (sum + number, squares + number * number)
+                sum = sum + number
+                squares = squares + number * number
             }
             let isSample = !name.hasSuffix("_pop")
             guard count > (isSample ? 1 : 0) else { return .null }

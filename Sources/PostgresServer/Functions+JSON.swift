@@ -17,7 +17,8 @@ extension Functions {
             }
             var type = PostgresType(declaration: Self.text(arguments[1]))
             if arguments.count > 3 {
-                (type.length, type.scale) = (Self.integer(arguments[2]), Self.integer(arguments[3]))
+                type.length = Self.integer(arguments[2])
+                type.scale = Self.integer(arguments[3])
             }
             return .text(try Self.json(arguments[0], as: type))
         }

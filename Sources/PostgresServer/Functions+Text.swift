@@ -139,7 +139,8 @@ extension Functions {
             guard place > 0 else {
                 throw FunctionError("22023", "format specifies argument 0, but arguments are numbered from 1")
             }
-            (next, rest) = (place - 1, rest.dropFirst(digits.count + 1))
+            next = place - 1
+            rest = rest.dropFirst(digits.count + 1)
         }
         while let character = rest.popFirst() {
             guard character == "%" else {
@@ -159,10 +160,12 @@ extension Functions {
                 rest.removeFirst()
                 try place()
                 width = Int(self.text(try argument())) ?? 0
-                (isLeft, width) = (isLeft || width < 0, Int(clamping: width.magnitude))
+                isLeft = isLeft || width < 0
+                width = Int(clamping: width.magnitude)
             } else {
                 let digits = String(scalars: rest.prefix { ("0"..."9").contains($0) })
-                (width, rest) = (Int(digits) ?? 0, rest.dropFirst(digits.count))
+                width = Int(digits) ?? 0
+                rest = rest.dropFirst(digits.count)
             }
             guard width <= 64 << 20 else { throw FunctionError("22003", "number is out of range") }
             guard let kind = rest.popFirst() else {

@@ -40,7 +40,7 @@ struct PostgresError: Error {
             )
         case is DatabaseSession.HasTables:
             self.init(
-                "55006", "the database has tables: a whole one goes into an empty one only",
+                "55006", "the database has tables: a file can be imported only into an empty database",
                 hint: "`kintsugi space create NAME --kind database` makes one.")
         case is DatabaseSession.NotAFile:
             self.init(
@@ -66,21 +66,22 @@ struct PostgresError: Error {
                 hint: "`kintsugi status` shows which nodes are up, unhealthy or catching up.")
         case .diskFull:
             self.init(
-                "53100", "nothing was written: the disks of a majority of the nodes are full, or refuse; reads go on",
+                "53100",
+                "nothing was written: the disks of a majority of the nodes are full or failing; reads still work",
                 hint: "`kintsugi status` shows which nodes are unhealthy.")
         case .memoryFull:
             self.init(
                 "53200",
-                "nothing was written: the database has reached its quota or its share of `max-memory`; reads go on, and DELETE makes room",
+                "nothing was written: the database has reached its quota or its share of `max-memory`; reads still work, and DELETE makes room",
                 hint: "`kintsugi space list` shows what each space takes.")
         case .tooFewCopies:
             self.init(
-                "53000", "nothing was written: fewer copies are there than the space's `min-copies`",
-                hint: "`kintsugi space list` tells who has one.")
+                "53000", "nothing was written: fewer copies are available than the space's `min-copies`",
+                hint: "`kintsugi space list` shows which nodes have a copy.")
         case .unknown:
             self.init(
                 "08007", "the transaction may have taken effect, or not: its outcome did not arrive in time",
-                hint: "Look whether it did before you run it again.")
+                hint: "Check whether it did before you run it again.")
         case .tooLarge:
             self.init(
                 "54000", "the transaction changes more than one entry of the log can hold",
@@ -88,7 +89,7 @@ struct PostgresError: Error {
         case .lockTimeout: self.init("55P03", "canceling statement due to lock timeout")
         case .deadlock:
             self.init(
-                "40P01", "deadlock detected: this transaction writes, and who has the lock waits to write",
+                "40P01", "deadlock detected: this transaction writes, and the lock's holder waits to write",
                 hint: "Take advisory locks before the first write.")
         case .cancelled: self.init("57014", "canceling statement due to user request")
         case .stopped: self.init("57P01", "terminating connection due to administrator command")
@@ -105,7 +106,7 @@ struct PostgresError: Error {
             self.init(
                 "58030", "a page of the database is bad on this node's disk, and no other node has sent it in time",
                 hint:
-                    "Connect to another node. `kintsugi incidents` tells of the repair. If no node has the page, DROP TABLE outside a transaction block still works."
+                    "Connect to another node. `kintsugi incidents` shows the repair. If no node has the page, DROP TABLE outside a transaction block still works."
             )
         case .damaged:
             self.init(

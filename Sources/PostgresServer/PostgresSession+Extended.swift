@@ -31,7 +31,8 @@ extension PostgresSession {
             self.cancellation.clear()
             // Answers to what is not in the unit would be lost.
             self.isPastReturn = self.out.count > 0
-            (self.beforeUnit, self.unitBytes) = (self.outset, 0)
+            self.beforeUnit = self.outset
+            self.unitBytes = 0
         }
         let canBeginAnew = self.block == .idle || self.block == .implicit
         if canBeginAnew {

@@ -29,7 +29,7 @@ extension PostgresSession {
             return !isTaking
         }
         guard isFirst else {
-            throw PostgresError("53300", "another database is coming in through this node: try again when it is there")
+            throw PostgresError("53300", "this node is importing another database: try again when it has finished")
         }
         defer { self.server.isTakingPages.withLock { $0 = false } }
         self.announcePages("G")
@@ -81,7 +81,8 @@ extension PostgresSession {
                     rest = rest.dropFirst(part.count)
                     guard filled == Page.size else { continue }
                     try take(page)
-                    (page, filled) = (Page(), 0)
+                    page = Page()
+                    filled = 0
                 }
             case UInt8(ascii: "c"):
                 guard filled == 0 else { throw DatabaseSession.NotAFile() }

@@ -36,7 +36,9 @@ extension PostgresSession {
     func goBack(to outset: Outset) {
         self.block = .idle
         self.out.truncate(to: 0)
-        (self.statements, self.portals, self.cursors) = (outset.statements, outset.portals, outset.cursors)
+        self.statements = outset.statements
+        self.portals = outset.portals
+        self.cursors = outset.cursors
         for hold in Array(self.locks.keys) { self.locks[hold]!.session = outset.locks[hold]?.session ?? 0 }
         self.endLocks()
     }
@@ -79,7 +81,8 @@ extension PostgresSession {
             if !self.sql.isWriting { self.temporary = [] }
         }
         guard what == .all else { return }
-        (self.statements, self.cursors) = ([:], [:])
+        self.statements = [:]
+        self.cursors = [:]
         try self.unlisten(nil)
         self.unlockAll()
         self.resetSettings()
@@ -168,7 +171,8 @@ extension PostgresSession {
             }
             self.savepoints.removeSubrange((at + 1)...)
             let saved = self.savepoints[at]
-            (self.settingsAfter, self.unsaid) = (saved.settingsAfter, saved.unsaid)
+            self.settingsAfter = saved.settingsAfter
+            self.unsaid = saved.unsaid
             self.cursors = self.cursors.filter { saved.cursors.contains($0.key) }
             self.take(saved.settings)
             self.block = .open

@@ -50,7 +50,8 @@ extension PostgresSession {
             guard try statement.step() else { continue }
             let name = QualifiedName.plain(constraint.name)
             var error = PostgresError("23505", "duplicate key value violates unique constraint \"\(name)\"")
-            (error.table, error.constraint) = (constraint.table, name)
+            error.table = constraint.table
+            error.constraint = name
             throw error
         }
     }

@@ -326,7 +326,8 @@ final class PostgresSession {
             self.block == .open
                 ? "idle in transaction" : self.block == .failed ? "idle in transaction (aborted)" : "idle")
         try self.flush()
-        (self.isPastReturn, self.isBetweenQueries) = (false, true)
+        self.isPastReturn = false
+        self.isBetweenQueries = true
     }
 
     func notice(_ code: String, _ message: String) {
@@ -424,7 +425,7 @@ final class PostgresSession {
             throw PostgresError(
                 "3D000", "database \"\(name)\" does not exist",
                 hint:
-                    "`kintsugi space list` shows what there is; `kintsugi space create NAME --kind database` makes one."
+                    "`kintsugi space list` shows the spaces; `kintsugi space create NAME --kind database` makes one."
             )
         }
         try self.checkAccess(to: database, named: name)

@@ -105,7 +105,8 @@ struct Settings {
             guard let zone = TimeZones.session(value ?? "UTC") else {
                 throw refuse("Names are those of the system's database, in /usr/share/zoneinfo of each node.")
             }
-            (self.zone, value) = (zone, zone.name)
+            self.zone = zone
+            value = zone.name
         }
         if let value {
             switch name {
@@ -137,7 +138,8 @@ struct Settings {
 
     mutating func reset() {
         let zone = TimeZones.session(self.initial["timezone"] ?? "UTC")
-        (self.values, self.zone) = (self.initial, zone ?? ("UTC", .utc))
+        self.values = self.initial
+        self.zone = zone ?? ("UTC", .utc)
     }
 
     static func milliseconds(_ text: String) -> Int? {

@@ -254,7 +254,8 @@ enum WireValue {
         }
         var weight = whole.count / 4 - 1
         let zeros = groups.prefix { $0 == 0 }.count
-        (groups, weight) = (Array(groups.dropFirst(zeros)), weight - zeros)
+        groups = Array(groups.dropFirst(zeros))
+        weight = weight - zeros
         while groups.last == 0 { groups.removeLast() }
         buffer.int16(Int16(groups.count))
         buffer.int16(Int16(groups.isEmpty ? 0 : weight))

@@ -40,7 +40,8 @@ package struct FailoverWorld {
 
     /// - Parameter strategy: to begin with; nil draws one.
     package init(seed: UInt64, strategy: Strategy? = nil, bug: FailoverBug? = nil) {
-        (self.random, self.bug) = (Random(seed: seed), bug)
+        self.random = Random(seed: seed)
+        self.bug = bug
         let nodes = Array(0..<self.pick([3, 3, 4, 5]))
         var specification = Specification(version: 15, copies: 3)
         specification.strategy = strategy ?? self.pick([.consensus, .consensus, .inSync, .primaryBackup])

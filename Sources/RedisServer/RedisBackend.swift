@@ -48,7 +48,7 @@ package protocol RedisBackend: AnyObject {
     /// `reserved`: the bytes that this node's copy has taken from the system.
     func memory(of space: GroupID) -> (use: MemoryUse, reserved: Int)?
     /// Every node knows quotas, eviction and `WatchMark.wasAbsent`.
-    var supportsVersion7: Bool { get }
+    var supportsEviction: Bool { get }
 
     /// The script that this node's copy of the space is busy with.
     func pausedScript(in space: GroupID) -> PausedScript?

@@ -406,7 +406,8 @@ extension RedisConnection {
         var node = backend.describe()
         let mayBeNamed = self.port == .cluster || self.server.discovery.sentinel?.master == .sticky
         if mayBeNamed, !node.isLeader, backend.hasServed, !self.server.outage.affects(self.space) {
-            (node.isLeader, node.peers) = (true, [])
+            node.isLeader = true
+            node.peers = []
         }
         return node
     }

@@ -97,7 +97,7 @@ extension RedisConnection {
             }
             if let setting = CacheSetting(rawValue: name) {
                 if let reason = setting.refusal(of: arguments[at + 1]) { return refuse(reason) }
-                let isSupported = !setting.needsVersion7 || self.server.backend?.supportsVersion7 == true
+                let isSupported = !setting.needsVersion7 || self.server.backend?.supportsEviction == true
                 let isSame = arguments[at + 1].elementsEqual(parameter.value.utf8)
                 guard isSupported || isSame else { return refuse("not all nodes are upgraded yet") }
                 // This node's copy may be behind, and a lost change of policy would cost keys. Other shards may have another value.

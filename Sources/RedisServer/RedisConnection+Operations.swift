@@ -56,11 +56,11 @@ extension RedisConnection {
             self.refuse("BUSY nothing was written: the log is full until a snapshot can be written; try again", command)
         case .disksFull:
             self.refuse(
-                "MISCONF nothing was written: the disks of a majority of the nodes are full or refuse; reads go on",
+                "MISCONF nothing was written: the disks of a majority of the nodes are full or failing; reads still work",
                 command)
         case .tooFewCopies:
             self.refuse(
-                "NOREPLICAS nothing was written: fewer copies are there than this space asks for (min-copies)", command)
+                "NOREPLICAS nothing was written: fewer copies are available than the space's min-copies", command)
         case .unknownGroup:
             self.refuse(Self.isDropped, command)
             self.server.spaceDropped(self.space)
@@ -72,14 +72,14 @@ extension RedisConnection {
             self.refuse(
                 """
                 NOQUORUM nothing was written: the replicas differ, and no majority says which is right \
-                (kintsugi incidents has more)
+                (see kintsugi incidents)
                 """, command)
         }
     }
 
     static let isDropped: StaticString = "ERR the space that this connection selected is dropped: SELECT another"
     private static let tooLate: StaticString =
-        "NOQUORUM nothing was written: this node stood still, and its client has given up meanwhile"
+        "NOQUORUM nothing was written: this node was stalled until the request had timed out"
     private static let tooSoon: StaticString =
         "LOADING NOQUORUM nothing was written: the request before this one found no leader"
 

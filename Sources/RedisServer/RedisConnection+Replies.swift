@@ -88,7 +88,7 @@ extension RedisConnection {
             if !isSilent { ReplyConversion.append(reply, version: version, to: &self.output) }
             return
         }
-        let marksAbsence = self.server.backend?.supportsVersion7 ?? false
+        let marksAbsence = self.server.backend?.supportsEviction ?? false
         for (at, key) in keys.enumerated() {
             let watch = WatchedKey(database: self.database, key: key)
             guard self.watched[watch] == nil else { continue }

@@ -220,7 +220,8 @@ final class RedisConnection: ChannelInboundHandler {
 
     private func limitLogin() {
         self.loginDeadline?.cancel()
-        (self.loginDeadline, self.bytesBeforeLogin) = (nil, 0)
+        self.loginDeadline = nil
+        self.bytesBeforeLogin = 0
         guard !self.isAuthenticated, let context = self.context else { return }
         let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
         self.loginDeadline = context.eventLoop.scheduleTask(in: self.server.options.loginTimeout) {
@@ -289,7 +290,8 @@ final class RedisConnection: ChannelInboundHandler {
 
     func channelInactive(context: ChannelHandlerContext) {
         self.isClosing = true
-        (self.context, self.writer) = (nil, nil)
+        self.context = nil
+        self.writer = nil
         self.loginDeadline?.cancel()
         self.loginDeadline = nil
         self.forget()

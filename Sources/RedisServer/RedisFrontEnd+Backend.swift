@@ -72,7 +72,7 @@ extension RedisFrontEnd: RedisBackend {
         return (use, groups.reduce(0) { $0 + (self.cache(of: $1)?.reservedMemory ?? 0) })
     }
 
-    var supportsVersion7: Bool { self.node.supportsVersion7 }
+    var supportsEviction: Bool { self.node.supports(.eviction) }
 
     func pausedScript(in space: GroupID) -> PausedScript? {
         self.groups(of: space).compactMap(self.cache).compactMap(PausedScript.init).first

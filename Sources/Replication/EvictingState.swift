@@ -21,7 +21,10 @@ package struct MemoryUse: Sendable {
     package var policy: EvictionPolicy
 
     package init(used: Int, pinned: Int, quota: Int? = nil, policy: EvictionPolicy = .noEviction) {
-        (self.used, self.pinned, self.quota, self.policy) = (used, pinned, quota, policy)
+        self.used = used
+        self.pinned = pinned
+        self.quota = quota
+        self.policy = policy
     }
 }
 

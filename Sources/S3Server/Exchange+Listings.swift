@@ -13,7 +13,8 @@ private struct ListingRequest {
         guard request.value("encoding-type") ?? "url" == "url" else {
             throw .invalidArgument("Invalid Encoding Method specified in Request.")
         }
-        (self.bucket, self.isURL) = (request.bucket, request.has("encoding-type"))
+        self.bucket = request.bucket
+        self.isURL = request.has("encoding-type")
         self.listing = FilesQuery.Listing(
             prefix: request.bytes("prefix") ?? [], delimiter: request.bytes("delimiter") ?? [],
             after: request.bytes(marker) ?? [], limit: UInt32(try request.number("max-keys", default: 1000, 0...1000)))

@@ -47,7 +47,7 @@ extension Exchange {
         case .ask(let query): return try await self.node.ask(query, in: group)
         case .send(let command): return try await send(command)
         case .capacity:
-            guard try await self.node.hasAgreed(on: FilesCommand.inodeVersion) else { return .refused(.malformed) }
+            guard try await self.node.hasAgreed(on: .inodes) else { return .refused(.malformed) }
             let (free, total) = self.server.chunks.capacity
             return .inode(.capacity(free: UInt64(clamping: free), total: UInt64(clamping: total)))
         case .patch(let lease, var patch):

@@ -1,6 +1,7 @@
 import Chunks
 import Files
 import NIOHTTP1
+import Replication
 
 /// Requests without a signature, and the ACLs and policies that allow them.
 extension Exchange {
@@ -43,7 +44,7 @@ extension Exchange {
     func initialACL() async throws -> CannedACL {
         guard self.request.header("x-amz-acl") == CannedACL.publicRead.rawValue else { return .private }
         // An older node would copy the ACL along with the object.
-        return try await self.node.hasAgreed(on: FilesCommand.webVersion) ? .publicRead : .private
+        return try await self.node.hasAgreed(on: .bucketSettings) ? .publicRead : .private
     }
 
     private func requestedACL() async throws -> CannedACL {
@@ -69,7 +70,7 @@ extension Exchange {
 
     func putObjectACL(in bucket: Bucket) async throws {
         let acl = try await self.requestedACL()
-        guard try await self.node.hasAgreed(on: FilesCommand.webVersion) else { throw S3Error.notUpgraded }
+        guard try await self.node.hasAgreed(on: .bucketSettings) else { throw S3Error.notUpgraded }
         try await self.changeMetadata(ObjectMetadata.aclLine, to: acl == .private ? nil : acl.rawValue, in: bucket)
         try await self.answer(.ok)
     }

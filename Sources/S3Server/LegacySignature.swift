@@ -30,7 +30,9 @@ struct LegacySignature: RequestSignature {
         guard !request.query.contains(where: { $0.value.firstRange(of: "&versionId=".utf8) != nil }) else {
             throw .signatureMismatch
         }
-        (self.accessKey, self.signature, self.expires) = (accessKey, signature, expires)
+        self.accessKey = accessKey
+        self.signature = signature
+        self.expires = expires
         self.payload = request.header("x-amz-content-sha256") ?? Payload.unsigned
     }
 

@@ -20,7 +20,8 @@ struct PublicRead {
         case .getDefaultSetting("LocationConstraint"): self.action = .getBucketLocation
         default: return nil
         }
-        (self.bucket, self.key) = (request.bucket, request.key)
+        self.bucket = request.bucket
+        self.key = request.key
     }
 
     func maySee(_ reply: FilesReply, policy: [UInt8], acl: [UInt8]) -> Bool {

@@ -130,11 +130,11 @@ struct S3Error: Error {
         case .disksFull:
             self.init(
                 .insufficientStorage, "InsufficientStorage",
-                "Nothing was written: the disks of a majority of the nodes are full, or refuse. Reads go on.")
+                "Nothing was written: the disks of a majority of the nodes are full or failing. Reads still work.")
         case .unknownGroup: self = .noSuchBucket
         case .diverged:
             self = .slowDown("The replicas of this space have diverged, and no majority agrees yet.")
-        case .tooFewCopies: self = .slowDown("Fewer copies are there than this space asks for.")
+        case .tooFewCopies: self = .slowDown("Fewer copies are available than the space's min-copies.")
         case .busy, .logFull: self = .slowDown("Too much is under way. Please reduce your request rate.")
         }
     }

@@ -34,7 +34,8 @@ struct UploadForm: RequestSignature {
         }
         _ = try required("key")
         guard let policy = fields["policy"] else { throw .accessDenied("The form must have a signed policy.") }
-        (self.policy, self.fields) = (policy, fields)
+        self.policy = policy
+        self.fields = fields
         if let credential = fields["x-amz-credential"] {
             guard try required("x-amz-algorithm") == Signature.algorithm,
                 let (accessKey, scope) = credential.cut(at: "/"),

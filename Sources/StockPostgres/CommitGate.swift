@@ -44,7 +44,9 @@ final class CommitGate: @unchecked Sendable {
 
     init(_ primacy: Primacy, _ space: PostgresSpace, _ session: AdminSession) throws {
         let row = try session.run("SELECT 'pg_current_wal_flush_lsn'::regproc::oid")
-        (self.term, self.space, self.session) = (primacy.term, space, session)
+        self.term = primacy.term
+        self.space = space
+        self.session = session
         self.flushedFunction = row.first.flatMap { Int32($0) } ?? 0
         self.state = Watched(State(primacy: primacy))
     }

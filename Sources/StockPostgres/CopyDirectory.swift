@@ -22,7 +22,8 @@ struct CopyDirectory: Sendable {
     var relativePath: String { self.path.fields("/").suffix(2).joined(separator: "/") }
 
     init(of group: GroupID, in parent: String) {
-        (self.parent, self.path) = (parent, "\(parent)/\(group.rawValue >> 32)")
+        self.parent = parent
+        self.path = "\(parent)/\(group.rawValue >> 32)"
     }
 
     func has(_ name: String) -> Bool { access("\(self.path)/\(name)", F_OK) == 0 }

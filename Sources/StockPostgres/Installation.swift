@@ -37,6 +37,7 @@ struct Installation: Sendable {
         guard let version = Int(String(decoding: digits, as: UTF8.self)), version >= Self.oldestVersion else {
             return nil
         }
-        (self.path, self.version) = (path, version)
+        self.path = path
+        self.version = version
     }
 }

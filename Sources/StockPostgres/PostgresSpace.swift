@@ -46,7 +46,9 @@ final class PostgresSpace: Sendable {
     let attention = Signal()
 
     init(_ group: GroupID, name: String, _ node: NodeLink) {
-        (self.group, self.name, self.node) = (group, name, node)
+        self.group = group
+        self.name = name
+        self.node = node
         self.directory = CopyDirectory(of: group, in: node.directory)
         var logger = node.context.logger
         logger[metadataKey: "space"] = "\(name)"

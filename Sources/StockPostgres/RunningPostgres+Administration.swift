@@ -93,8 +93,10 @@ extension RunningPostgres: SupervisingService {
         let serving = record.holders.filter { record.isInService($0) && available.contains($0) }
         info.asked = SpaceInfo.Desired(strategy: specification.strategy.name, copies: specification.copies)
         info.strategy = record.strategy.name
-        (info.copies, info.min_copies) = (record.holders.count, specification.needed(of: record.holders.count))
-        (info.nodes, info.wanted) = (Set(record.holders + record.quorum.members).sorted(), record.holders)
+        info.copies = record.holders.count
+        info.min_copies = specification.needed(of: record.holders.count)
+        info.nodes = Set(record.holders + record.quorum.members).sorted()
+        info.wanted = record.holders
         info.leader = record.isServing(with: available) ? record.primary : nil
         info.bytes = record.nodes[record.primary]?.bytes ?? 0
         info.survives = max(0, min(info.survives, serving.count - info.min_copies))
@@ -110,8 +112,10 @@ extension RunningPostgres: SupervisingService {
                 ? "primary" : record.isInService(node) && node != record.primary ? "standby" : "recovering"
         }
         var postgres = PostgresInfo()
-        (postgres.version, postgres.timeline) = (specification.version, record.term)
-        (postgres.extensions, postgres.settings) = (specification.extensions, specification.settings)
+        postgres.version = specification.version
+        postgres.timeline = record.term
+        postgres.extensions = specification.extensions
+        postgres.settings = specification.settings
         postgres.wal_bytes_lost = record.losses.reduce(0) { $0 &+ ($1.lostBytes ?? 0) }
         postgres.copies = info.nodes.map { node in
             var copy = PostgresInfo.Copy(node: node, state: state(of: node), problem: record.problem(of: node))
@@ -131,7 +135,7 @@ extension RunningPostgres: SupervisingService {
             let present = record.quorum.members.filter(surroundings.available.contains)
             guard present.contains(record.primary) || present.count >= record.quorum.witnesses else {
                 return
-                    "'\(space.name)' cannot move, as too few of its copies are there: start their nodes, or see `kintsugi space recover` and `drop`"
+                    "'\(space.name)' cannot move, as too few of its copies are available: start their nodes, or see `kintsugi space recover` and `drop`"
             }
             let others = (surroundings.eligible + [successor ?? node]).filter { !record.keeps($0) }
             if others.contains(where: { record.nodes[$0]?.versions.contains(version) ?? true }) {
@@ -150,7 +154,8 @@ extension RunningPostgres: SupervisingService {
             let shared = space.shared.value
             // A pass that was asked for has not ended before these copies are verified.
             if shared.scrubs.asked > shared.scrubs.done || shared.verdict == .damaged {
-                (status.state, status.last_pass) = ("running", nil)
+                status.state = "running"
+                status.last_pass = nil
             }
             status.damaged? += shared.damage.found
             status.repaired? += shared.damage.repaired

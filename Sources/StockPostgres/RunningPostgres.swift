@@ -14,7 +14,7 @@ struct ClusterOutlook: Equatable {
     var lost: [Int] = []
     var isCutOff = false
     var isDiskWell = true
-    /// All nodes know `FailoverRecord.sicknessVersion`.
+    /// All nodes know `Feature.sickPostgres`.
     var knowsSickness = false
 }
 
@@ -44,7 +44,10 @@ final class RunningPostgres {
     private(set) var isStopped = false
 
     init(_ host: ServiceHost, _ node: NodeLink, _ router: Router, stored: [GroupID]) {
-        (self.host, self.node, self.router, self.stored) = (host, node, router, stored)
+        self.host = host
+        self.node = node
+        self.router = router
+        self.stored = stored
         self.incidents = CopyIncidents(host)
         let bound = NIOLoopBound(self, eventLoop: node.context.loop)
         node.service.withLock { $0 = bound }
@@ -141,7 +144,7 @@ final class RunningPostgres {
 
     private func outlook(_ topology: Topology, for group: GroupID) -> ClusterOutlook {
         var view = ClusterOutlook(isCutOff: topology.isCutOff, isDiskWell: self.host.isDiskWell)
-        view.knowsSickness = self.host.agreedVersion >= FailoverRecord.sicknessVersion
+        view.knowsSickness = self.host.hasAgreed(on: .sickPostgres)
         let (now, voters) = (Instant.now, self.host.voters)
         for node in topology.nodes {
             self.absentSince[node.id] = node.isAvailable ? nil : self.absentSince[node.id] ?? now
@@ -220,7 +223,8 @@ final class RunningPostgres {
         }
         for space in self.spaces.values { space.shared.wait(atMost: .seconds(20)) { $0.hasLeft ? true : nil } }
         self.node.context.serverLoop.execute { [node] in node.port.close() }
-        (self.spaces, self.stopping) = ([:], nil)
+        self.spaces = [:]
+        self.stopping = nil
     }
 }
 

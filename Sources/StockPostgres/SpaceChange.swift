@@ -11,7 +11,9 @@ struct SpaceChange {
     private let deadline = Instant.now + .seconds(120)
 
     init(space: PostgresSpace, settings: SpaceSettings, nodes: Int) {
-        (self.space, self.settings, self.nodes) = (space, settings, nodes)
+        self.space = space
+        self.settings = settings
+        self.nodes = nodes
     }
 
     /// Returns nil on success.
@@ -31,7 +33,9 @@ struct SpaceChange {
     /// Settings and extensions follow, once a server can check them.
     private func create() throws {
         var specification = try Specification(self.settings, nodes: self.nodes)
-        (specification.settings, specification.settingsVersion, specification.extensions) = ([:], 0, [])
+        specification.settings = [:]
+        specification.settingsVersion = 0
+        specification.extensions = []
         try self.wait("for the nodes") { record, available in available.allSatisfy { record.nodes[$0] != nil } }
         let (record, surroundings) = self.space.shared.quietly { ($0.record, $0.view.surroundings) }
         let present = surroundings.eligible.filter(surroundings.available.contains)

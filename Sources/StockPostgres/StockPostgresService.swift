@@ -24,7 +24,8 @@ package struct StockPostgresService: Service {
     ///   - programs: PostgreSQL's directory, or nil to look in the usual places.
     ///   - address: for peers, or nil for one beside the node's own.
     package init(programs: String?, address: (host: String, port: Int)?) {
-        (self.programs, self.address) = (programs, address)
+        self.programs = programs
+        self.address = address
     }
 
     package func open(_ context: ServiceContext) -> OpenService {
@@ -59,7 +60,10 @@ final class NodeLink: Sendable {
     let service = Mutex<NIOLoopBound<RunningPostgres>?>(nil)
 
     init(_ context: ServiceContext, _ port: TunnelPort, advertisedHost: String, programs: String?) {
-        (self.context, self.port, self.advertisedHost, self.programs) = (context, port, advertisedHost, programs)
+        self.context = context
+        self.port = port
+        self.advertisedHost = advertisedHost
+        self.programs = programs
     }
 
     var me: Int { Int(self.context.configuration.node) }

@@ -59,7 +59,11 @@ final class TunnelPort: Sendable {
         handler: @escaping Handler
     ) {
         self.logger = logger
-        (self.host, self.ports, self.keys, self.encryption, self.handler) = (host, ports, keys, encryption, handler)
+        self.host = host
+        self.ports = ports
+        self.keys = keys
+        self.encryption = encryption
+        self.handler = handler
     }
 
     /// Returns the port's number. Only the first call opens it.

@@ -17,7 +17,8 @@ final class Uplink: Sendable {
         let path = "\(space.directory.path)/.s.PGSQL.\(Self.port)"
         unlink(path)
         let listener = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        (self.term, self.listener) = (record.term, listener)
+        self.term = record.term
+        self.listener = listener
         self.connectionString =
             "host=\(ChildProcess.home) port=\(Self.port) user=\(Role.superuser) application_name=node\(space.node.me)"
         let isBound = try Wire.withAddress(in: space.directory.path, port: Self.port) { address in

@@ -26,7 +26,9 @@ final class Wire {
 
     convenience init(borrowing connection: RoutedClient.Connection) throws {
         self.init(socket: connection.socket)
-        (self.ownsSocket, self.tls, self.unread) = (false, connection.tls, connection.unread)
+        self.ownsSocket = false
+        self.tls = connection.tls
+        self.unread = connection.unread
         try self.decryptLentBytes()
     }
 
@@ -133,7 +135,8 @@ final class Wire {
 
     func encrypt(_ tls: TLSConnection, _ keepWaiting: KeepWaiting) throws {
         let early = self.unread
-        (self.tls, self.unread) = (tls, [])
+        self.tls = tls
+        self.unread = []
         try tls.begin()
         try self.take(early)
         while !tls.isReady {

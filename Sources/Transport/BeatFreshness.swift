@@ -36,8 +36,6 @@ package struct BeatFreshness {
         case unproved(answer: Challenges)
     }
 
-    /// Once all nodes speak it, a beat without challenges is an old one.
-    package static let version: UInt16 = 7
     package static let maxRuns = 64
 
     /// For the beats to this peer. The echoes are of the last two processes under its number.
@@ -58,7 +56,7 @@ package struct BeatFreshness {
                 return .unproved(answer: Challenges(own: self.challenges.own, echoes: [told.own]))
             }
             self.challenges.echoes = self.challenges.echoes.filter { $0 != told.own }.suffix(1) + [told.own]
-        } else if agreedVersion >= Self.version {
+        } else if agreedVersion >= Feature.heartbeatChallenges.version {
             return .stale
         }
         if let at { self.marks.remove(at: at) }

@@ -149,9 +149,6 @@ package enum HandshakeRefusal: UInt8, Sendable, CustomStringConvertible {
 enum Proof {
     static let byteCount = HMACSHA256.byteCount
 
-    /// The first version that understands a proof with `inUse`.
-    private static let inUseVersion: UInt16 = 7
-
     /// A refusal with its proof, for those that can end the refused node; nil for the others. It covers that node's hello, whose
     /// nonce is fresh.
     static func proved(_ refusal: HandshakeRefusal, key: [UInt8], hello: [UInt8]) -> [UInt8]? {
@@ -160,7 +157,7 @@ enum Proof {
     }
 
     static func isUnderstood(with refusal: HandshakeRefusal, by hello: Hello) -> Bool {
-        refusal != .inUse || hello.highestVersion >= Self.inUseVersion
+        refusal != .inUse || hello.highestVersion >= Feature.provedRefusals.version
     }
 
     /// That both ends have for this connection alone. Who changed a hello on its way has another one.

@@ -165,7 +165,8 @@ package final class Heartbeats: Sendable {
             if now >= nextSend {
                 number += 1
                 if let new = self.local.keys.acceptedIfAvailable, new != keys {
-                    (keys, seals) = (new, new.map { HMACSHA256(key: $0) })
+                    keys = new
+                    seals = new.map { HMACSHA256(key: $0) }
                 }
                 let turn = self.lastTurn.load(ordering: .relaxed)
                 // By beats, as a process that was stopped has not stalled.

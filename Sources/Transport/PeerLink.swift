@@ -132,7 +132,8 @@ final class PeerLink: ChannelInboundHandler {
         let wasEstablished = self.state == .established
         self.state = .closed
         self.settle()
-        (self.context, self.writer) = (nil, nil)
+        self.context = nil
+        self.writer = nil
         if wasEstablished, let peerHello = self.peerHello {
             self.transport.ended(self, node: peerHello.member.node)
         } else if let dialled = self.dialled {
@@ -257,7 +258,7 @@ final class PeerLink: ChannelInboundHandler {
             return self.refuse(.wrongKey, context)
         }
         self.isEncrypted =
-            (self.isEncrypted || hello.wantsEncryption) && hello.highestVersion >= WireCodec.encryptingVersion
+            (self.isEncrypted || hello.wantsEncryption) && hello.highestVersion >= Feature.peerEncryption.version
         if self.isEncrypted {
             // The acceptor's key, since the two differ during a rotation.
             let secret = Proof.secret(key: self.isDialler ? peerKey : self.ownKey, dialer: dialer, acceptor: acceptor)

@@ -27,7 +27,7 @@ import Testing
         return .create(wish)
     }
 
-    private func upgrade() { _ = self.apply(.raise(to: SpaceTable.swapVersion)) }
+    private func upgrade() { _ = self.apply(.raise(to: Feature.spaceSwaps.version)) }
 
     private func expectRefusal(of command: CatalogCommand) {
         let before = self.catalog.snapshot()
@@ -98,7 +98,7 @@ import Testing
     }
 
     @Test func earlierVersionsIgnoreTheCommands() throws {
-        _ = self.apply(.raise(to: SpaceTable.swapVersion - 1))
+        _ = self.apply(.raise(to: Feature.spaceSwaps.version - 1))
         try self.ask(self.cache("a"))
         self.expectRefusal(of: self.cache("new", replaces: "a"))
         self.expectRefusal(of: .protect(name: "a", isOn: true))

@@ -168,7 +168,7 @@ private final class Stores: Sendable {
 
     @Test func aReaderFollowsContentsToAnotherPack() async throws {
         try await withStores { stores in
-            try await stores.loop.submit { stores.space.value.version = Pack.version }.get()
+            try await stores.loop.submit { stores.space.value.version = Feature.packs.version }.get()
             let keys = (0..<40).map { Array("\($0)".utf8) }
             for (at, key) in keys.enumerated() {
                 let source = ContentSource.bytes(Array(contents[at..<at + 60_000]))

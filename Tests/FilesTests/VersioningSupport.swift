@@ -8,7 +8,7 @@ extension FilesMachine {
     /// With the newest entry version.
     @discardableResult
     func run(_ command: FilesCommand, at seconds: UInt64 = 1) -> FilesReply {
-        self.send(command, at: seconds, version: FilesCommand.webVersion)
+        self.send(command, at: seconds, version: Feature.bucketSettings.version)
     }
 
     @discardableResult

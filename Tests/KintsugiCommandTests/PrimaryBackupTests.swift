@@ -196,7 +196,7 @@ struct PrimaryBackupTests {
         try cluster.kill(victim)
         usleep(200_000)
         let refused = try space("alter", "carts", "--strategy", "consensus")
-        #expect(refused.code == 1 && refused.errors.contains("Node \(victim) is away"), "\(refused.errors)")
+        #expect(refused.code == 1 && refused.errors.contains("Node \(victim) is down"), "\(refused.errors)")
     }
 
     @Test("limits are changed while the space is used; what cannot be is said in a sentence")
@@ -206,7 +206,7 @@ struct PrimaryBackupTests {
             try Program.run(Program.kintsugi, ["space"] + words + ["--dir", cluster.path])
         }
         for (words, sentence) in [
-            (["--max-lag", "0,1mb,1s"], "max-lag of 0"), (["--min-copies", "4"], "min-copies"),
+            (["--max-lag", "0,1mb,1s"], "max-lag must be above 0"), (["--min-copies", "4"], "min-copies"),
             (["--kind", "files"], "is for caches"),
         ] {
             let outcome = try Program.run(

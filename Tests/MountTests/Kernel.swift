@@ -75,7 +75,7 @@ final class LocalStore: MountStore, @unchecked Sendable {
             return (.pieces(pieces), false)
         case .capacity:
             return (
-                self.version < FilesCommand.inodeVersion
+                self.version < Feature.inodes.version
                     ? .refused(.malformed) : .inode(.capacity(free: 1 << 20, total: 1 << 30)), false
             )
         case .patch(let lease, var patch):
@@ -115,7 +115,7 @@ final class Kernel {
             store, options, now: { 1_700_000_000_123_456_789 },
             notify: { notice in notices.all.withLock { $0.append(notice) } },
             report: { _ in })
-        if store.version >= FilesCommand.inodeVersion, !isOld { _ = try! self.files.begin() }
+        if store.version >= Feature.inodes.version, !isOld { _ = try! self.files.begin() }
     }
 
     static func request(_ opcode: fuse_opcode, _ node: UInt64, _ body: [UInt8]) -> [UInt8] {

@@ -252,7 +252,7 @@ import Testing
         gone.endOutput()
         _ = waiting.push(Array("INCRBY n 10\r\n".utf8))
         let replies = String(decoding: try gone.rest(after: []), as: UTF8.self)
-        #expect(replies.hasPrefix("-NOQUORUM nothing was written: this node stood still"), "\(replies)")
+        #expect(replies.hasPrefix("-NOQUORUM nothing was written: this node was stalled"), "\(replies)")
         #expect(replies.hasSuffix("\r\n$2\r\n11\r\n$2\r\nit\r\n") || replies.hasSuffix("\r\n$1\r\n1\r\n$2\r\nit\r\n"))
         #expect(try waiting.ask("GET", "n") == ":11\r\n", "the reply to INCRBY")
     }

@@ -205,7 +205,7 @@ final class DirectBackend: RedisBackend {
         self.machines[space].map { ($0.memoryUse, $0.reservedMemory) }
     }
 
-    let supportsVersion7 = true
+    let supportsEviction = true
 
     func value(of setting: CacheSetting, in space: GroupID) -> [UInt8] {
         self.machines[space]?.value(of: setting) ?? []

@@ -77,7 +77,7 @@ final class LocalSpaces: SpaceGateway, SpaceDirectory {
 /// A server for one test, with the bucket "photos".
 func withServer(
     idleTimeout: TimeAmount = .seconds(60), delay: TimeAmount = .zero, memory: Int = 64 << 20, domain: String? = nil,
-    version: UInt16 = FilesCommand.webVersion,
+    version: UInt16 = Feature.bucketSettings.version,
     _ body: (S3Client) async throws -> Void
 ) async throws {
     let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)

@@ -5,7 +5,7 @@ import Transport
 @Suite struct BeatFreshnessTests {
     private struct Receiver {
         var freshness: BeatFreshness
-        var version = BeatFreshness.version
+        var version = Feature.heartbeatChallenges.version
 
         /// - Parameter echo: the challenge that the beat repeats; nil for a beat of version 6.
         mutating func hear(run: UInt64, number: UInt64, echo: UInt64?) -> BeatFreshness.Verdict {

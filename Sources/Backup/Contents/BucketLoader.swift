@@ -98,6 +98,8 @@ struct BucketLoader {
         try self.sendParts()
         try self.bucket.call(.send(.restore(self.entries, lastNumber: self.lastNumber)))
         if let upload = self.upload.take() { try self.bucket.call(.send(.abortUpload(upload, key: Self.uploadKey))) }
-        (self.entries, self.commandBytes, self.partCount) = ([], 0, 0)
+        self.entries = []
+        self.commandBytes = 0
+        self.partCount = 0
     }
 }

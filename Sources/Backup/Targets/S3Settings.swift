@@ -40,10 +40,14 @@ struct S3Settings: Codable, Sendable {
         else { throw BackupError("AWS_ENDPOINT_URL has the form https://HOST or http://HOST:PORT") }
         self.bucket = bucket
         self.prefix = parts.dropFirst().map { $0 + "/" }.joined()
-        (self.authority, self.host, self.port) = (rest[0], address.host, address.port)
+        self.authority = rest[0]
+        self.host = address.host
+        self.port = address.port
         self.trustFile = secure == nil ? nil : value("AWS_CA_BUNDLE") ?? "/etc/ssl/certs/ca-certificates.crt"
         self.region = value("AWS_REGION", "AWS_DEFAULT_REGION") ?? "us-east-1"
-        (self.accessKey, self.secretKey, self.token) = (accessKey, secretKey, value("AWS_SESSION_TOKEN"))
+        self.accessKey = accessKey
+        self.secretKey = secretKey
+        self.token = value("AWS_SESSION_TOKEN")
         guard ![self.region, accessKey, self.token ?? ""].contains(where: \.hasControlCharacters) else {
             throw BackupError("an AWS variable holds a control character")
         }

@@ -77,7 +77,8 @@ extension CacheMachine {
                 head.nextNumber &+= 1
                 stream.setHead(head, self.nodes)
             } else if var group {
-                (group.last, group.read) = (id, read)
+                group.last = id
+                group.read = read
                 stream.set(group, named: name, self.nodes)
             }
             reply.ok()

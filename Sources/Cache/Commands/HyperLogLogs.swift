@@ -48,7 +48,8 @@ private struct HyperLogLog {
             let byte = Int(body[at])
             var (value, length) = (0, byte & 63 + 1)
             if byte & 0x80 != 0 {
-                (value, length) = (byte >> 2 & 31 + 1, byte & 3 + 1)
+                value = byte >> 2 & 31 + 1
+                length = byte & 3 + 1
             } else if byte & 0x40 != 0 {
                 at += 1
                 guard at < body.count else { return false }

@@ -97,7 +97,9 @@ extension CacheMachine {
         var isUnsorted = options.by.map { !$0.contains(UInt8(ascii: "*")) } ?? false
         if isUnsorted, type == .set, options.target != nil || !self.isReading {
             // A set's order is nobody's business, and a result that is kept has one all the same.
-            (isUnsorted, options.isText, options.by) = (false, true, nil)
+            isUnsorted = false
+            options.isText = true
+            options.by = nil
         }
         if isUnsorted {
             if type != .set, options.isReversed { elements.reverse() }

@@ -131,7 +131,8 @@ package struct RedisFile {
             default:
                 guard let key = reader.string() else { throw damaged }
                 var value = try self.value(ofType: mark, key: key, &reader)
-                (value.database, value.expiry) = (database, expiry)
+                value.database = database
+                value.expiry = expiry
                 try body(.value(value))
                 expiry = nil
             }

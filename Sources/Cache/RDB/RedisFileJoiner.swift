@@ -26,7 +26,9 @@ package struct RedisFileJoiner {
         guard self.held == Self.trailer(after: self.passed.checksum) else {
             throw RedisFile.Malformed(description: "a shard's file is damaged: its checksum is wrong")
         }
-        (self.held, self.passed, self.isFirst) = ([], (0, 0), false)
+        self.held = []
+        self.passed = (0, 0)
+        self.isFirst = false
     }
 
     /// The bytes that say that a shard is left out. They go between two files, or behind the last.

@@ -22,17 +22,21 @@ extension RedisDump {
             case ..<0xe0:
                 guard at + 1 < bytes.count else { return nil }
                 let value = Int64((first & 0x1f) << 8 | Int(bytes[at + 1]))
-                (integer, head) = (value >= 1 << 12 ? value - 1 << 13 : value, 2)
+                integer = value >= 1 << 12 ? value - 1 << 13 : value
+                head = 2
             case ..<0xf0:
                 guard at + 1 < bytes.count else { return nil }
-                (head, length) = (2, (first & 0x0f) << 8 | Int(bytes[at + 1]))
+                head = 2
+                length = (first & 0x0f) << 8 | Int(bytes[at + 1])
             case 0xf0:
                 guard let count = number(4) else { return nil }
-                (head, length) = (5, Int(UInt32(truncatingIfNeeded: count)))
+                head = 5
+                length = Int(UInt32(truncatingIfNeeded: count))
             case 0xf1...0xf4:
                 let count = first == 0xf4 ? 8 : first - 0xef
                 guard let value = number(count) else { return nil }
-                (integer, head) = (value, 1 + count)
+                integer = value
+                head = 1 + count
             default: return nil
             }
             let size = head + length

@@ -46,7 +46,9 @@ struct RedisStreamWriter {
         }
         if self.written == 0 { self.first = id }
         if self.written % Self.nodeEntries == 0 {
-            (self.node, self.nodeID, self.fields) = (Listpack(), id, fields)
+            self.node = Listpack()
+            self.nodeID = id
+            self.fields = fields
             self.node.put(Int64(min(Self.nodeEntries, self.count - self.written)))
             self.node.put(0)
             self.node.put(Int64(fields.count))
@@ -167,7 +169,8 @@ extension RedisDump.Reader {
                 guard let (id, fields, isDeleted) = node.next() else { return nil }
                 if isDeleted { continue }
                 guard id > last else { return nil }
-                (last, count) = (id, count + 1)
+                last = id
+                count = count + 1
                 body(id, fields)
             }
         }
@@ -179,13 +182,15 @@ extension RedisDump.Reader {
     ) -> RedisStreamTail? {
         var tail = RedisStreamTail()
         guard self.length() == count, let top = self.id(), top >= last else { return nil }
-        (tail.head.last, tail.head.added) = (top, Int64(count))
+        tail.head.last = top
+        tail.head.added = Int64(count)
         if kind != .oldestStream {
             guard self.id() != nil, let deleted = self.id(), let added = self.number(), Int64(exactly: added) != nil
             else {
                 return nil
             }
-            (tail.head.highestDeleted, tail.head.added) = (deleted, Int64(added))
+            tail.head.highestDeleted = deleted
+            tail.head.added = Int64(added)
         }
         guard let groups = self.length() else { return nil }
         for _ in 0..<groups {

@@ -159,7 +159,8 @@ extension CacheMachine {
                 }
                 guard command.withUnsafeBytes({ self.runCalled($0, of: run) }) else { return false }
                 kintsugi_script_did_work(run.pointer, Int64(run.reply.bytes.count))
-                (run.command, run.isCounted) = (nil, false)
+                run.command = nil
+                run.isCounted = false
                 run.answer(run.reply.bytes)
             }
             guard !run.isKilled else {
@@ -215,7 +216,8 @@ extension CacheMachine {
         }
         // What it does counts when it is done for good.
         let statistics = self.statistics
-        (self.statistics, self.isTrying) = (nil, true)
+        self.statistics = nil
+        self.isTrying = true
         defer { (self.statistics, self.isTrying) = (statistics, false) }
         self.select(reader.database)
         return !self.load(&reader, CommandTable.spec(id), reply: &reply) || self.dispatch(id, reply: &reply)

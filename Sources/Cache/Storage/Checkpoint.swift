@@ -340,9 +340,11 @@ extension CacheMachine {
                 throw CheckpointMalformed(description: "not a cache's checkpoint with \(self.shardCount) shards")
             }
             self.restore(appliedIndex: header.index, time: header.time)
-            (self.databases.area, self.databases.swapped) = (header.databases.area, header.databases.swapped)
+            self.databases.area = header.databases.area
+            self.databases.swapped = header.databases.swapped
             state.shards = self.shards(ofAreas: header.areas)
-            (self.hasVersion7State, self.evictedKeys) = (header.hasVersion7State, header.evictedKeys)
+            self.hasVersion7State = header.hasVersion7State
+            self.evictedKeys = header.evictedKeys
             state.hasHeader = true
         }
         while state.next < state.shards.count {

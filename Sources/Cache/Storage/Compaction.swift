@@ -31,7 +31,9 @@ extension CacheMachine {
             if pass.cursor.slot >= self.shards[pass.cursor.shard].capacity {
                 pass.cursor.move(to: pass.cursor.shard + 1)
             } else if self.relocateValue(&pass) {
-                (pass.cursor.slot, pass.tree, pass.position) = (pass.cursor.slot + 1, 0, 0)
+                pass.cursor.slot = pass.cursor.slot + 1
+                pass.tree = 0
+                pass.position = 0
             }
         }
         self.slabs.endDraining()
@@ -51,7 +53,8 @@ extension CacheMachine {
                 record[root: pass.tree] = root
                 guard isDone else { return false }
             }
-            (pass.tree, pass.position) = (pass.tree + 1, 0)
+            pass.tree = pass.tree + 1
+            pass.position = 0
         }
         return true
     }

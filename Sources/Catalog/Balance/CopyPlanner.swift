@@ -71,7 +71,7 @@ package struct CopyPlanner: Sendable {
         let present = Set(self.nodes.map(\.id))
         let movable = self.groups.filter { $0.leader != nil && present.isSuperset(of: $0.wanted) }
         let busy = Set(movable.flatMap(\.moving))
-        var best: (move: Move?, rank: (Int, Int, Int, Int, Int, Int))?
+        var best: (move: Move?, rank: MoveRank)?
         for group in movable {
             let takers = self.nodes.filter {
                 !group.wanted.contains($0.id) && $0.room ?? -1 >= group.bytes && $0.diskRoom >= group.diskBytes
@@ -81,7 +81,8 @@ package struct CopyPlanner: Sendable {
             let own = shards[group.parent] ?? [:]
             for giver in givers {
                 let others = givers.filter { $0.id != giver.id }.map(\.zone)
-                let (crowding, leads) = (giver.zone.crowding(beside: others), giver.id == group.leader)
+                let crowding = giver.zone.crowding(beside: others)
+                let leads = giver.id == group.leader
                 for taker in takers {
                     let relief = crowding - taker.zone.crowding(beside: others)
                     let gap = load[giver.id, default: 0] - load[taker.id, default: 0]
@@ -89,12 +90,36 @@ package struct CopyPlanner: Sendable {
                     let isMoreEven = ownGap > 1 || ownGap == 1 && gap >= leastGap
                     guard relief > 0 || relief == 0 && isMoreEven && !(leads && group.isHeld) else { continue }
                     let isFree = group.moving.isEmpty && !busy.contains(giver.id) && !busy.contains(taker.id)
-                    let rank = (relief, ownGap, gap, isFree ? 1 : 0, leads ? 0 : 1, -group.bytes - group.diskBytes)
+                    let rank = MoveRank(
+                        relief: relief, shardGap: ownGap, copyGap: gap, isFree: isFree, movesLeader: leads,
+                        bytes: group.bytes + group.diskBytes)
                     if let best, best.rank >= rank { continue }
                     best = (isFree ? Move(group: group.id, from: giver.id, to: taker.id) : nil, rank)
                 }
             }
         }
         return best?.move
+    }
+}
+
+/// The highest is the best move.
+private struct MoveRank: Comparable {
+    /// By how much the group's crowding in zones falls.
+    var relief: Int
+    /// How many more shards of the same cache, and copies in all, the giver has than the taker.
+    var shardGap: Int
+    var copyGap: Int
+    /// It can begin now.
+    var isFree: Bool
+    var movesLeader: Bool
+    var bytes: Int
+
+    static func < (a: Self, b: Self) -> Bool {
+        if a.relief != b.relief { return a.relief < b.relief }
+        if a.shardGap != b.shardGap { return a.shardGap < b.shardGap }
+        if a.copyGap != b.copyGap { return a.copyGap < b.copyGap }
+        if a.isFree != b.isFree { return b.isFree }
+        if a.movesLeader != b.movesLeader { return a.movesLeader }
+        return a.bytes > b.bytes
     }
 }

@@ -59,7 +59,8 @@ extension Layout.Site: LayoutField {
             let distances = [NodeID: UInt16].read(&record)
         else { return nil }
         var site = Self(zone: zone, maxMemory: Int(clamping: memory))
-        (site.isImpeded, site.distances) = (isImpeded != 0, distances)
+        site.isImpeded = isImpeded != 0
+        site.distances = distances
         site.freeDisk = Int(clamping: record.take(UInt64.self) ?? .max)
         (site.relayHost, site.relayPort) = (record.text() ?? "", record.take(UInt16.self) ?? 0)
         return site

@@ -81,7 +81,9 @@ package struct Layout: Equatable, Sendable {
         switch change {
         case .report(let node, let site): self.sites[node] = site
         case .setMode(let mode):
-            (self.mode, self.preferred, self.holds) = (mode, [:], [:])
+            self.mode = mode
+            self.preferred = [:]
+            self.holds = [:]
             self.version += 1
         case .hold(let group, let hold):
             self.holds[group] = hold
@@ -117,6 +119,10 @@ extension Layout {
             let sites = [NodeID: Site].read(&reader), let preferred = [GroupID: NodeID].read(&reader),
             let holds = [GroupID: Hold].read(&reader)
         else { return nil }
-        (self.version, self.mode, self.sites, self.preferred, self.holds) = (version, mode, sites, preferred, holds)
+        self.version = version
+        self.mode = mode
+        self.sites = sites
+        self.preferred = preferred
+        self.holds = holds
     }
 }

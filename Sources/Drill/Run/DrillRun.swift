@@ -146,7 +146,8 @@ package final class DrillRun {
         }
         self.workload.setDown(node, true)
         try self.inject(fault, into: node, other: other) {
-            (injection.second, injection.injected) = (self.elapsedSeconds, timeNow())
+            injection.second = self.elapsedSeconds
+            injection.injected = timeNow()
         }
         _ = try self.cluster.awaitLeader()
         self.workload.setDown(node, false)

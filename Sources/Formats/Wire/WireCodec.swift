@@ -6,18 +6,6 @@ public enum WireCodec {
     /// Lowest and highest version of what nodes say to each other, and write into their logs, that this program knows.
     public static let lowestVersion: UInt16 = 1
     public static let highestVersion: UInt16 = 8
-    /// The lowest that can encrypt a connection. The messages are the same.
-    package static let encryptingVersion: UInt16 = 2
-    /// The lowest that knows that entries have versions (`CommandsPayload`).
-    package static let entryVersion: UInt16 = 3
-    /// The lowest that knows spaces on some of the nodes.
-    package static let placementVersion: UInt16 = 4
-    /// From it on a node can be asked whether it holds the chunks of files.
-    package static let contentsVersion: UInt16 = 7
-    /// From this version on, spaces have quotas and caches evict.
-    package static let evictionVersion: UInt16 = 7
-    /// The lowest that copies the quarantine to other nodes, and continues after a majority's disks went back.
-    package static let recoveryVersion: UInt16 = 7
     /// A frame's length beyond which it is refused: the largest entry, with room.
     public static let maxFrameBytes = 24 << 20
     public static let headerBytes = 8

@@ -11,7 +11,7 @@ extension AdminService {
         _ change: Incident.GroupChange, _ completion: @escaping AdminCompletion, then recover: @escaping () -> Void
     ) {
         // Older nodes do not know the incident's cause.
-        guard self.core.agreedVersion >= WireCodec.recoveryVersion else { return recover() }
+        guard self.core.hasAgreed(on: .recovery) else { return recover() }
         let incident = AcceptedLoss([change], at: Clock.wall).incident(
             at: self.node.identity.node, run: self.node.identity.run,
             action: "an operator accepted the loss of the writes that only the lost replicas had")

@@ -23,7 +23,7 @@ extension AdminService {
         let isSettled = { self.node.hasServed && !self.core.isVersionAboutToRise }
         self.wait(atMost: .seconds(2), until: isSettled) { _ in
             self.withCurrentAccounts(completion) { records in
-                guard self.core.agreedVersion >= 7 else {
+                guard self.core.hasAgreed(on: .users) else {
                     let reason =
                         "users, keys and backups need protocol version 7: upgrade and start all nodes (`kintsugi node list`)"
                     return completion(.failure(.refused(reason)))

@@ -51,7 +51,7 @@ extension AdminService {
 
     /// A cache's quota and policy are part of its contents.
     private func settings(of space: Space) -> SpaceSettings {
-        if space.kind == .postgres, let settings = self.node.supervisor?.settings(of: space.group.id) {
+        if space.rules.isSupervised, let settings = self.node.supervisor?.settings(of: space.group.id) {
             return settings
         }
         var settings = SpaceSettings(strategy: space.strategy.name, maxMemory: space.quota)

@@ -10,7 +10,7 @@ extension AdminService {
         guard word == nil || mode != nil else {
             return completion(.failure(.refused("the mode is on, leaders or off")))
         }
-        guard self.core.supports(version: 7) else {
+        guard self.core.supports(.balancing) else {
             return completion(.failure(.refused("balancing needs all nodes to be upgraded: see `kintsugi node list`")))
         }
         self.withAgreedAccounts(completion) { _ in

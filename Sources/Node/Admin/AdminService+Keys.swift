@@ -48,7 +48,7 @@ extension AdminService {
     func handle(
         _ request: FilesRequest, as caller: AdminCaller, _ audit: PendingAudit, _ completion: @escaping AdminCompletion
     ) {
-        guard let service = self.node.service(for: .files) else {
+        guard let service = self.node.service(where: \.isBucket) else {
             return completion(.failure(.refused("this node serves no files")))
         }
         if case .dropKey(let id) = request, id == self.node.masterKey.id {
@@ -64,7 +64,8 @@ extension AdminService {
                     return completion(outcome.mapError { AdminError($0) })
                 }
                 let key = caller.login?.credential.s3 ?? self.node.masterKey
-                (environment.access_key, environment.secret_key) = (key.id, key.secret)
+                environment.access_key = key.id
+                environment.secret_key = key.secret
                 completion(.success(.filesEnvironment(environment)))
             }
         }

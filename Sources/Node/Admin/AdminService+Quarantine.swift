@@ -26,14 +26,14 @@ extension AdminService {
     private func item(_ id: String) throws(AdminError) -> TailLedger.Item {
         guard id.hasPrefix("q-"), let number = UInt64(id.dropFirst(2)) else { throw QuarantineRequest.usage }
         guard let item = self.core.tail(number) else {
-            throw .refused("there is no \(id): `kintsugi quarantine list` shows what there is")
+            throw .refused("there is no \(id): `kintsugi quarantine list` shows the items")
         }
         return item
     }
 
     private func service(for item: TailLedger.Item) throws(AdminError) -> any RunningService {
         // A dropped space is no longer in the catalog, and its writes are taken for a cache's.
-        let kind = self.core.spaces.first { $0.group.id == item.group }?.kind ?? .cache
+        let kind = self.core.spaces.first { $0.group.id == item.group }?.kind ?? .standard
         guard let service = self.node.service(for: kind) else { throw .refused("this node does not serve that space") }
         return service
     }
@@ -54,7 +54,7 @@ extension AdminService {
     private func replay(_ id: String, isDryRun: Bool, _ completion: @escaping AdminCompletion) throws(AdminError) {
         let item = try self.item(id)
         let service = try self.service(for: item)
-        if self.core.space(of: item.group)?.kind == .database, !self.core.answersFromCopy(item.group) {
+        if self.core.space(of: item.group)?.rules.hasLocalSessions == true, !self.core.answersFromCopy(item.group) {
             throw AdminError(.elsewhere, "only a node with a copy of the database can replay these writes")
         }
         if item.isReplayed, !isDryRun { throw .refused("the writes of \(id) were replayed already") }
@@ -123,7 +123,7 @@ extension AdminService {
         self.node.write(CatalogCommand.tail(word).encoded(), to: .system) { reply in
             guard case .reply(let bytes) = reply else {
                 return completion(
-                    .failure(.timedOut("no majority of the nodes answers: `kintsugi quarantine list` tells")))
+                    .failure(.timedOut("no majority of the nodes answers: check `kintsugi quarantine list`")))
             }
             completion(
                 CatalogCommand.refusal(in: bytes).map { .failure(.refused($0.description)) } ?? .success(response))

@@ -12,10 +12,10 @@ extension AdminService {
             guard let policy = EvictionPolicy(rawValue: policy) else {
                 return "maxmemory-policy is one of \(EvictionPolicy.names)"
             }
-            guard kind == .cache || policy == .noEviction else { return "only caches evict" }
+            guard kind.rules.holdsKeys || policy == .noEviction else { return "only caches evict" }
         }
         guard settings.maxMemory ?? 0 >= 0 else { return "maxmemory is a number of bytes, or 0 for no quota" }
-        guard self.core.supports(version: WireCodec.evictionVersion) else {
+        guard self.core.supports(.eviction) else {
             return "quotas and eviction need all nodes to be upgraded: see `kintsugi node list`"
         }
         return nil
@@ -26,7 +26,7 @@ extension AdminService {
     ) {
         guard settings.hasLimits else { return completion(.success(space)) }
         let unconfirmed = Self.unconfirmedLimits(of: [space.name])
-        guard space.kind == .cache else {
+        guard space.rules.holdsKeys else {
             guard let quota = settings.maxMemory else { return completion(.success(space)) }
             guard self.core.mayLimitSpaces else { return completion(.failure(unconfirmed)) }
             return self.node.change(.setQuota(name: space.name, bytes: UInt64(quota)), completion)

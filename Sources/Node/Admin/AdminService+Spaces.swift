@@ -14,19 +14,22 @@ extension AdminService {
                 if case .success = outcome { self.setLimits(settings, of: space, reply) } else { reply(outcome) }
             }
         }
-        if case .create(_, let kind?, let settings) = request, kind != "cache", settings.shards != nil {
+        if case .create(_, let kind?, let settings) = request, SpaceKind(name: kind)?.rules.holdsKeys != true,
+            settings.shards != nil
+        {
             return completion(.failure(.refused("only caches have shards")))
         }
         if case .create(_, _, let settings) = request, let name = settings.replaces {
             guard self.maySwap else { return completion(.failure(Self.needsSwapVersion)) }
-            guard SpaceTable.isName(name, of: .cache) else { return completion(.failure(SpaceRequest.usage)) }
+            guard SpaceTable.isName(name, of: .standard) else { return completion(.failure(SpaceRequest.usage)) }
         }
         if self.handleSupervised(request, completion) { return }
         switch request {
         case .list: self.list(completion)
         case .drop(let name): self.node.change(.drop(name: name), reply)
         case .swap(let staged):
-            guard staged.count <= SpaceTable.maxSpaces, staged.allSatisfy({ SpaceTable.isName($0, of: .cache) }) else {
+            guard staged.count <= SpaceTable.maxSpaces, staged.allSatisfy({ SpaceTable.isName($0, of: .standard) })
+            else {
                 return completion(.failure(SpaceRequest.usage))
             }
             self.withSwapVersion(completion) { self.node.change(.swap(staged: staged), reply) }
@@ -47,7 +50,7 @@ extension AdminService {
                             "the number of shards is fixed: change it with `space export` and `space import --shards`"))
                 )
             }
-            let kind = self.core.spaces.first { $0.name == name }?.kind ?? .cache
+            let kind = self.core.spaces.first { $0.name == name }?.kind ?? .standard
             if self.spreads(settings, kind) { change.copies = nil }
             if let refusal = self.core.refusal(of: change) ?? self.refusal(ofLimits: settings, for: kind)
                 ?? self.refusal(ofSpread: settings, for: kind)
@@ -60,7 +63,7 @@ extension AdminService {
             self.node.change(self.core.command(for: change)) { setLimits(settings, after: $0) }
         case .create(let name, let kind, let settings):
             guard let chosen = SpaceTable.Change(name, settings),
-                let kind = SpaceKind.allCases.first(where: { "\($0)" == kind ?? "cache" })
+                let kind = SpaceKind(name: kind ?? "\(SpaceKind.standard)")
             else { return completion(.failure(SpaceRequest.usage)) }
             if let refusal = self.refusal(ofLimits: settings, for: kind) ?? self.refusal(ofSpread: settings, for: kind)
             {
@@ -83,7 +86,7 @@ extension AdminService {
         }
     }
 
-    private var maySwap: Bool { self.core.agreedVersion >= SpaceTable.swapVersion }
+    private var maySwap: Bool { self.core.hasAgreed(on: .spaceSwaps) }
 
     private static let needsSwapVersion = AdminError.refused(
         "protecting and swapping spaces need all nodes to be upgraded: see `kintsugi node list`")
@@ -152,17 +155,18 @@ extension AdminService {
             name: space.name, kind: "\(space.kind)", number: space.number.map { Int($0) },
             strategy: status.strategy.name, copies: copies, min_copies: needed, nodes: holders.map(\.number),
             wanted: nodes.map(\.number), leader: status.leader?.number,
-            keys: space.kind == .cache ? status.size?.keys : nil, bytes: status.size?.bytes ?? 0,
+            keys: space.rules.holdsKeys ? status.size?.keys : nil, bytes: status.size?.bytes ?? 0,
             survives: max(0, margin(without: [])), settled: space.placement?.isSettled ?? true,
             awaits: awaited.map(\.number),
             asked: asked)
-        let cache = space.kind == .cache ? self.core.memoryUse(of: space.group.id) : nil
-        (info.maxmemory, info.maxmemory_policy) = (cache?.quota ?? space.quota, cache?.policy.rawValue)
+        let cache = space.rules.holdsKeys ? self.core.memoryUse(of: space.group.id) : nil
+        info.maxmemory = cache?.quota ?? space.quota
+        info.maxmemory_policy = cache?.policy.rawValue
         if info.maxmemory != nil { info.maxmemory_used = self.core.quotaUsed(by: space.group.id) }
         info.slots = space.shard.map { [$0.slots.lowerBound, $0.slots.upperBound - 1] }
         if space.isProtected { info.protected = true }
         if space.isStaged { info.replaces = space.lastingName }
-        if space.kind == .postgres { self.node.supervisor?.amend(&info, of: space.group.id) }
+        if space.rules.isSupervised { self.node.supervisor?.amend(&info, of: space.group.id) }
         if let spread { self.amend(&info, by: spread) }
         // Without the cluster's majority no user can log in, and no node is ready, wherever the replicas are.
         let critical = zones.filter { zone in

@@ -6,12 +6,12 @@ import Replication
 /// `--copies` of a bucket counts the copies of its contents, and is kept in its own log. Its names are on every node.
 extension AdminService {
     func spread(of space: Space) -> ContentsSpread? {
-        space.kind == .files ? (self.core.inspectMachine(space.group.id) as? any SpreadContents)?.spread : nil
+        space.rules.isBucket ? (self.core.inspectMachine(space.group.id) as? any SpreadContents)?.spread : nil
     }
 
     /// Whether the settings ask for copies of contents. The catalog does not hear of those.
     func spreads(_ settings: SpaceSettings, _ kind: SpaceKind) -> Bool {
-        kind == .files && settings.copies != nil && self.core.supports(version: 7)
+        kind.rules.isBucket && settings.copies != nil && self.core.supports(.spreadChunks)
     }
 
     func refusal(ofSpread settings: SpaceSettings, for kind: SpaceKind) -> String? {

@@ -9,12 +9,14 @@ extension AdminService {
     /// Returns false if the request is about another kind of space, or the same for all kinds.
     func handleSupervised(_ request: SpaceRequest, _ completion: @escaping AdminCompletion) -> Bool {
         guard let supervisor = self.node.supervisor else { return false }
-        func space(_ name: String) -> Space? { self.core.spaces.first { $0.name == name && $0.kind == .postgres } }
+        func space(_ name: String) -> Space? { self.core.spaces.first { $0.name == name && $0.rules.isSupervised } }
         switch request {
         case .list, .drop, .swap, .protect: return false
         case .create(let name, let kind, let settings):
-            guard kind == "\(SpaceKind.postgres)" else { return Self.refusePostgresOptions(settings, completion) }
-            self.create(name, settings, with: supervisor, completion)
+            guard let kind = kind.flatMap(SpaceKind.init(name:)), kind.rules.isSupervised else {
+                return Self.refusePostgresOptions(settings, completion)
+            }
+            self.create(name, kind, settings, with: supervisor, completion)
         case .alter(let name, let settings):
             guard let space = space(name) else { return Self.refusePostgresOptions(settings, completion) }
             supervisor.configure(space.group.id, settings, isNew: false) { error in
@@ -50,13 +52,13 @@ extension AdminService {
 
     /// A space that cannot be set up is dropped again.
     private func create(
-        _ name: String, _ settings: SpaceSettings, with supervisor: any SupervisingService,
+        _ name: String, _ kind: SpaceKind, _ settings: SpaceSettings, with supervisor: any SupervisingService,
         _ completion: @escaping AdminCompletion
     ) {
         if let refusal = supervisor.refusal(toCreate: settings.replaces ?? name, settings) {
             return completion(.failure(.refused(refusal)))
         }
-        var wish = self.node.wish(name, .postgres)
+        var wish = self.node.wish(name, kind)
         wish.replaces = settings.replaces
         self.node.create(wish) { outcome in
             switch outcome {

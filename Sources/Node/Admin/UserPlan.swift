@@ -35,7 +35,8 @@ extension UserPlan {
         case .setRules(let name, let space, let rules):
             var account = table[name] ?? Account(name: name, salt: Secret.bytes(16, using: &random))
             if table[name] == nil {
-                (account.isEnabled, account.redis) = (false, .nothing)
+                account.isEnabled = false
+                account.redis = .nothing
                 if !rules.contains(where: { $0.lowercased().hasPrefix("space:") }) { account.grant(.write, in: space) }
             }
             try account.apply(rules, using: &random)

@@ -8,7 +8,8 @@ struct Footprint {
 
     init(of kind: SpaceKind, _ size: StateSize?) {
         let bytes = min(max(0, size?.bytes ?? 0), MemoryLevel.unlimited / SpaceTable.maxSpaces)
-        // A database's pages lie on the disk. A new snapshot is written before the old one is deleted.
-        (self.memory, self.disk) = (kind == .database ? 0 : bytes, 2 * bytes)
+        self.memory = kind.rules.countsAsMemory ? bytes : 0
+        // A new snapshot is written before the old one is deleted.
+        self.disk = 2 * bytes
     }
 }

@@ -12,7 +12,10 @@ struct Balancer {
 
     init(now: Instant) {
         self.survey = Survey(now: now)
-        (self.reportedAt, self.lookedAt, self.nextPlan, self.present) = (now, now, now, ([], now))
+        self.reportedAt = now
+        self.lookedAt = now
+        self.nextPlan = now
+        self.present = ([], now)
     }
 }
 
@@ -115,8 +118,10 @@ extension NodeCore {
             let isSound = status.size != nil && !status.members.voters.contains { self.isAway($0) }
             var group = CopyPlanner.Group(
                 space.group.id, wanted: placement.wanted, bytes: size.memory, leader: isSound ? status.leader : nil)
-            (group.moving, group.isHeld) = (placement.unsettled, layout.holds[space.group.id] != nil)
-            (group.parent, group.diskBytes) = (space.parent, size.disk)
+            group.moving = placement.unsettled
+            group.isHeld = layout.holds[space.group.id] != nil
+            group.parent = space.parent
+            group.diskBytes = size.disk
             groups.append(group)
         }
         let nodes = present.compactMap { node -> CopyPlanner.Node? in
@@ -149,7 +154,7 @@ extension NodeCore {
         }
         // A cache with a shard for each node is spread by itself, or an idle space could take a shard's place.
         var (apart, together) = ([[GroupID]](), [GroupID]())
-        for space in self.spaces where space.kind != .postgres && !space.isHidden {
+        for space in self.spaces where !space.rules.isSupervised && !space.isHidden {
             let ids = self.parts(of: space).map(\.group.id)
             if ids.count >= max(2, fit.count) { apart.append(ids) } else { together += ids }
         }

@@ -6,7 +6,7 @@ extension NodeCore {
     package var layout: Layout { self.catalog.layout }
 
     /// Whether all nodes know zones and balancing.
-    package var mayBalance: Bool { self.agreedVersion >= 7 }
+    package var mayBalance: Bool { self.hasAgreed(on: .balancing) }
 
     /// This node has a zone, and some node that is up has not reported yet.
     package var awaitsZones: Bool {

@@ -22,7 +22,8 @@ struct Probation {
             doublings = min(last.doublings + 1, Self.maxDoublings)
         }
         guard now - self.watched!.since >= patience << doublings else { return false }
-        (self.watched, self.last) = (nil, (node, now, doublings))
+        self.watched = nil
+        self.last = (node, now, doublings)
         return true
     }
 }

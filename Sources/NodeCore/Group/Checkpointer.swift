@@ -123,11 +123,13 @@ struct Checkpointer {
 
     mutating func adopt(_ snapshot: PendingSnapshot) {
         self.dropPending { $0 <= snapshot.mark.index }
-        (self.durableSize, self.pages) = (snapshot.size, snapshot.pages)
+        self.durableSize = snapshot.size
+        self.pages = snapshot.pages
     }
 
     mutating func name(_ mark: SnapshotMark, _ standing: SnapshotStanding) {
-        (self.durable, self.standing) = (mark, standing)
+        self.durable = mark
+        self.standing = standing
     }
 
     mutating func journalled(_ index: LogIndex) { self.namedIndex = max(self.namedIndex, index) }

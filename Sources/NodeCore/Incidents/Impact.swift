@@ -33,7 +33,8 @@ struct Impact: Sendable {
             now - request.since > self.longestWait,
             isAffected || request.dependsOnAll || self.spacesOut.contains(request.group)
         else { return }
-        (self.longestWait, self.isWaitGrowing) = (now - request.since, true)
+        self.longestWait = now - request.since
+        self.isWaitGrowing = true
     }
 
     mutating func note(spacesOut: [GroupID], now: Instant) {

@@ -4,7 +4,7 @@ import Replication
 
 extension NodeCore {
     func groups(ledBy node: NodeID) -> [(group: GroupID, term: Term)] {
-        let led = self.groups.filter { $0.replica.leader?.node == node && $0.kind != .postgres }
+        let led = self.groups.filter { $0.replica.leader?.node == node && !$0.kind.rules.isSupervised }
         let own: [(group: GroupID, term: Term)] = led.map { ($0.id, $0.replica.term) }
         return own + self.supervisedGroups(ledBy: node)
             + self.guests.filter { $0.lastHost == node && self.groups[$0.id] == nil }.map { ($0.id, $0.term) }
@@ -26,7 +26,7 @@ extension NodeCore {
     }
 
     func noteLeadership(of group: Group) {
-        guard group.kind != .postgres else { return }
+        guard !group.kind.rules.isSupervised else { return }
         if group.isLeader {
             if group.replica.hasCommittedInTerm {
                 self.incidents.committed(in: group.id, term: group.replica.term, now: self.now)
@@ -105,8 +105,9 @@ extension NodeCore {
 
     /// The account follows the repair and never holds it up: reports go into the system group's stream like any command.
     func tickIncidents() {
-        if self.agreedVersion >= WireCodec.recoveryVersion {
-            (self.incidents.isDetailed, self.diskAccount.isDetailed) = (true, true)
+        if self.hasAgreed(on: .recovery) {
+            self.incidents.isDetailed = true
+            self.diskAccount.isDetailed = true
         }
         self.bookLostDisks()
         self.watchLinks()

@@ -55,5 +55,5 @@ extension NodeCore {
 }
 
 extension Group {
-    var leadsItsSpace: Bool { self.isLeader && self.kind != .postgres }
+    var leadsItsSpace: Bool { self.isLeader && !self.kind.rules.isSupervised }
 }

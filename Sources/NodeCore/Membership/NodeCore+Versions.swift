@@ -1,6 +1,6 @@
 import Catalog
 import Formats
-import Replication
+package import Replication
 
 /// Programs are exchanged one node after the other, and all of them make one state of one log meanwhile.
 ///
@@ -14,14 +14,18 @@ extension NodeCore {
     /// What a program has to know to take part.
     package var agreedVersion: UInt16 { self.catalog.version }
 
+    package func hasAgreed(on feature: Feature) -> Bool { self.catalog.version >= feature.version }
+
     /// Whether all nodes' programs know spaces that are on some of them.
-    package var mayPlaceSpaces: Bool { self.agreedVersion >= WireCodec.placementVersion }
+    package var mayPlaceSpaces: Bool { self.hasAgreed(on: .placedCaches) }
 
     /// All nodes are there with a program that knows more than is agreed on: it will be in a moment.
     package var isVersionAboutToRise: Bool { self.commonVersion > self.agreedVersion }
 
-    /// The version is agreed on, or will be in a moment.
-    package func supports(version: UInt16) -> Bool { self.agreedVersion >= version || self.commonVersion >= version }
+    /// The feature is agreed on, or will be in a moment.
+    package func supports(_ feature: Feature) -> Bool {
+        self.hasAgreed(on: feature) || self.commonVersion >= feature.version
+    }
 
     func considerVersion() {
         guard self.agreedVersion != self.configuration.version, self.knows(self.agreedVersion) else { return }

@@ -19,7 +19,11 @@ struct MemoryBudget {
     var awaitsVersion = true
 
     mutating func count(_ groups: [Group], limit: Int, hasPlacedSpaces: Bool) {
-        (self.states, self.logs, self.longestLog, self.pinned, self.changed) = (0, 0, 0, 0, (0, 0))
+        self.states = 0
+        self.logs = 0
+        self.longestLog = 0
+        self.pinned = 0
+        self.changed = (0, 0)
         var evictable: [Int] = []
         for group in groups {
             self.states += group.countedMemory

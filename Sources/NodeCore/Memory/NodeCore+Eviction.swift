@@ -113,7 +113,7 @@ extension NodeCore {
         let time = self.time(of: group)
         let (decision, freed) = state.isFreeing ? ([], 0) : state.chooseVictims(freeing: wanted, at: time)
         var payload: [UInt8] = []
-        payload.append(littleEndian: max(self.agreedVersion, WireCodec.evictionVersion))
+        payload.append(littleEndian: max(self.agreedVersion, Feature.eviction.version))
         guard
             case .accepted(let index) = group.replica.propose(
                 .decision, payload: payload + decision, wall: time, now: self.now, into: &group.effects)

@@ -16,7 +16,7 @@ extension Entrance {
 /// How the spaces share `max-memory` (docs/decisions/0041-eviction-and-quotas.md).
 extension NodeCore {
     /// Whether all nodes know quotas and eviction.
-    package var mayLimitSpaces: Bool { self.agreedVersion >= WireCodec.evictionVersion }
+    package var mayLimitSpaces: Bool { self.hasAgreed(on: .eviction) }
 
     var memoryLimit: Int { min(self.configuration.maxMemory, MemoryLevel.unlimited) }
 
@@ -25,7 +25,7 @@ extension NodeCore {
         guard growth > 0 else {
             // In a cluster's first moments, a setting waits for the version that knows it.
             if self.memory.awaitsVersion, entrance.evicting?.changesSettings(command) ?? false,
-                self.supports(version: WireCodec.evictionVersion)
+                self.supports(.eviction)
             {
                 throw .busy
             }
@@ -55,7 +55,7 @@ extension NodeCore {
         if let group = entrance.copy {
             available -= self.memory.pinned - group.countedPinned
             // A library user's state machine has its node to itself.
-            if group.evicting == nil, group.kind == .cache { return available }
+            if group.evicting == nil, group.kind.rules.holdsKeys { return available }
         }
         guard self.hasPlacedSpaces else { return MemoryLevel.share(of: available) }
         for at in self.peers.indices {
@@ -105,7 +105,8 @@ extension NodeCore {
         var hasCompacted = false
         for group in self.groups where self.hasAdvanced(group) {
             let use = group.memoryUse
-            (group.countedMemory, group.countedPinned) = (use.used, use.pinned)
+            group.countedMemory = use.used
+            group.countedPinned = use.pinned
             group.evicts = use.policy != .noEviction
             if group.id != .system { group.countedLog = group.replica.logBytes }
             if group.evicts { self.sendHints(of: group) }
@@ -136,7 +137,7 @@ extension NodeCore {
     }
 
     private func tellMemoryLevel(to at: Int) {
-        guard self.peers[at].version >= WireCodec.evictionVersion else { return }
+        guard self.peers[at].version >= Feature.eviction.version else { return }
         let level = self.memory.toldLevel
         self.send(
             .memory(ceiling: UInt64(level.ceiling), unpinned: UInt64(level.unpinned)), of: .system,

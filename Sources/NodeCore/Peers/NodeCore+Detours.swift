@@ -16,7 +16,8 @@ struct Detour {
 
     mutating func end(now: Instant) {
         if self.nextRequest != nil { self.endedAt = now }
-        (self.neededSince, self.nextRequest) = (nil, nil)
+        self.neededSince = nil
+        self.nextRequest = nil
     }
 
     /// Whether to ask now. A request holds up the leader's writes, so one that fails is repeated less and less often.

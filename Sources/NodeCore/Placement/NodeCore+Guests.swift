@@ -131,7 +131,10 @@ extension NodeCore {
     func endVisit(of guest: Guest) {
         guard let host = guest.host else { return }
         if let channel = guest.channel { self.send(.end(number: channel.number), of: guest.id, to: host) }
-        (guest.host, guest.channel, guest.servedBy, guest.askedAt) = (nil, nil, nil, nil)
+        guest.host = nil
+        guest.channel = nil
+        guest.servedBy = nil
+        guest.askedAt = nil
         guest.isDue = true
     }
 
@@ -139,7 +142,8 @@ extension NodeCore {
     func endVisits(with node: NodeID) {
         for guest in self.guests {
             if guest.host == node { self.endVisit(of: guest) }
-            (guest.askedAt, guest.isDue) = (nil, true)
+            guest.askedAt = nil
+            guest.isDue = true
         }
         for group in self.groups {
             if let visitor = group.visitor(from: node) { self.endVisit(of: visitor, to: group) }
@@ -183,7 +187,9 @@ extension NodeCore {
                 return
             }
             self.endVisit(of: guest)
-            (guest.host, guest.lastHost, guest.term) = (member.node, member.node, term)
+            guest.host = member.node
+            guest.lastHost = member.node
+            guest.term = term
             self.noteLeader(member.node, of: id, term: term, hasCommitted: true)
         case .visit(let number, let term, let run, let next, let heard):
             self.beginVisit(
@@ -245,7 +251,9 @@ extension NodeCore {
             guard guest.servedBy == nil else { return }
             guest.servedBy = (host, guest.term)
             guest.askAgain(ofNewLeader: guest.term != guest.servedTerm, now: self.now)
-            (guest.servedTerm, guest.toldWatched, guest.bound) = (guest.term, nil, LogBound())
+            guest.servedTerm = guest.term
+            guest.toldWatched = nil
+            guest.bound = LogBound()
         case .reads, .watch: break
         }
     }

@@ -282,7 +282,7 @@ extension NodeCore {
     /// Whether some placed or supervised space has a copy at a node still: the cluster does not let go of it.
     func holdsCopies(_ node: NodeID) -> Bool {
         if let member = self.register[node]?.member,
-            self.groups.contains(where: { $0.kind == .postgres && $0.machine.needs(member) })
+            self.groups.contains(where: { $0.kind.rules.isSupervised && $0.machine.needs(member) })
         {
             return true
         }

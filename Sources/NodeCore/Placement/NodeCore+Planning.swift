@@ -76,7 +76,7 @@ extension NodeCore {
             let up = status.members.voters.count { isUp($0.node) }
             guard up * 2 > status.members.voters.count || status.strategy.isAppointed && up > 0 else {
                 throw refusal(
-                    "'\(space.name)' cannot move, as too few of its copies are there: start their nodes, or see `kintsugi space recover` and `drop`"
+                    "'\(space.name)' cannot move, as too few of its copies are available: start their nodes, or see `kintsugi space recover` and `drop`"
                 )
             }
             if !rest.allSatisfy(placement.holders.contains) { plan.copyBytes += status.size?.bytes ?? 0 }
@@ -109,20 +109,24 @@ extension NodeCore {
 
     /// Says how many copies a new space has, and which nodes may keep them.
     package func place(_ wish: inout SpaceTable.Wish) throws(SpaceRefusal) {
-        guard wish.kind != .postgres || self.agreedVersion >= 7 else {
-            throw SpaceRefusal(.refused, "the kind postgres needs all nodes to be upgraded: see `kintsugi node list`")
+        guard wish.kind.rules.creation.holds(at: self.agreedVersion) else {
+            throw SpaceRefusal(
+                .refused, "the kind \(wish.kind) needs all nodes to be upgraded: see `kintsugi node list`")
         }
         let nodes = wish.members.count
         if let refusal = self.refusal(ofCopies: wish.copies == 0 ? nodes : Int(wish.copies), under: wish.strategy) {
             throw SpaceRefusal(.refused, refusal)
         }
-        guard wish.shards == nil || self.agreedVersion >= 7 else {
+        guard wish.shards == nil || self.hasAgreed(on: .shards) else {
             throw SpaceRefusal(
                 .refused, "shards need all nodes to have started with this release: see `kintsugi node list`")
         }
         wish.isPlaced =
-            wish.kind == .cache
-            ? self.mayPlaceSpaces : wish.kind == .database && wish.copies > 0 && self.agreedVersion >= 7
+            switch wish.kind.rules.placement {
+            case .always: self.mayPlaceSpaces
+            case .onRequest: wish.copies > 0 && self.hasAgreed(on: .placedDatabases)
+            case .never: false
+            }
         if wish.copies == 0 { wish.copies = wish.isPlaced ? max(3, wish.minCopies) : UInt8(nodes) }
         guard wish.isPlaced || wish.copies == nodes else {
             throw SpaceRefusal(
@@ -150,7 +154,7 @@ extension NodeCore {
     package func refusal(of change: SpaceTable.Change) -> String? {
         guard let space = self.spaces.first(where: { $0.name == change.name }) else { return nil }
         if change.copies != nil, space.placement == nil {
-            guard self.agreedVersion >= 7 else {
+            guard self.hasAgreed(on: .latePlacement) else {
                 return
                     "'\(space.name)' is on every node until all nodes have started with this release: see `kintsugi node list`"
             }
@@ -172,7 +176,7 @@ extension NodeCore {
     /// The command that makes a change. With a number of copies, it places a space that is on all nodes.
     package func command(for change: SpaceTable.Change) -> CatalogCommand {
         var change = change
-        if let space = self.catalog.spaces[change.name], space.placement == nil, self.agreedVersion >= 7 {
+        if let space = self.catalog.spaces[change.name], space.placement == nil, self.hasAgreed(on: .latePlacement) {
             change.voters = self.status(of: space).members.voters
         }
         return .alter(change)
@@ -187,11 +191,11 @@ extension NodeCore {
             return refusal
         }
         if change.copies != nil, self.status(of: space).leader == nil {
-            return "nobody within reach leads '\(space.name)', so no copy can be made: see `kintsugi status`"
+            return "'\(space.name)' has no reachable leader, so no copy can be made: see `kintsugi status`"
         }
         guard isOther else { return nil }
         return self.missingCopy(of: space.group.id).map {
-            "node \($0) is away: the strategy of '\(space.name)' changes when all its copies are there"
+            "node \($0) is down: the strategy of '\(space.name)' can change only when all its copies are available"
         }
     }
 }

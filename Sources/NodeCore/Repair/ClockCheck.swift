@@ -49,9 +49,6 @@ extension NodeCore {
     /// How far this machine's clock is ahead of the others', in nanoseconds, where it is off.
     package var clockAhead: Int64? { self.clockCheck.ahead }
 
-    /// All nodes know what an incident of a clock is.
-    private static let firstVersion: UInt16 = 3
-
     /// At each tick. While the clock is off another node leads, where one can.
     func superviseClock() {
         let voters = self.wake(.system)!.replica.membership.voters
@@ -64,7 +61,7 @@ extension NodeCore {
         let hasChanged = self.clockCheck.judge(others: Array(others), majority: majority, now: self.now)
         if hasChanged {
             self.effects.events.append(.clock(ahead: self.clockCheck.ahead))
-            if let ahead = self.clockCheck.ahead, self.agreedVersion >= Self.firstVersion {
+            if let ahead = self.clockCheck.ahead, self.agreedVersion >= Feature.clockIncidents.version {
                 let led = self.groups.filter(\.leadsItsSpace).map { ($0.id, $0.replica.term) }
                 let began = Instant(nanoseconds: self.now.nanoseconds - min(ClockCheck.patience, self.now.nanoseconds))
                 let wall = WallTime(nanoseconds: self.wall.nanoseconds &- UInt64(bitPattern: ahead))

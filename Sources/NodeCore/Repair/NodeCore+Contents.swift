@@ -106,7 +106,7 @@ extension NodeCore {
 
     /// Whether this node is known to lack chunks of the space, or has not checked since its return.
     func lacksContents(of id: GroupID) -> Bool {
-        guard self.catalog.spaces[id]?.kind == .files else { return false }
+        guard self.catalog.spaces[id]?.rules.isBucket == true else { return false }
         guard let round = self.contents.returnRound else { return true }
         if self.contents.progress[id]?.missing ?? 0 > 0 { return true }
         // A primary that is still appointed may serve the others, and be out of this node's reach alone.
@@ -125,7 +125,7 @@ extension NodeCore {
     /// Whether a peer has said since its return that it holds the chunks. One that is too old to be asked is believed.
     package func hasContents(_ node: NodeID) -> Bool {
         guard !self.contents.groups.isEmpty, let at = self.place(ofPeer: node),
-            self.peers[at].version >= WireCodec.contentsVersion
+            self.peers[at].version >= Feature.contentInquiries.version
         else { return true }
         return self.contents.inquiries[node].map { $0.isAnswered && $0.connectedAt == self.peers[at].connectedAt }
             ?? false
@@ -172,7 +172,7 @@ extension NodeCore {
     private func followFilesSpaces() {
         guard self.contents.catalog != self.followed, self.system.hasState else { return }
         self.contents.catalog = self.followed
-        let groups = self.spaces.filter { $0.kind == .files }.map(\.group.id)
+        let groups = self.spaces.filter { $0.rules.isBucket }.map(\.group.id)
         self.contents.groups = groups
         self.contents.owed = self.contents.owed.filter { !self.hasDropped($0.key) }
         self.contents.progress = self.contents.progress.filter { !self.hasDropped($0.key) }
@@ -180,7 +180,7 @@ extension NodeCore {
 
     private func beginContentsRound() -> UInt64 {
         self.contents.round += 1
-        for space in self.spaces where space.kind == .files && self.contents.owed[space.group.id] == nil {
+        for space in self.spaces where space.rules.isBucket && self.contents.owed[space.group.id] == nil {
             self.contents.owed[space.group.id] = self.contents.round
         }
         return self.contents.round
@@ -202,7 +202,7 @@ extension NodeCore {
             let node = peer.member.node
             var inquiry = ContentsRecovery.Inquiry(connectedAt: peer.connectedAt, ticket: self.now.nanoseconds)
             if let known = self.contents.inquiries[node], known.connectedAt == peer.connectedAt { inquiry = known }
-            if peer.version >= WireCodec.contentsVersion, !inquiry.isAnswered,
+            if peer.version >= Feature.contentInquiries.version, !inquiry.isAnswered,
                 inquiry.askedAt.map({ self.now - $0 >= Self.inquiryInterval }) ?? true
             {
                 inquiry.askedAt = self.now

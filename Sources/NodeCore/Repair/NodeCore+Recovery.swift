@@ -46,7 +46,7 @@ extension NodeCore {
         let record = self.catalog.records[group.id] ?? .ofVotingGroup
         guard record.strategy.isAppointed || space.placement != nil else {
             throw CatalogRefusal(
-                "'\(space.name)' votes: where its majority is gone so is the cluster's, and `kintsugi recover` makes a new one"
+                "'\(space.name)' uses consensus on all nodes: if its majority is lost, so is the cluster's, and `kintsugi recover` makes a new one"
             )
         }
         let voting = Set(group.replica.membership.all + (space.placement?.members.all ?? [])).sorted()
@@ -55,7 +55,7 @@ extension NodeCore {
                 && !(compared.contains(copy.node) && self.peers.contains { $0.member == copy && $0.isConnected })
         }
         if let there = others.first(where: { self.isUp($0.node) && !self.isAway($0) }) {
-            throw CatalogRefusal("node \(there) is there, and its copy may be a better one: try again")
+            throw CatalogRefusal("node \(there) is running, and its copy may be newer: try again")
         }
         var recovery = Recovery(
             group: group.id, madeOf: record.version, primary: self.present,
@@ -68,7 +68,8 @@ extension NodeCore {
         }
         guard waiting.isEmpty || space.placement != nil else {
             let names = waiting.map { "'\($0.name)'" }.joined(separator: ", ")
-            throw CatalogRefusal("the disks that would be put aside have most of \(names): recover or drop that first")
+            throw CatalogRefusal(
+                "the disks that would be given up hold most copies of \(names): recover or drop that first")
         }
         recovery.keepsDisks = !waiting.isEmpty
         return recovery

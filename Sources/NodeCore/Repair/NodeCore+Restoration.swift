@@ -85,7 +85,7 @@ extension NodeCore {
             self.takeOverUnelectableGroups(after: known)
         }
         guard let restoration = self.restoration, self.identity.isProven, self.isCatalogCurrent,
-            self.agreedVersion >= WireCodec.recoveryVersion
+            self.hasAgreed(on: .recovery)
         else { return }
         self.incidents.damaged(.rolledBack, run: self.configuration.run, window: 0, now: self.now, wall: self.wall)
         guard restoration.logs.allSatisfy(self.hasCaughtUp), restoration.restored.allSatisfy(self.isBack) else {

@@ -52,7 +52,8 @@ struct AwaitedAnswer {
     /// Another node cannot reach the peer: find out quickly whether this one can.
     mutating func probe(now: Instant) {
         guard self.since == nil else { return }
-        (self.since, self.isUrgent) = (now, true)
+        self.since = now
+        self.isUrgent = true
     }
 
     /// Something left, or should have, that wants an answer.
@@ -85,7 +86,8 @@ struct AwaitedAnswer {
     /// - Parameter isSame: the process that was there before. What that one left without an answer is not another's doing.
     mutating func connected(isSame: Bool, now: Instant) {
         self.connectedAt = now
-        (self.question, self.timed) = (nil, nil)
+        self.question = nil
+        self.timed = nil
         if !isSame, self.since != nil { self.since = now }
     }
 

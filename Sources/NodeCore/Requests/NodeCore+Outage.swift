@@ -72,7 +72,7 @@ extension NodeCore {
     private func isReachedOnlyByOthers(_ peer: Peer) -> Bool {
         self.isUnreachable(peer, for: Self.patienceForMajority + 8 * self.roundTrip) && peer.run != 0
             && self.peers.contains {
-                !$0.isUnreachable && $0.version >= WireCodec.recoveryVersion && !$0.cannotReach(peer)
+                !$0.isUnreachable && $0.version >= Feature.recovery.version && !$0.cannotReach(peer)
             }
     }
 
@@ -85,7 +85,7 @@ extension NodeCore {
     /// The spaces that this node cannot serve just now, for whatever reason.
     package var unservedSpaces: [Space] {
         self.spaces.filter { space in
-            if space.kind == .postgres, self.supervised[space.group.id]?.isServing != true { return true }
+            if space.rules.isSupervised, self.supervised[space.group.id]?.isServing != true { return true }
             guard let entrance = self.guests[space.group.id] ?? self.groups[space.group.id] as Entrance? else {
                 return true
             }

@@ -47,7 +47,7 @@ enum CommandsPayload {
         out.appendFields {
             $0.put(UInt32(0))
             $0.put(UInt64(limit))
-            guard version >= WireCodec.entryVersion else { return }
+            guard version >= Feature.entryVersions.version else { return }
             $0.put(UInt32(0))
             $0.put(version)
         }

@@ -108,7 +108,7 @@ extension NodeCore {
     /// so if the primary and this node have both just restarted, and then the most advanced log leads.
     private func comparesLogs(by record: GroupRecord) -> Bool {
         guard self.now - self.startedAt < 30 * self.configuration.startGrace, self.configuration.run > 1,
-            self.agreedVersion >= WireCodec.recoveryVersion
+            self.hasAgreed(on: .recovery)
         else { return false }
         guard let primary = record.primary else { return record.former != nil }
         return self.presentRun(of: primary.member).map { $0 != primary.run } ?? false
@@ -168,7 +168,7 @@ extension NodeCore {
         }
         guard isComplete || isOver else { return nil }
         // Of equals this node, as a primary asks it whether it still leads.
-        func rank(_ standing: Standing) -> (Term, LogIndex, Int) {
+        func rank(_ standing: Standing) -> (term: Term, index: LogIndex, own: Int) {
             (standing.log.lastTerm, standing.log.lastIndex, standing.member == self.configuration.me ? 1 : 0)
         }
         let able = standings.filter { self.presentRun(of: $0.member) != nil }

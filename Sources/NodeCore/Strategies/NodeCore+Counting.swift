@@ -34,7 +34,8 @@ extension NodeCore {
             group.replica.isHandingOver = false
             if let member = request.admitting { self.endAdmission(of: member, in: group) }
             if group.effects.successor != nil {
-                (group.isDue, self.effects.wantsTurn) = (true, true)
+                group.isDue = true
+                self.effects.wantsTurn = true
                 return
             }
         }

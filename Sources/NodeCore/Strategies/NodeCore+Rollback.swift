@@ -82,7 +82,7 @@ extension NodeCore {
     }
 
     func sendLogReport(to at: Int) {
-        guard self.peers[at].isConnected, self.peers[at].version >= WireCodec.recoveryVersion else { return }
+        guard self.peers[at].isConnected, self.peers[at].version >= Feature.recovery.version else { return }
         let state: LogReport.State =
             self.rollback.map { $0.isLossAccepted ? .acceptsLoss : .rolledBack }
             ?? (self.identity.isProven ? .sound : .unproven)
@@ -143,7 +143,7 @@ extension NodeCore {
             self.rollback!.askedAt = self.now
             for at in self.peers.indices where self.peers[at].owesVersion == nil { self.sendLogReport(to: at) }
         }
-        let cannotAsk = self.peers.contains { $0.isConnected && $0.version < WireCodec.recoveryVersion }
+        let cannotAsk = self.peers.contains { $0.isConnected && $0.version < Feature.recovery.version }
         if cannotAsk || Quorum.decides(voters, { self.intactState(of: $0) == .sound }) {
             return self.loseDisk(seenBy: rollback.seenBy, self.runMemory.runs)
         }

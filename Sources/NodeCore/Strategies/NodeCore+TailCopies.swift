@@ -34,7 +34,7 @@ extension NodeCore {
             guard fetch.arrived == nil, self.now - fetch.askedAt >= .seconds(1) + 4 * self.roundTrip else { return }
             self.tails.fetch = nil
         }
-        guard self.agreedVersion >= WireCodec.recoveryVersion, self.disk.isWell, !self.isStopping else { return }
+        guard self.hasAgreed(on: .recovery), self.disk.isWell, !self.isStopping else { return }
         let sources = self.lackingTails.filter { file in
             self.peers.contains { $0.member.node == file.node && $0.isConnected && !$0.isUnreachable }
         }
@@ -55,7 +55,7 @@ extension NodeCore {
 
     /// Whether this node has lost writes that no node that stays in the cluster has yet.
     var holdsOnlyCopyOfTail: Bool {
-        guard self.agreedVersion >= WireCodec.recoveryVersion else { return false }
+        guard self.hasAgreed(on: .recovery) else { return false }
         let ledger = self.catalog.tails
         return self.tails.kept.contains { tail in
             guard let item = ledger.item(with: tail.name, of: nil) else { return self.untoldTails > 0 }

@@ -35,7 +35,7 @@ extension NodeCore {
         else { return }
         let ledger = self.catalog.tails
         let me = self.configuration.me
-        let isRecent = self.agreedVersion >= WireCodec.recoveryVersion
+        let isRecent = self.hasAgreed(on: .recovery)
         var words: [TailLedger.Word] = isRecent ? self.tails.ends.map { .streamEnded($0) } + self.changesOfFiles() : []
         for tail in self.tails.kept {
             guard !tail.isEmpty else {
@@ -76,14 +76,15 @@ extension NodeCore {
         }
         for word in words {
             CatalogCommand.tail(word).encoded().withUnsafeBytes { system.origin.append($0, for: 0, now: self.now) }
-            (system.isDue, self.effects.wantsTurn) = (true, true)
+            system.isDue = true
+            self.effects.wantsTurn = true
         }
     }
 
     /// Whether the catalog can still be told where this run's answers ended. A stop waits for that, because otherwise a write
     /// that went through the next primary during the stop would be listed as lost.
     var owesStreamEnds: Bool {
-        !self.tails.ends.isEmpty && self.agreedVersion >= WireCodec.recoveryVersion && self.system.replica.leader != nil
+        !self.tails.ends.isEmpty && self.hasAgreed(on: .recovery) && self.system.replica.leader != nil
     }
 
     private func forgetToldEnds() {
@@ -93,7 +94,9 @@ extension NodeCore {
         guard self.tails.isUrgent, self.tails.ends.isEmpty else { return }
         self.tails.isUrgent = false
         for entrance in self.groups as [Entrance] + self.guests where entrance.awaitsStreamEnd {
-            (entrance.awaitsStreamEnd, entrance.isDue, self.effects.wantsTurn) = (false, true, true)
+            entrance.awaitsStreamEnd = false
+            entrance.isDue = true
+            self.effects.wantsTurn = true
         }
     }
 
@@ -143,7 +146,7 @@ extension NodeCore {
             $0.record.silent.contains { $0.member == self.configuration.me }
         }
         let recent =
-            self.agreedVersion >= WireCodec.recoveryVersion
+            self.hasAgreed(on: .recovery)
             ? self.tails.ends.count + self.differencesFromLedger.count : 0
         return kept.count + self.tails.lost.count + silent.count + recent
     }

@@ -143,10 +143,11 @@ extension NodeCore {
                 group: group.id, node: self.configuration.me.node, stream: group.origin.run,
                 answered: group.origin.firstUnapplied - 1, isCounted: isCounted))
         if self.tails.ends.count > TailLedger.maxStreamEnds { self.tails.ends.removeFirst() }
-        guard self.agreedVersion >= WireCodec.recoveryVersion, self.catalog.spaces[group.id]?.kind == .database else {
+        guard self.hasAgreed(on: .recovery), self.catalog.spaces[group.id]?.rules.hasLocalSessions == true else {
             return
         }
-        (group.awaitsStreamEnd, self.tails.isUrgent) = (true, true)
+        group.awaitsStreamEnd = true
+        self.tails.isUrgent = true
     }
 
     /// A snapshot took the place of entries that this node never applied, the end of its stream among them: what became of

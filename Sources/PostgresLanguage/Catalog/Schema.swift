@@ -83,7 +83,10 @@ package struct Schema: Sendable {
         /// Only what `define` has found out.
         package var bare: Table {
             var table = self
-            (table.columns, table.indexes, table.reads, table.triggers) = ([], [:], [:], [])
+            table.columns = []
+            table.indexes = [:]
+            table.reads = [:]
+            table.triggers = []
             return table
         }
 

@@ -42,7 +42,8 @@ enum Chains {
             repeat {
                 let step =
                     bytes[place...].starts(with: "/*".utf8) ? 1 : bytes[place...].starts(with: "*/".utf8) ? -1 : 0
-                (depth, place) = (depth + step, place + 1 + abs(step))
+                depth = depth + step
+                place = place + 1 + abs(step)
             } while depth > 0 && place < bytes.count
             place -= 1
         }

@@ -14,7 +14,8 @@ struct KeyRemoval {
         else { throw LanguageError.unsupported("dropping the primary key of this table") }
         var removal = Removal(schema)
         removal.dropKeys(to: name, of: "")
-        (self.redefinitions, self.definition) = (removal.redefinitions(), definition)
+        self.redefinitions = removal.redefinitions()
+        self.definition = definition
         self.definition.setMarker(KeyName.mark, to: nil)
         self.definition.constraints.removeAll { $0.kind == .primaryKey }
         for place in definition.columns.indices {

@@ -128,8 +128,11 @@ extension Translator {
         var first: [Statement.Redefinition] = []
         if commands.contains(where: { Self.dropsInlineKey($0, of: name, table) }) {
             let removal = try KeyRemoval(of: name, table, definition, in: self.schema)
-            (alteration.definition, alteration.before, first) = (removal.definition, removal.sql, removal.redefinitions)
-            (alteration.isRedefined, alteration.hasKey) = (true, false)
+            alteration.definition = removal.definition
+            alteration.before = removal.sql
+            first = removal.redefinitions
+            alteration.isRedefined = true
+            alteration.hasKey = false
             for other in first.map(\.table) where other != name {
                 alteration.others[other] = TableDefinition(self.schema.tables[other]!.definition)
             }

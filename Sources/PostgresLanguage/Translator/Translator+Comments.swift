@@ -11,12 +11,14 @@ extension Translator {
         switch statement.objtype {
         case PG_QUERY__OBJECT_TYPE__OBJECT_TABLE, PG_QUERY__OBJECT_TYPE__OBJECT_VIEW,
             PG_QUERY__OBJECT_TYPE__OBJECT_SEQUENCE, PG_QUERY__OBJECT_TYPE__OBJECT_INDEX:
-            (object, part) = (self.name(path), "")
+            object = self.name(path)
+            part = ""
             guard self.kind(of: object) != nil else {
                 throw LanguageError("42P01", "relation \"\(path.last ?? "")\" does not exist")
             }
         case PG_QUERY__OBJECT_TYPE__OBJECT_COLUMN where path.count > 1:
-            (object, part) = (self.name(path.dropLast()), path.last!)
+            object = self.name(path.dropLast())
+            part = path.last!
             guard let table = self.schema.tables[object] else {
                 throw LanguageError("42P01", "relation \"\(path[path.count - 2])\" does not exist")
             }
@@ -26,7 +28,8 @@ extension Translator {
             }
         case PG_QUERY__OBJECT_TYPE__OBJECT_TABCONSTRAINT where path.count > 1:
             let table = self.name(path.dropLast())
-            (object, part) = ("constraint " + QualifiedName.beside(table, path.last!), "")
+            object = "constraint " + QualifiedName.beside(table, path.last!)
+            part = ""
         // Of what is not there, or is one for all.
         default: return Statement(action: .nothing, tag: "COMMENT", columns: [])
         }

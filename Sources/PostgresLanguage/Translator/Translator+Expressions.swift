@@ -46,7 +46,8 @@ extension Translator {
             if let folded = try Self.folded(cast.arg, as: type) { return folded }
             if let text = cast.arg.constantText, !type.isArray {
                 var base = type
-                (base.length, base.scale) = (nil, nil)
+                base.length = nil
+                base.scale = nil
                 let constant = try self.value(text, as: base)
                 return type.length == nil ? constant : self.cast(Expression(constant.sql, nil), to: type)
             }
@@ -339,7 +340,8 @@ extension Translator {
         if let subject = expression.arg {
             let pairs = try branches.map { try self.sides(subject, $0.expr) }
             if let first = pairs.first?[0], pairs.allSatisfy({ $0[0].isExactly(first) }) {
-                (start, conditions) = (" " + first, pairs.map { $0[1] })
+                start = " " + first
+                conditions = pairs.map { $0[1] }
             } else {
                 // The subject has another form for each type that it is compared with.
                 conditions = pairs.map { $0.joined(separator: " = ") }

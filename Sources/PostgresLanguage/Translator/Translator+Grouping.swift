@@ -79,7 +79,8 @@ extension Translator {
         }.map { $0.map { Self.key($0, targets) } }
 
         var part = statement
-        (part.n_sort_clause, part.sort_clause) = (0, nil)
+        part.n_sort_clause = 0
+        part.sort_clause = nil
         let queries = try sets.map {
             try self.simple(part, isRecursive, GroupingSet(keys: $0, others: sets.flatMap { $0 }))
         }

@@ -73,12 +73,15 @@ extension Translator {
         // Those of a query do not hold for what is within it.
         let ungrouped = self.ungrouped
         let grouping = self.grouping
-        (self.ungrouped, self.grouping) = (nil, Grouping())
+        self.ungrouped = nil
+        self.grouping = Grouping()
         defer { (self.ungrouped, self.grouping) = (ungrouped, grouping) }
         guard set != nil || !self.hasGroupingSets(statement) else { return try self.grouped(statement, isRecursive) }
         guard statement.into_clause == nil else { throw LanguageError("42601", "SELECT ... INTO is not allowed here") }
         let before = (self.hoisted, self.unnested, self.joins)
-        (self.hoisted, self.unnested, self.joins) = ([], [], [])
+        self.hoisted = []
+        self.unnested = []
+        self.joins = []
         defer { (self.hoisted, self.unnested, self.joins) = before }
         let selecting = self.selecting
         self.selecting.insert(self.scopes.count)

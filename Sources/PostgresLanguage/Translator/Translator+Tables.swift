@@ -409,9 +409,11 @@ extension Translator {
         let primary: [String]
         let unique: [[String]]
         if let new = self.newKeys, new.table == name {
-            (primary, unique) = (new.primary, new.unique)
+            primary = new.primary
+            unique = new.unique
         } else if let table = self.schema.tables[name] {
-            (primary, unique) = (table.key, table.indexes.values.filter(\.isUnique).map(\.columns))
+            primary = table.key
+            unique = table.indexes.values.filter(\.isUnique).map(\.columns)
         } else {
             throw LanguageError("42P01", "relation \"\(name)\" does not exist")
         }

@@ -25,9 +25,11 @@ extension Translator {
         }
         var result = window
         result.refname = nil
-        (result.partition_clause, result.n_partition_clause) = (base.partition_clause, base.n_partition_clause)
+        result.partition_clause = base.partition_clause
+        result.n_partition_clause = base.n_partition_clause
         if window.n_order_clause == 0 {
-            (result.order_clause, result.n_order_clause) = (base.order_clause, base.n_order_clause)
+            result.order_clause = base.order_clause
+            result.n_order_clause = base.n_order_clause
         }
         return result
     }

@@ -29,7 +29,8 @@ package enum ArrayText {
         guard end - place >= 2, bytes[place] == UInt8(ascii: "{"), bytes[end - 1] == UInt8(ascii: "}") else {
             throw wrong("Array value must start with \"{\" and end with \"}\".")
         }
-        (place, end) = (place + 1, end - 1)
+        place = place + 1
+        end = end - 1
         var items: [String?] = []
         while true {
             while place < end, self.isBlank(bytes[place]) { place += 1 }
@@ -63,7 +64,8 @@ package enum ArrayText {
                         place += 1
                         guard place < end else { throw wrong("Unexpected end of input.") }
                         item.append(bytes[place])
-                        (length, isLiteral) = (item.count, true)
+                        length = item.count
+                        isLiteral = true
                     default:
                         item.append(bytes[place])
                         if !self.isBlank(bytes[place]) { length = item.count }

@@ -67,7 +67,8 @@ extension Constant {
         var digits = mantissa.filter { $0 != "." }
         var exponent = (parts.count > 1 ? Int(parts[1]) ?? 0 : 0) + whole.count - 1
         while digits.hasPrefix("0"), digits.count > 1 {
-            (digits, exponent) = (String(digits.dropFirst()), exponent - 1)
+            digits = String(digits.dropFirst())
+            exponent = exponent - 1
         }
         while digits.hasSuffix("0"), digits.count > 1 { digits.removeLast() }
         let power = "\(abs(exponent))"

@@ -124,7 +124,8 @@ package struct Interval: Equatable, Sendable {
         var (rest, isTime) = (text.dropFirst(), false)
         while let first = rest.first {
             if first == "T", !isTime {
-                (rest, isTime) = (rest.dropFirst(), true)
+                rest = rest.dropFirst()
+                isTime = true
                 continue
             }
             let number = rest.prefix { $0.isNumber || "+-.".contains($0) }

@@ -193,7 +193,8 @@ extension JSONDocument {
         }
 
         mutating func document(_ bytes: UnsafeBufferPointer<UInt8>) throws(LanguageError) -> JSONDocument {
-            (self.bytes, self.place) = (bytes, 0)
+            self.bytes = bytes
+            self.place = 0
             let result = try self.value(depth: 0)
             self.skipBlanks()
             guard self.place == bytes.count else { throw self.wrong }

@@ -78,7 +78,8 @@ package struct JSONSlice: Sendable {
             case UInt8(ascii: ":") where depth == 0: colon = colon ?? place
             case UInt8(ascii: ",") where depth == 0:
                 add(upTo: place)
-                (start, colon) = (place + 1, nil)
+                start = place + 1
+                colon = nil
             default: break
             }
             place += 1

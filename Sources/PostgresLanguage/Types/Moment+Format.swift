@@ -33,7 +33,8 @@ enum TimePattern {
         var (parts, rest, isPadded) = ([Part](), pattern.unicodeScalars.map { Character($0) }[...], true)
         while let first = rest.first {
             if rest.starts(with: "FM") || rest.starts(with: "fm") {
-                (isPadded, rest) = (false, rest.dropFirst(2))
+                isPadded = false
+                rest = rest.dropFirst(2)
             } else if first == "\"" {
                 rest = rest.dropFirst()
                 while let character = rest.popFirst(), character != "\"" {
@@ -173,12 +174,14 @@ enum TimePattern {
                 let word = rest.prefix { $0.isLetter }.lowercased()
                 let place = self.months.firstIndex { $0.lowercased() == word || $0.prefix(3).lowercased() == word }
                 guard let place else { throw wrong(field) }
-                (month, rest) = (place + 1, rest.dropFirst(word.count))
+                month = place + 1
+                rest = rest.dropFirst(word.count)
                 continue
             }
             if ["AM", "PM", "A.M.", "P.M."].contains(field) {
                 guard let letter = rest.first?.lowercased(), "ap".contains(letter) else { throw wrong(field) }
-                (isLate, rest) = (letter == "p", rest.dropFirst(field.count))
+                isLate = letter == "p"
+                rest = rest.dropFirst(field.count)
                 continue
             }
             if field == "DAY" || field == "DY" {

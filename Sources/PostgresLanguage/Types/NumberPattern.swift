@@ -83,7 +83,8 @@ package struct NumberPattern {
             self.hasPlus = true
             self.parts.append(.plus)
         case "SG":
-            (self.hasMinus, self.hasPlus) = (true, true)
+            self.hasMinus = true
+            self.hasPlus = true
             self.parts.append(.sign)
         case "PR": self.hasBrackets = true
         case "L": self.parts.append(.currency)
@@ -190,8 +191,12 @@ package struct NumberPattern {
         private var last: Int?
 
         init(_ pattern: NumberPattern, _ number: [UInt8], blanks: Int, isNegative: Bool) {
-            (self.pattern, self.number, self.blanks, self.isNegative) = (pattern, number, blanks, isNegative)
-            (self.hasBrackets, self.sign) = (pattern.hasBrackets, pattern.sign)
+            self.pattern = pattern
+            self.number = number
+            self.blanks = blanks
+            self.isNegative = isNegative
+            self.hasBrackets = pattern.hasBrackets
+            self.sign = pattern.sign
             if pattern.hasPlus || pattern.hasMinus {
                 self.isSigned = pattern.hasMinus
             } else {

@@ -23,7 +23,8 @@ package struct ZoneFile: Sendable {
         if counts.version >= 2 {
             // The first part is for those who know 32 bits alone.
             guard reader.skip(counts.bytes(4)), let second = reader.header() else { return nil }
-            (counts, size) = (second, 8)
+            counts = second
+            size = 8
         }
         guard counts.types > 0, reader.has(counts.bytes(size)) else { return nil }
         self.times = (0..<counts.times).map { _ in reader.number(size) }
@@ -205,7 +206,9 @@ package struct ZoneRule: Sendable {
             guard numbers.count == 3, (1...12).contains(numbers[0]), (1...5).contains(numbers[1]),
                 (0...6).contains(numbers[2])
             else { return nil }
-            (change.month, change.week, change.day) = (numbers[0], numbers[1], numbers[2])
+            change.month = numbers[0]
+            change.week = numbers[1]
+            change.day = numbers[2]
         } else {
             change.countsLeapDay = day.first != "J"
             guard let number = Int(day.drop { $0 == "J" }), (0...365).contains(number) else { return nil }

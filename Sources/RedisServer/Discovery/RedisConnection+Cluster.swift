@@ -104,7 +104,8 @@ extension RedisConnection {
     func enterSpace(named user: [UInt8]) -> Bool {
         guard let space = self.space(named: user) else { return false }
         guard space.id == self.space || self.watched.isEmpty && self.executing == nil else { return false }
-        (self.space, self.selected) = (space.id, Int(space.number))
+        self.space = space.id
+        self.selected = Int(space.number)
         return true
     }
 

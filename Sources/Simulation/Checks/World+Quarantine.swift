@@ -6,7 +6,7 @@ import Replication
 
 /// What `kintsugi quarantine` would list and show at the end of a run, compared with what the clients were told.
 extension World {
-    private var copiesQuarantine: Bool { self.present[0].core?.agreedVersion ?? 0 >= WireCodec.recoveryVersion }
+    private var copiesQuarantine: Bool { self.present[0].core?.agreedVersion ?? 0 >= Feature.recovery.version }
 
     var isQuarantineCopied: Bool {
         !self.copiesQuarantine || self.present.allSatisfy { $0.core?.lackingTails.isEmpty ?? false }
@@ -46,7 +46,7 @@ extension World {
     private func originCouldTell(of command: CommandList.Command) -> Bool {
         let origin = self.nodes[Int(command.origin.rawValue) - 1]
         return origin.run.run == command.nodeRun
-            && origin.core?.agreedVersion ?? origin.lastAgreedVersion ?? .max >= WireCodec.recoveryVersion
+            && origin.core?.agreedVersion ?? origin.lastAgreedVersion ?? .max >= Feature.recovery.version
     }
 
     /// By their numbers among the clients' operations, from the node's own files.

@@ -84,7 +84,7 @@ package final class SharingWorld {
         let bytes = command.encoded
         let replies = self.replicas.map { replica in
             var call = Call(time: WallTime(nanoseconds: self.now))
-            call.version = FilesCommand.inodeVersion
+            call.version = Feature.inodes.version
             _ = bytes.withUnsafeBytes { replica.apply($0, &call) }
             replica.advance(&call)
             return call.reply

@@ -104,7 +104,9 @@ extension World {
         return disk
     }
 
-    var hasMountSessions: Bool { self.present.contains { $0.core?.agreedVersion ?? 0 >= FilesCommand.sessionVersion } }
+    var hasMountSessions: Bool {
+        self.present.contains { $0.core?.agreedVersion ?? 0 >= Feature.mountSessions.version }
+    }
 
     /// The nodes that have to take a PUT after the healing, and have not. Before version 7 only voters can.
     var nodesWithoutPut: [SimulatedNode] {

@@ -1,0 +1,43 @@
+/// Something that nodes may use only once all of them know it. The wire format page describes each version.
+///
+/// A release fixes its versions for ever. New features go into the version after the last release's.
+@usableFromInline
+package enum Feature: Sendable {
+    case peerEncryption
+    case entryVersions, clockIncidents, mounts
+    case placedCaches
+    case sealedScripts, stampedCommits
+    case pagedSnapshots
+    case users, backups, chosenNumbers, stockPostgres
+    /// Quotas, eviction, tombstones in checkpoints, and arithmetic that agrees on every processor.
+    case eviction
+    case balancing, shards, placedDatabases
+    /// A space that is on all nodes can be placed on some.
+    case latePlacement
+    /// Copies of the quarantine, detailed incidents, and continuing after a majority's disks went back.
+    case recovery
+    /// A node can be asked whether it holds the chunks of files.
+    case contentInquiries
+    case packs, spreadChunks, mountSessions, inodes
+    /// Public access, versioning and lifecycle rules.
+    case bucketSettings
+    case reservedSequences, heartbeatChallenges, provedRefusals
+    case sickPostgres, spaceSwaps, backupOptions, plainRefusals
+
+    /// The protocol version that introduced it.
+    @inlinable
+    package var version: UInt16 {
+        switch self {
+        case .peerEncryption: 2
+        case .entryVersions, .clockIncidents, .mounts: 3
+        case .placedCaches: 4
+        case .sealedScripts, .stampedCommits: 5
+        case .pagedSnapshots: 6
+        case .users, .backups, .chosenNumbers, .stockPostgres, .eviction, .balancing, .shards, .placedDatabases,
+            .latePlacement, .recovery, .contentInquiries, .packs, .spreadChunks, .mountSessions, .inodes,
+            .bucketSettings, .reservedSequences, .heartbeatChallenges, .provedRefusals:
+            7
+        case .sickPostgres, .spaceSwaps, .backupOptions, .plainRefusals: 8
+        }
+    }
+}
