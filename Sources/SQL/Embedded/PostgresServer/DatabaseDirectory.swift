@@ -1,0 +1,31 @@
+package import Database
+package import PostgresRelay
+
+/// The databases that clients may name. Called from clients' threads, which it may hold up for a moment.
+package protocol DatabaseDirectory: Sendable {
+    /// Nil: there is none of this name.
+    ///
+    /// - Throws: `unreachable` where the node cannot tell.
+    func database(named name: String) throws(DatabaseError) -> Database?
+    /// Where a new session is to run. Nil if there is no such database.
+    func place(ofSessionIn name: String) throws(DatabaseError) -> SessionPlace?
+
+    /// Sorted.
+    var names: [String] { get }
+    /// - Returns: why there is none now, in one sentence; nil: it is there.
+    func create(_ name: String) -> String?
+    func drop(_ name: String) -> String?
+}
+
+package enum SessionPlace {
+    /// This node keeps its copy until `end` is called, for a limited time.
+    case here(Database, end: () -> Void)
+    /// Nil while no node is known to take it.
+    case elsewhere(DatabaseHolder?)
+}
+
+extension DatabaseDirectory {
+    package func place(ofSessionIn name: String) throws(DatabaseError) -> SessionPlace? {
+        try self.database(named: name).map { .here($0, end: {}) }
+    }
+}

@@ -1,0 +1,70 @@
+/// Follows a client's session as it passes the router: which replies must be held, and what a cut would mean.
+package struct Conversation: Sendable {
+    private var requests = MessageScanner()
+    private var replies = MessageScanner()
+    /// Requests whose `ReadyForQuery` has not come.
+    private var unanswered = 0
+    /// The client has sent messages of the extended protocol since its last `Sync`.
+    private var isUnsynced = false
+    package private(set) var isInTransaction = false
+    package private(set) var hasFailed = false
+    package private(set) var endsWithError = false
+
+    package init() {}
+
+    /// Nothing is under way that could commit.
+    package var isIdle: Bool { self.unanswered == 0 && !self.isUnsynced }
+    /// The router can add a message of its own.
+    package var isBetweenReplies: Bool { self.replies.isBetweenMessages }
+
+    package mutating func clientSent(_ bytes: [UInt8]) throws(MessageScanner.Malformed) {
+        if self.isIdle { self.hasFailed = false }
+        var requests = self.requests
+        try requests.scan(bytes) { kind, _ in
+            switch kind {
+            case "Q", "S", "F":
+                self.unanswered += 1
+                self.isUnsynced = false
+            case "d", "c", "f", "X": break
+            default: self.isUnsynced = true
+            }
+        }
+        self.requests = requests
+    }
+
+    /// Returns whether the bytes must wait for the quorum (rules 5 and 6).
+    ///
+    /// All must, except the report that an open transaction has begun or changed rows. That promises nothing before the commit,
+    /// which waits for all WAL before it.
+    @discardableResult
+    package mutating func serverSent(_ bytes: [UInt8]) throws(MessageScanner.Malformed) -> Bool {
+        var (replies, tells, endsOpen) = (self.replies, false, false)
+        try replies.scan(bytes) { kind, body in
+            self.endsWithError = kind == "E"
+            endsOpen = kind == "Z" && body.first == UInt8(ascii: "T")
+            switch kind {
+            case "Z":
+                self.unanswered = max(0, self.unanswered - 1)
+                self.isInTransaction = body.first != UInt8(ascii: "I")
+                tells = tells || !endsOpen
+            case "C": tells = tells || !Self.isProvisional(tag: body)
+            case "1", "2", "3", "n": break
+            case "E":
+                self.hasFailed = true
+                tells = true
+            default: tells = true
+            }
+        }
+        self.replies = replies
+        return tells || !endsOpen || !replies.isBetweenMessages
+    }
+
+    private static let provisionalTags = ["UPDATE ", "BEGIN", "INSERT ", "DELETE ", "SAVEPOINT", "RELEASE"].map {
+        Array($0.utf8)
+    }
+
+    /// A statement that changed no row has only read.
+    private static func isProvisional(tag: ArraySlice<UInt8>) -> Bool {
+        self.provisionalTags.contains { tag.starts(with: $0) } && !tag.suffix(3).elementsEqual(" 0\0".utf8)
+    }
+}

@@ -1,0 +1,56 @@
+/// Finds the messages of PostgreSQL's protocol in a stream that is cut anywhere, without keeping their bodies.
+package struct MessageScanner: Sendable {
+    package struct Malformed: Error {
+        package init() {}
+    }
+
+    /// Enough for a command tag, a standby's status and `START_REPLICATION`.
+    private static let keptBytes = 128
+    package static let headerBytes = 5
+
+    /// The beginning of the message under way.
+    private var head: [UInt8] = []
+    private var remaining = 0
+
+    package init() {}
+
+    package var isBetweenMessages: Bool { self.head.isEmpty }
+
+    /// Calls `found` at the end of each message, with its kind and the beginning of its body.
+    package mutating func scan(_ bytes: [UInt8], found: (Unicode.Scalar, ArraySlice<UInt8>) -> Void) throws(Malformed) {
+        var at = 0
+        while at < bytes.count {
+            if self.head.count < Self.headerBytes {
+                self.head.append(bytes[at])
+                at += 1
+                guard self.head.count == Self.headerBytes else { continue }
+                self.remaining = Int(self.head[1...].bigEndian) - 4
+                guard self.remaining >= 0 else { throw Malformed() }
+            }
+            let count = min(self.remaining, bytes.count - at)
+            self.head += bytes[at..<at + min(count, Self.keptBytes - self.head.count)]
+            at += count
+            self.remaining -= count
+            guard self.remaining == 0 else { return }
+            found(Unicode.Scalar(self.head[0]), self.head[Self.headerBytes...])
+            self.head.removeAll(keepingCapacity: true)
+        }
+    }
+}
+
+extension ArraySlice<UInt8> {
+    /// The number in at most 8 bytes.
+    package var bigEndian: UInt64 { self.reduce(0) { $0 << 8 | UInt64($1) } }
+
+    /// Of a `DataRow`'s body. NULL is empty.
+    package var columns: [String] {
+        var rest = self.dropFirst(2)
+        var columns: [String] = []
+        while rest.count >= 4 {
+            let length = Swift.max(0, Int(Int32(truncatingIfNeeded: rest.prefix(4).bigEndian)))
+            columns.append(String(decoding: rest.dropFirst(4).prefix(length), as: UTF8.self))
+            rest = rest.dropFirst(4 + length)
+        }
+        return columns
+    }
+}

@@ -1,0 +1,61 @@
+import Glibc
+import Replication
+
+/// Passes bytes both ways until a side closes. A side is not read while the other has not taken its last bytes, so a relay holds
+/// one buffer for each direction.
+package struct Relay {
+    private static let startupTimeout = Nanoseconds.seconds(10)
+
+    package let client: Wire
+    package let server: Wire
+    /// Asked before any bytes pass, and several times a second.
+    package let isWanted: KeepWaiting
+    /// These see the bytes before they pass, and may change them, wait or throw.
+    package var onRequest: (inout [UInt8]) throws -> Void = { _ in }
+    package var onReply: (inout [UInt8]) throws -> Void = { _ in }
+
+    package init(client: Wire, server: Wire, isWanted: @escaping KeepWaiting) {
+        self.client = client
+        self.server = server
+        self.isWanted = isWanted
+    }
+
+    /// The startup packet has no kind, unlike the messages that `onRequest` expects.
+    package func passStartupPacket() throws {
+        try self.server.send(PostgresMessage.packet(self.client.readPacket(within(Self.startupTimeout))))
+    }
+
+    package func run() {
+        var idleRounds = 0
+        var requests = [pollfd(), pollfd()]
+        while true {
+            requests[0] = Self.request(self.client, self.server)
+            requests[1] = Self.request(self.server, self.client)
+            let hasWork =
+                self.client.hasUnread && !self.server.hasUnsent || self.server.hasUnread && !self.client.hasUnsent
+            // An active client should soon hear of a frozen primary, and an idle one should cost little.
+            idleRounds = poll(&requests, 2, hasWork ? 0 : idleRounds < 50 ? 25 : 250) > 0 ? 0 : idleRounds + 1
+            guard self.isWanted() else { return }
+            do {
+                try Self.pass(from: self.server, to: self.client, isReady: requests[1].revents != 0, self.onReply)
+                try Self.pass(from: self.client, to: self.server, isReady: requests[0].revents != 0, self.onRequest)
+            } catch { return }
+        }
+    }
+
+    private static func request(_ wire: Wire, _ other: Wire) -> pollfd {
+        let events = (other.hasUnsent ? 0 : POLLIN) | (wire.hasUnsent ? POLLOUT : 0)
+        return pollfd(fd: events == 0 ? -1 : wire.socket, events: Int16(events), revents: 0)
+    }
+
+    private static func pass(from source: Wire, to sink: Wire, isReady: Bool, _ inspect: (inout [UInt8]) throws -> Void)
+        throws
+    {
+        if sink.hasUnsent { try sink.flush() }
+        guard isReady || source.hasUnread, !sink.hasUnsent, case var bytes = try source.receive(), !bytes.isEmpty else {
+            return
+        }
+        try inspect(&bytes)
+        try sink.send(bytes)
+    }
+}

@@ -1,0 +1,72 @@
+package import PostgresMessages
+
+/// Refuses one session's statements that add data while the disk is down to its reserve.
+///
+/// Such a statement is replaced by a syntax error, so PostgreSQL aborts the transaction and skips the rest of a pipeline as it
+/// would for any error. That error is then replaced by `53100`.
+package struct GrowthGuard: Sendable {
+    private static let marker = Array("kintsugi_disk_full".utf8)
+    private static let cancellation = Array("Mcanceling statement due to user request\0".utf8)
+    /// Further ones are refused only by cancelling them.
+    private static let maxStatements = 10_000
+
+    private static let failingQuery = MessageEditor.message("Q", marker + [0])
+    /// Named, so that the unnamed statement stays.
+    private static let failingParse = MessageEditor.message("P", marker + [0] + marker + [0, 0, 0])
+    private static let refusal = MessageEditor.message(
+        "E",
+        [
+            "SERROR", "VERROR", "C53100", "Mthe disk is almost full, so statements that add data are refused",
+            "HDROP or TRUNCATE a table, or make room on the disk. Writes then resume.", "",
+        ].flatMap { Array($0.utf8) + [0] })
+
+    private var requests = MessageEditor()
+    private var replies = MessageEditor()
+    /// The names of the prepared statements that add data.
+    private var growing: Set<[UInt8]> = []
+    private var hasRefused = false
+
+    package init() {}
+
+    /// Returns what to pass to the server.
+    package mutating func clientSent(_ bytes: [UInt8], isRefusing: Bool) throws(MessageScanner.Malformed) -> [UInt8] {
+        var editor = self.requests
+        defer { self.requests = editor }
+        return try editor.edit(bytes) { kind in
+            kind == "P" || kind == "C" || isRefusing && (kind == "Q" || kind == "B")
+        } replacement: { kind, body in
+            let replacement = self.replacement(for: kind, body)
+            if replacement != nil { self.hasRefused = true }
+            return replacement
+        }
+    }
+
+    /// Returns what to pass to the client.
+    ///
+    /// - Parameter hasCancelled: the node has lately cancelled statements for lack of room.
+    package mutating func serverSent(_ bytes: [UInt8], hasCancelled: Bool) throws(MessageScanner.Malformed) -> [UInt8] {
+        let isExpected = self.hasRefused || hasCancelled
+        return try self.replies.edit(bytes) { kind in
+            isExpected && kind == "E"
+        } replacement: { _, body in
+            body.contains(Self.marker) || hasCancelled && body.contains(Self.cancellation) ? Self.refusal : nil
+        }
+    }
+
+    private mutating func replacement(for kind: Unicode.Scalar, _ body: ArraySlice<UInt8>) -> [UInt8]? {
+        let first = body.prefix { $0 != 0 }
+        let rest = body.dropFirst(first.count + 1)
+        switch kind {
+        case "Q": return StatementEffect(sql: first) == .grows ? Self.failingQuery : nil
+        case "B": return self.growing.contains(Self.name(rest.prefix { $0 != 0 })) ? Self.failingParse : nil
+        case "C" where first.first == UInt8(ascii: "S"): self.growing.remove(Self.name(first.dropFirst()))
+        case "P" where StatementEffect(sql: rest, isSingle: true) != .grows: self.growing.remove(Self.name(first))
+        case "P" where self.growing.count < Self.maxStatements: self.growing.insert(Self.name(first))
+        default: break
+        }
+        return nil
+    }
+
+    /// PostgreSQL tells names apart by their first 63 bytes.
+    private static func name(_ bytes: ArraySlice<UInt8>) -> [UInt8] { Array(bytes.prefix(63)) }
+}

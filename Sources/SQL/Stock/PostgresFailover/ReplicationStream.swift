@@ -1,0 +1,71 @@
+package import PostgresMessages
+
+/// Follows one replication connection as it passes a node. That shows how a standby does even while it takes no SQL.
+package struct ReplicationStream: Sendable {
+    package struct Status: Equatable, Sendable {
+        package var flushed: LSN
+        package var replayed: LSN
+    }
+
+    /// A standby that is further behind is not shown as in service.
+    private static let maxLag: LSN = 16 << 20
+
+    /// The standby streams the timeline of the term, and not an earlier one.
+    package private(set) var isOnTimeline = false
+    package private(set) var status: Status?
+    /// How often the standby has asked for WAL, and has reported its status.
+    package private(set) var requests = 0
+    package private(set) var statuses = 0
+    private let ownTimeline: [UInt8]
+    private var fromStandby = MessageScanner()
+    private var fromPrimary = MessageScanner()
+    private var isIdentifying = false
+    /// Where the primary's WAL ended when the standby connected, and when it last sent some.
+    private var firstEnd: LSN?
+    private var latestEnd: LSN?
+
+    package init(term: Int) { self.ownTimeline = Array(" TIMELINE \(term)\0".utf8) }
+
+    /// The standby has all that the primary had when it connected, and so whatever an earlier run of it has acknowledged.
+    package var hasCaughtUp: Bool {
+        guard self.isOnTimeline, let status, let firstEnd else { return false }
+        return status.flushed >= firstEnd
+    }
+
+    package var keepsUp: Bool {
+        guard self.isOnTimeline, let status else { return false }
+        return self.latestEnd.map { $0 - min($0, status.flushed) < Self.maxLag } ?? self.hasCaughtUp
+    }
+
+    /// Takes what follows the startup packet.
+    package mutating func standbySent(_ bytes: [UInt8]) throws(MessageScanner.Malformed) {
+        var scanner = self.fromStandby
+        try scanner.scan(bytes) { kind, body in
+            if kind == "Q" {
+                self.isIdentifying = body.starts(with: "IDENTIFY_SYSTEM".utf8)
+                self.isOnTimeline = body.suffix(self.ownTimeline.count).elementsEqual(self.ownTimeline)
+                self.status = nil
+                if body.starts(with: "START_REPLICATION".utf8) { self.requests += 1 }
+            }
+            // "r", then how far it has written, flushed and replayed.
+            guard kind == "d", body.first == UInt8(ascii: "r"), body.count >= 25 else { return }
+            self.status = Status(
+                flushed: body.dropFirst(9).prefix(8).bigEndian, replayed: body.dropFirst(17).prefix(8).bigEndian)
+            self.statuses += 1
+        }
+        self.fromStandby = scanner
+    }
+
+    package mutating func primarySent(_ bytes: [UInt8]) throws(MessageScanner.Malformed) {
+        var scanner = self.fromPrimary
+        try scanner.scan(bytes) { kind, body in
+            if kind == "D", self.isIdentifying, self.firstEnd == nil {
+                self.firstEnd = body.columns.dropFirst(2).first.flatMap { LSN(postgres: $0) }
+            }
+            // "w", then where these bytes begin and where the primary's WAL ends.
+            guard kind == "d", body.first == UInt8(ascii: "w"), body.count >= 17 else { return }
+            self.latestEnd = body.dropFirst(9).prefix(8).bigEndian
+        }
+        self.fromPrimary = scanner
+    }
+}

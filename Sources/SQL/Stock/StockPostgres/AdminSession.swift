@@ -1,0 +1,78 @@
+import PostgresFailover
+import PostgresMessages
+import PostgresRelay
+import Replication
+
+enum Role {
+    static let superuser = "kintsugi_admin"
+    static let owner = "kintsugi_owner"
+    static let reader = "kintsugi_reader"
+}
+
+/// A session of the node's own, as the superuser.
+final class AdminSession {
+    /// A server that takes longer for a trivial query is taken for hung.
+    static let timeout = Nanoseconds.seconds(10)
+    /// Overrides what `--set` may have changed.
+    static let options = [
+        "statement_timeout=0", "lock_timeout=0", "idle_session_timeout=0", "default_transaction_read_only=off",
+        "default_transaction_isolation=read\\ committed", "search_path=public", "log_statement=none",
+        "log_duration=off",
+        "log_min_duration_statement=-1", "jit=off",
+    ].map { "-c " + $0 }.joined(separator: " ")
+
+    private let wire: Wire
+
+    init(
+        _ wire: Wire, database: String = "postgres", isReplication: Bool = false,
+        _ keepWaiting: KeepWaiting = within(AdminSession.timeout)
+    ) throws {
+        self.wire = wire
+        let parameters = [
+            "user": Role.superuser, "database": database, "options": Self.options, "replication": "\(isReplication)",
+        ]
+        _ = try self.exchange(PostgresMessage.startup(parameters), keepWaiting)
+    }
+
+    deinit { try? self.wire.send(PostgresMessage(kind: "X", body: []).bytes) }
+
+    /// Returns the last row, or nothing. After an error the session is unusable.
+    @discardableResult
+    func run(_ sql: String, _ keepWaiting: KeepWaiting = within(AdminSession.timeout)) throws -> [String] {
+        try self.rows(of: sql, keepWaiting).last ?? []
+    }
+
+    func rows(of sql: String, _ keepWaiting: KeepWaiting = within(AdminSession.timeout)) throws -> [[String]] {
+        try self.exchange(PostgresMessage(kind: "Q", body: PostgresMessage.strings([sql])).bytes, keepWaiting).map {
+            $0.body[...].columns
+        }
+    }
+
+    /// Does not wait for the result, so the session is unusable afterwards.
+    func begin(_ sql: String) throws {
+        try self.wire.send(PostgresMessage(kind: "Q", body: PostgresMessage.strings([sql])).bytes)
+    }
+
+    /// Calls a function that has no arguments and returns an LSN, without the parser and the planner.
+    func call(_ function: Int32) throws -> LSN {
+        let request = PostgresMessage(kind: "F", body: PostgresMessage.bytes(function) + [0, 0, 0, 0, 0, 1])
+        guard let result = try self.exchange(request.bytes, within(Self.timeout)).last, result.body.count == 12 else {
+            throw Failure("PostgreSQL returned no WAL position")
+        }
+        return result.body[4...].bigEndian
+    }
+
+    private func exchange(_ request: [UInt8], _ keepWaiting: KeepWaiting) throws -> [PostgresMessage] {
+        try self.wire.write(request, keepWaiting)
+        var results: [PostgresMessage] = []
+        while true {
+            let message = try self.wire.readMessage(keepWaiting)
+            switch message.kind {
+            case "D", "V": results.append(message)
+            case "E": throw message.failure
+            case "Z": return results
+            default: break
+            }
+        }
+    }
+}

@@ -1,0 +1,91 @@
+import ByteText
+import CSpawn
+import Glibc
+import Platform
+import PostgresRelay
+import Replication
+
+/// A program of PostgreSQL's. It ends with this object, and with the thread that started it.
+final class ChildProcess {
+    /// PostgreSQL refuses to run as root.
+    static let user: (id: uid_t, group: gid_t) = {
+        guard geteuid() == 0 else { return (geteuid(), getegid()) }
+        return (getpwnam("postgres") ?? getpwnam("nobody")).map { ($0.pointee.pw_uid, $0.pointee.pw_gid) } ?? (
+            65534, 65534
+        )
+    }()
+
+    /// How a child names the directory that it was given. That works even if its user cannot enter the directories above.
+    static let home = "/proc/self/fd/3"
+
+    private let id: pid_t
+    private var status: Int32?
+
+    init(_ arguments: [String], input: Int32, output: Int32, errors: Int32? = nil, home: Int32) throws {
+        let environment = ["PATH=/usr/bin:/bin", "LC_ALL=C", "PGOPTIONS=" + AdminSession.options]
+        let lists = [arguments, environment].map { $0.map { strdup($0) } + [nil] }
+        let descriptors = [input, output, errors ?? output, home].map { fcntl($0, F_DUPFD_CLOEXEC, 4) }
+        defer {
+            for text in lists.joined() { free(text) }
+            for descriptor in descriptors { close(descriptor) }
+        }
+        let id = kintsugi_spawn(
+            lists[0], lists[1], descriptors[0], descriptors[1], descriptors[2], descriptors[3], Self.user.id,
+            Self.user.group)
+        guard id > 0 else { throw Failure(call: arguments[0], -id) }
+        self.id = id
+    }
+
+    deinit {
+        // After SIGQUIT a server ends its processes and frees its shared memory.
+        self.signal(SIGQUIT)
+        self.signal(SIGCONT)
+        if self.wait(within(.seconds(1))) { return }
+        // The server itself would wait five seconds for one that hangs.
+        for child in self.children ?? [] { kill(child, SIGKILL) }
+        if self.wait(within(.seconds(6))) { return }
+        self.signal(SIGKILL)
+        _ = self.wait(within(.seconds(1)))
+    }
+
+    var isRunning: Bool {
+        var status: Int32 = -1
+        if self.status == nil, waitpid(self.id, &status, WNOHANG) != 0 { self.status = status }
+        return self.status == nil
+    }
+
+    /// Nil unless it has ended by itself.
+    var exitCode: Int32? { self.status.flatMap { $0 & 0x7f == 0 ? $0 >> 8 : nil } }
+
+    /// To its process group, which has a tool's helpers but not a server's backends.
+    func signal(_ number: Int32) { if self.isRunning { kill(-self.id, number) } }
+
+    /// A number that rises whenever the server's replaying process runs. Nil if the kernel does not say.
+    var replayActivity: Int? {
+        guard let children else { return nil }
+        // "postgres: NAME: startup recovering …"
+        let replayer = children.first {
+            Self.text(of: $0, "cmdline")?.fields(":").dropFirst(2).first?.hasPrefix(" startup") == true
+        }
+        guard let replayer, let status = Self.text(of: replayer, "status"),
+            let times = Self.text(of: replayer, "stat")?.cut(atLast: ")")?.after.fields(" ").dropFirst(11).prefix(2)
+        else { return 0 }
+        let switches = status.fields("\n").compactMap { $0.removing(prefix: "voluntary_ctxt_switches:")?.trimmed }
+        return (switches + times).compactMap { Int($0) }.reduce(0, &+)
+    }
+
+    private var children: [pid_t]? {
+        guard self.isRunning else { return [] }
+        return Self.text(of: self.id, "task/\(self.id)/children")?.fields(" ").compactMap { pid_t($0) }
+    }
+
+    private static func text(of process: pid_t, _ file: String) -> String? {
+        (try? Files.read("/proc/\(process)/\(file)", limit: 64 << 10)).map { String(decoding: $0, as: UTF8.self) }
+    }
+
+    /// Returns whether it has ended.
+    func wait(_ keepWaiting: KeepWaiting) -> Bool {
+        while self.isRunning, keepWaiting() { usleep(3000) }
+        return !self.isRunning
+    }
+}

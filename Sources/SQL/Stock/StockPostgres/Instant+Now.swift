@@ -1,0 +1,6 @@
+import Platform
+import Replication
+
+extension Instant {
+    static var now: Instant { Instant(nanoseconds: monotonicNow()) }
+}

@@ -1,0 +1,188 @@
+import ByteText
+import Catalog
+import Glibc
+import Platform
+import PostgresFailover
+import PostgresRelay
+import SQLText
+
+/// What is done to the data while the server is stopped.
+extension LocalServer {
+    private static let data = ChildProcess.home + "/data"
+    private static let newData = ChildProcess.home + "/data.new"
+
+    func initialize(_ keepWaiting: KeepWaiting) throws {
+        let database = quoted(self.space.name)
+        try self.replaceData(keepWaiting) {
+            let options = ["--auth=trust", "--data-checksums", "--encoding=UTF8", "--locale=C.UTF-8"]
+            let segments = "--wal-segsize=\(CopyDirectory.segmentMegabytes)"
+            try self.run("initdb", ["-D", Self.newData, "-U", Role.superuser, segments] + options, keepWaiting)
+            let script = """
+                CREATE ROLE \(Role.owner) LOGIN
+                CREATE ROLE \(Role.reader) LOGIN IN ROLE pg_read_all_data
+                REVOKE EXECUTE ON FUNCTION lo_creat, lo_create, lo_from_bytea FROM PUBLIC
+                GRANT EXECUTE ON FUNCTION lo_creat, lo_create, lo_from_bytea TO \(Role.owner)
+                CREATE DATABASE \(database) OWNER \(Role.owner) STRATEGY file_copy
+                REVOKE TEMPORARY ON DATABASE \(database) FROM PUBLIC
+
+                """
+            let arguments = ["--single", "-D", Self.newData, "-c", "exit_on_error=on"]
+            try self.run("postgres", arguments + ["template1"], input: script, keepWaiting)
+        }
+    }
+
+    /// The server stops first: it must not acknowledge WAL that the clone will lack.
+    func clone(_ record: FailoverRecord, _ keepWaiting: KeepWaiting) throws {
+        self.kill()
+        var hasRoom = true
+        func mayGoOn() -> Bool {
+            hasRoom = !self.directory.budget.isCritical
+            return hasRoom && keepWaiting()
+        }
+        do { try self.copyPrimary(record, mayGoOn) } catch {
+            throw hasRoom ? error : Failure("the clone was given up before it filled the disk")
+        }
+    }
+
+    private func copyPrimary(_ record: FailoverRecord, _ keepWaiting: KeepWaiting) throws {
+        try self.replaceData(keepWaiting) {
+            let uplink = try Uplink(self.space, .direct, record)
+            defer { uplink.close() }
+            // It verifies the primary's checksums as it reads.
+            let options = ["--checkpoint=fast", "--wal-method=stream", "--no-manifest"]
+            try self.run("pg_basebackup", ["-D", Self.newData, "-d", uplink.connectionString] + options, keepWaiting)
+            if let file = try self.directory.fileWithBadPageHeader(in: "data.new", keepWaiting) {
+                throw Failure("the primary has a corrupt page in \(file)")
+            }
+        }
+    }
+
+    /// The old data stays until the new is whole.
+    private func replaceData(_ keepWaiting: KeepWaiting, _ make: () throws -> Void) throws {
+        close(try self.directory.lock(keepWaiting))
+        try self.directory.makeEmpty("data.new")
+        defer { self.directory.remove("data.new") }
+        try make()
+        try self.retireData()
+        try self.directory.rename("data.new", to: "data")
+        self.directory.remove("data.old")
+    }
+
+    func delete() throws {
+        self.kill()
+        try self.retireData()
+        self.directory.remove("data.old")
+    }
+
+    private func retireData() throws {
+        if self.directory.has("data") {
+            self.directory.remove("data.old")
+            try self.directory.rename("data", to: "data.old")
+        }
+        try self.directory.clear(.rewinding)
+        try self.directory.clear(.damaged)
+        self.failedStarts = 0
+        self.needsClone = false
+    }
+
+    /// A failure leaves the mark, and the copy is cloned (rule 8).
+    func rewind(_ record: FailoverRecord, from end: WALPosition, _ keepWaiting: @escaping KeepWaiting) throws {
+        // `pg_rewind` copies all of the primary's WAL, which can be more than its data.
+        let walBytes = self.directory.bytes(in: "data/pg_wal")
+        guard walBytes < self.directory.bytes(in: "data/base"), !self.directory.budget.isCritical else {
+            return self.giveUpRewind()
+        }
+        self.shutDown(keepWaiting)
+        // It judges both timelines by their last checkpoints.
+        guard try self.controlFile(keepWaiting).timeline == end.timeline else { return self.giveUpRewind() }
+        try AdminSession(self.space.connect(.direct, record)).run("CHECKPOINT", keepWaiting)
+        let uplink = try Uplink(self.space, .direct, record)
+        defer { uplink.close() }
+        try self.directory.set(.rewinding)
+        let source = "--source-server=\(uplink.connectionString) dbname=postgres"
+        try self.run("pg_rewind", ["-D", Self.data, source, "--no-ensure-shutdown"], keepWaiting)
+        // If no page had gone beyond the fork, it has done nothing, and left the WAL that has.
+        guard self.directory.has("data/backup_label") else { return self.giveUpRewind() }
+        let consistentAt = try self.controlFile(keepWaiting).consistentAt
+        try self.directory.writeHistory(after: end.timeline, from: record)
+        try self.start(uplink: uplink, keepWaiting)
+        while self.running?.sql == nil, uplink.progress.replayed <= consistentAt {
+            guard keepWaiting() else { throw Failure("the rewind was interrupted") }
+            usleep(20_000)
+            guard case .following = try self.observe() else { throw Failure("the rewound copy does not get its WAL") }
+        }
+        try self.directory.clear(.rewinding)
+        try self.fence()
+    }
+
+    private func giveUpRewind() {
+        self.kill()
+        self.needsClone = true
+    }
+
+    /// Deletes the timelines of which the copy has no record. Otherwise:
+    ///
+    /// 1. A standby has acknowledged timeline 1 up to 100, where timeline 2 begins.
+    /// 2. It fetches timeline 2's first segment from its start, and crashes at 50.
+    /// 3. PostgreSQL prefers that segment, so the standby would report 50.
+    func forgetUnreachedTimelines(_ keepWaiting: KeepWaiting) throws {
+        let reached = try self.controlFile(keepWaiting).timeline
+        while case let timeline = self.directory.newestTimeline, timeline > reached {
+            if let fork = try self.directory.ancestors(of: timeline).last?.lsn,
+                try self.hasRecord(at: WALPosition(timeline: timeline, lsn: fork), keepWaiting)
+            {
+                return
+            }
+            try self.directory.removeTimeline(timeline)
+        }
+    }
+
+    private func hasRecord(at start: WALPosition, _ keepWaiting: KeepWaiting) throws -> Bool {
+        let next = WALPosition(timeline: start.timeline, lsn: start.lsn + CopyDirectory.segmentBytes)
+        let segments = [start, next].map(CopyDirectory.segment).prefix { self.directory.has("data/pg_wal/" + $0) }
+        guard !segments.isEmpty else { return false }
+        let options = ["--path=\(Self.data)/pg_wal", "--start=\(start.lsn.postgresText)", "--limit=1"]
+        let output = try self.run("pg_waldump", options + segments, accepting: 0...1, keepWaiting).joined(
+            separator: " ")
+        if output.contains("rmgr:") { return true }
+        // WAL is deleted on this answer, so a failure of the tool must not pass for it.
+        let absences = ["could not find a valid record", "error in WAL record", "WAL segment size"]
+        guard absences.contains(where: { output.contains($0) }) else { throw Failure("pg_waldump failed: \(output)") }
+        return false
+    }
+
+    func controlFile(whileRunning: Bool = false, _ keepWaiting: KeepWaiting) throws -> ControlFile {
+        let lines = try self.run("pg_controldata", [Self.data], locks: !whileRunning, keepWaiting)
+        guard let file = ControlFile(lines) else {
+            throw Failure("\(self.directory.data)/global/pg_control is corrupt")
+        }
+        return file
+    }
+
+    /// Returns the lines that the tool has printed.
+    @discardableResult
+    private func run(
+        _ tool: String, _ arguments: [String], input: String = "", accepting codes: ClosedRange<Int32> = 0...0,
+        locks: Bool = true, _ keepWaiting: KeepWaiting
+    ) throws -> [String] {
+        var descriptors = [
+            try locks ? self.directory.lock(keepWaiting) : Files.open(self.directory.path, O_RDONLY | O_DIRECTORY)
+        ]
+        defer { for descriptor in descriptors { close(descriptor) } }
+        try self.directory.write(input, to: "tool.input", durably: false)
+        descriptors.append(try Files.open(self.directory.path + "/tool.input", O_RDONLY))
+        descriptors.append(try Files.create(self.directory.path + "/tool.log"))
+        let child = try ChildProcess(
+            [self.program(tool)] + arguments, input: descriptors[1], output: descriptors[2], home: descriptors[0])
+        guard child.wait(keepWaiting) else {
+            child.signal(SIGKILL)
+            throw Failure("\(tool) was interrupted")
+        }
+        let lines = try self.directory.read("tool.log").fields("\n")
+        guard let code = child.exitCode, codes.contains(code) else {
+            throw Failure(
+                "\(tool) failed: \(lines.first { $0.contains("error") || $0.contains("FATAL") } ?? lines.last ?? "")")
+        }
+        return lines
+    }
+}

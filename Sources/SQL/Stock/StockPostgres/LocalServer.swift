@@ -1,0 +1,179 @@
+import Glibc
+import Platform
+import PostgresFailover
+import PostgresRelay
+import Replication
+
+/// This node's copy of a space, and the PostgreSQL server on it. Only on its `Agent`'s thread.
+final class LocalServer {
+    let space: PostgresSpace
+    var directory: CopyDirectory { self.space.directory }
+    var specification: Specification
+    var installations: [Installation]
+    /// Since it last replayed all its WAL.
+    var failedStarts = 0
+    /// A rewind would not do.
+    var needsClone = false
+    /// Of the settings in effect, and of those in the file.
+    private(set) var settingsVersion = (effective: 0, written: 0)
+    private(set) var running: ServerRun?
+    private var runs = 0
+    /// From the `DiskBudget`, as they stand in the file.
+    private var limits: [String: String] = [:]
+
+    init(_ space: PostgresSpace, _ specification: Specification, _ installations: [Installation]) {
+        self.space = space
+        self.specification = specification
+        self.installations = installations
+    }
+
+    var gate: CommitGate? { self.running?.gate }
+
+    // MARK: Looking
+
+    /// Throws if the server has failed, and kills what is left of it.
+    func observe() throws -> CopyState {
+        guard let running else {
+            guard self.directory.has("data"), !self.directory.has(.rewinding) else { return .missing }
+            return self.failedStarts >= 2 || self.needsClone ? .unusable : .stopped
+        }
+        do {
+            try self.look(at: running)
+            return self.running?.state ?? .stopped
+        } catch {
+            // A server that has served may have logged its users' data.
+            let lines = running.sql == nil ? self.directory.logTail(after: running.logOffset) : []
+            let reason = lines.last {
+                ($0.contains("FATAL") || $0.contains("PANIC")) && !$0.contains("database system is")
+            }
+            self.failedStarts += 1
+            self.kill()
+            throw Failure("PostgreSQL failed: \(reason ?? "\(error)"); see \(self.directory.log)")
+        }
+    }
+
+    private func look(at running: ServerRun) throws {
+        let wasConnected = running.sql != nil
+        let wasReplaying = running.state == .replaying
+        let finding = try running.look { try self.controlFile(whileRunning: true) { !self.space.isEnded } }
+        if finding == .needsNewStart {
+            self.failedStarts += 1
+            return self.kill()
+        }
+        if finding == .stalled { try self.reload(running) }
+        if running.state == .replaying, running.needsRestart { return self.kill() }
+        let hasSettled = wasReplaying && running.state != .replaying
+        if hasSettled { self.failedStarts = 0 }
+        if !wasConnected, running.sql != nil || hasSettled {
+            self.settingsVersion.effective = self.settingsVersion.written
+        }
+        if self.settingsVersion.written != self.specification.settingsVersion { try self.applySettings(running) }
+    }
+
+    private func applySettings(_ running: ServerRun) throws {
+        guard let sql = running.sql else {
+            // It cannot be asked whether a reload will do.
+            if running.state != .replaying { running.needsRestart = true }
+            return
+        }
+        self.limits = self.measureLimits()
+        try self.reload(running)
+        // Reading `pg_file_settings` parses the file in this session, which need not have had the signal yet.
+        running.needsRestart = try sql.run("SELECT count(error) > 0 FROM pg_file_settings") == ["t"]
+        self.settingsVersion.written = self.specification.settingsVersion
+        if !running.needsRestart { self.settingsVersion.effective = self.settingsVersion.written }
+    }
+
+    /// A disk that is too full for the new limits is no reason to stop the server.
+    func fitIntoDisk() {
+        // The signal would end a server that has only just started.
+        guard let running, running.state != .replaying else { return }
+        let written = self.limits
+        let limits = self.measureLimits()
+        guard limits != written else { return }
+        self.limits = limits
+        if (try? self.reload(running)) == nil { self.limits = written }
+    }
+
+    private func measureLimits() -> [String: String] {
+        self.directory.budget.limits(within: self.specification.settings, walBytes: self.directory.walBytes)
+    }
+
+    // MARK: Steps
+
+    /// - Parameter uplink: only for a rewound copy, which needs the primary's WAL to become consistent.
+    func start(uplink: Uplink? = nil, _ keepWaiting: KeepWaiting) throws {
+        let program = try self.program("postgres")
+        let home = try self.directory.lock(keepWaiting)
+        defer { close(home) }
+        try self.directory.prepareStandby()
+        self.limits = self.measureLimits()
+        try self.configure(primary: uplink)
+        self.settingsVersion.written = self.specification.settingsVersion
+        let log = try Files.open(self.directory.log, O_WRONLY | O_CREAT | O_APPEND)
+        defer { close(log) }
+        let offset = Files.size(log)
+        let arguments = [program] + Self.serverArguments + ["-c", "cluster_name=\(self.space.name)"]
+        let process = try ChildProcess(arguments, input: log, output: log, home: home)
+        self.runs += 1
+        self.running = ServerRun(self.runs, of: self.space, process, logOffset: offset)
+        if let uplink { self.running?.follow(uplink) }
+    }
+
+    private static let serverArguments = [
+        "-D", "\(ChildProcess.home)/data", "-c", "config_file=\(ChildProcess.home)/postgresql.conf",
+    ]
+
+    func kill() { self.running.take()?.close() }
+
+    func shutDown(_ keepWaiting: @escaping KeepWaiting) {
+        defer { self.kill() }
+        guard let running else { return }
+        running.gate?.drain()
+        running.disconnect()
+        running.process.signal(SIGINT)
+        _ = running.process.wait(within(.seconds(running.gate == nil ? 120 : 10), while: keepWaiting))
+    }
+
+    func fence() throws {
+        guard let running else { return }
+        running.fence()
+        try self.reload(running)
+    }
+
+    func follow(_ record: FailoverRecord, from end: WALPosition) throws {
+        guard let running else { return }
+        try self.directory.writeHistory(after: end.timeline, from: record)
+        running.follow(try Uplink(self.space, .stream, record))
+        try self.reload(running)
+    }
+
+    func promote(_ record: FailoverRecord, from end: WALPosition, _ keepWaiting: @escaping KeepWaiting) throws {
+        guard let running else { return }
+        try self.directory.skipTimelines(after: end.timeline, before: record.term)
+        let session = try running.promote(within(.seconds(60), while: keepWaiting))
+        let ancestors = try self.directory.ancestors(of: record.term)
+        guard self.directory.newestTimeline == record.term, let fork = ancestors.last, fork >= end else {
+            throw Failure("PostgreSQL did not begin timeline \(record.term) at the end of its WAL")
+        }
+        let gate = try CommitGate(Primacy(record, fork: fork.lsn), self.space, session)
+        running.lead(through: gate, ancestors: ancestors.suffix(FailoverRecord.maxAncestors))
+    }
+
+    private func reload(_ running: ServerRun) throws {
+        try self.configure(primary: running.uplink)
+        running.process.signal(SIGHUP)
+    }
+
+    private func configure(primary: Uplink?) throws {
+        try self.directory.configure(self.specification.settings.merging(self.limits) { $1 }, primary: primary)
+    }
+
+    func program(_ name: String) throws -> String {
+        let version = self.specification.version
+        guard let installation = self.installations.first(where: { $0.version == version }) else {
+            throw Failure("PostgreSQL \(version) is missing: \(Installation.advice)")
+        }
+        return "\(installation.path)/\(name)"
+    }
+}

@@ -1,0 +1,101 @@
+import Formats
+import Glibc
+package import Journal
+import Node
+import Platform
+import PostgresFailover
+import PostgresRelay
+package import Replication
+
+/// Carries a space of kind `postgres` into the cluster that `kintsugi recover` makes.
+package struct PostgresSalvage {
+    /// The survivor whose copy is taken.
+    package let source: String
+    /// The copy has a corrupt page, and no survivor has a sound one.
+    package let isDamaged: Bool
+    private let group: GroupID
+    private let copy: CopyDirectory
+    private let end: WALPosition
+
+    /// Chooses the sound copy with the most WAL. Nil if no survivor has a copy that could start.
+    package init?(_ group: GroupID, among survivors: [Survivor]) {
+        let candidates = survivors.compactMap { PostgresSalvage(group, at: $0.path) }
+        let sound = candidates.filter { !$0.isDamaged }
+        guard let best = (sound.isEmpty ? candidates : sound).max(by: { $0.end < $1.end }) else { return nil }
+        self = best
+    }
+
+    private init?(_ group: GroupID, at path: String) {
+        let copy = CopyDirectory(of: group, in: path + "/postgres")
+        guard copy.has("data/global/pg_control"), !copy.has(.rewinding), let end = copy.storedEnd else {
+            return nil
+        }
+        self.source = path
+        self.isDamaged = copy.has(.damaged)
+        self.group = group
+        self.copy = copy
+        self.end = end
+    }
+
+    /// Copies the data, and makes the new node the space's only holder.
+    package func complete(_ draft: inout Salvage.Draft) throws {
+        let machine = FailoverMachine()
+        try draft.replay(self.group, into: machine)
+        let commands = try self.takeOver(machine.record, by: Int(draft.identity.node.rawValue))
+        draft.decisions[self.group] = commands.map(FailoverMachine.encode)
+
+        let lock = try self.lockSource()
+        defer { close(lock) }
+        let target = CopyDirectory(of: self.group, in: draft.path + "/postgres")
+        close(try target.lock { false })
+        try Self.copyTree(self.copy.data, to: target.data)
+        if self.isDamaged { try target.set(.damaged) }
+        try Files.syncDirectory(target.path)
+    }
+
+    /// The steps of `space recover`. The node then finds itself appointed in an earlier run, and begins a term of its own.
+    private func takeOver(_ old: FailoverRecord, by node: Int) throws -> [FailoverCommand] {
+        var record = old
+        var commands: [FailoverCommand] = []
+        func add(_ command: FailoverCommand) { if record.apply(command) { commands.append(command) } }
+        // No node has this number, so the record appoints none by itself.
+        let nobody = 0
+        add(.depose(term: record.term))
+        // The first report only opens a later term if the data is ahead of the record.
+        for _ in 0..<2 where record.fenced[node] != self.end {
+            add(.fenced(term: record.term, node: node, end: self.end, awaited: [nobody]))
+        }
+        add(.recover(term: record.term, node: node))
+        guard record.holders == [node] else { throw Failure("the copy in \(self.copy.path) cannot take over") }
+        return commands
+    }
+
+    /// PostgreSQL outlives a killed node for a moment.
+    private func lockSource() throws -> Int32 {
+        let descriptor = try Files.open(self.copy.path, O_RDONLY | O_DIRECTORY)
+        let keepWaiting = within(.seconds(10))
+        while flock(descriptor, LOCK_SH | LOCK_NB) != 0 {
+            usleep(20_000)
+            if keepWaiting() { continue }
+            close(descriptor)
+            throw Failure("a PostgreSQL process still uses \(self.copy.path)")
+        }
+        return descriptor
+    }
+
+    private static func copyTree(_ source: String, to target: String) throws {
+        var status = stat()
+        guard lstat(source, &status) == 0 else { throw Failure(call: "stat \(source)") }
+        switch status.st_mode & S_IFMT {
+        case S_IFREG: try Salvage.copy(source, to: target)
+        case S_IFDIR:
+            try Files.makeDirectory(target)
+            for name in try Files.names(in: source) { try Self.copyTree("\(source)/\(name)", to: "\(target)/\(name)") }
+            try Files.syncDirectory(target)
+        default: throw Failure("\(source) is neither a file nor a directory")
+        }
+        guard lchown(target, ChildProcess.user.id, ChildProcess.user.group) == 0 else {
+            throw Failure(call: "chown \(target)")
+        }
+    }
+}

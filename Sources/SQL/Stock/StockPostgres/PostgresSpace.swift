@@ -1,0 +1,129 @@
+import Logging
+import Node
+import Platform
+import PostgresFailover
+import PostgresMessages
+import PostgresRelay
+import Replication
+
+/// One space at one node, as its threads share it.
+final class PostgresSpace: Sendable {
+    struct Shared {
+        // From the core loop.
+        var record = FailoverRecord()
+        var view = ClusterOutlook()
+        var isStopping = false
+        var isEnded = false
+        var isDropped = false
+
+        /// While this node is the primary.
+        var gate: CommitGate?
+        /// The agent has stopped the server for good.
+        var hasLeft = false
+        var isConfiguring = false
+        var scrubs = (asked: 0, done: 0)
+        /// A finding that the agent has not taken yet.
+        var verdict: PageScrubber.Verdict?
+        var damage = (found: 0, repaired: 0)
+
+        // For `Triage`.
+        var room = Room.ample
+        var probes = 0
+        var isHung = false
+        /// As a standby.
+        var flushed: LSN = 0
+        /// What the `HealthProbe` tests. Nil while no server takes logins.
+        var probed: HealthProbe.Subject?
+        /// The run of the server that hangs, although its disk answers.
+        var hungRun: Int?
+    }
+
+    let group: GroupID
+    let name: String
+    let node: NodeLink
+    let directory: CopyDirectory
+    let logger: Logger
+    let shared = Watched(Shared())
+    /// Wakes the agent.
+    let attention = Signal()
+
+    init(_ group: GroupID, name: String, _ node: NodeLink) {
+        self.group = group
+        self.name = name
+        self.node = node
+        self.directory = CopyDirectory(of: group, in: node.directory)
+        var logger = node.context.logger
+        logger[metadataKey: "space"] = "\(name)"
+        self.logger = logger
+    }
+
+    var record: FailoverRecord { self.shared.quietly { $0.record } }
+    var isEnded: Bool { self.shared.quietly { $0.isEnded } }
+    func isIn(_ term: Int) -> Bool { self.shared.quietly { $0.record.term == term && !$0.isEnded } }
+    func hasLost(_ node: Int) -> Bool { self.shared.quietly { $0.view.lost.contains(node) } }
+
+    func gate(of term: Int) -> CommitGate? { self.shared.quietly { $0.gate?.term == term ? $0.gate : nil } }
+
+    // MARK: The group
+
+    /// Returns whether it took effect, or nil if that is unknown. After an answer, `record` includes the command.
+    @discardableResult
+    func propose(_ command: FailoverCommand) -> Bool? {
+        let (bytes, answer) = (FailoverMachine.encode(command), Watched<SpaceAnswer?>(nil))
+        self.node.onCoreLoop { service in
+            service.host.gateway.write(bytes, to: self.group) { outcome in
+                service.refresh(self)
+                answer.change { $0 = outcome }
+            }
+        }
+        return self.reply(answer).map { $0 == [1] }
+    }
+
+    /// Starts a read through the group's leader. The result waits for it, and tells whether the term still held.
+    func confirm(_ term: Int, _ keepWaiting: @escaping KeepWaiting = { true }) -> () -> Bool {
+        let answer = Watched<SpaceAnswer?>(nil)
+        self.node.onCoreLoop { $0.host.gateway.read([], in: self.group) { outcome in answer.change { $0 = outcome } } }
+        return { self.reply(answer, keepWaiting) == FailoverMachine.reply(forTerm: term) }
+    }
+
+    private func reply(_ answer: Watched<SpaceAnswer?>, _ keepWaiting: KeepWaiting = { true }) -> [UInt8]? {
+        repeat {
+            guard let outcome = answer.wait(atMost: .milliseconds(100), for: { $0 }) else { continue }
+            return if case .reply(let bytes) = outcome { bytes } else { nil }
+        } while !self.isEnded && keepWaiting()
+        return nil
+    }
+
+    // MARK: The primary
+
+    /// If the primary is this node, the caller has to use the gate itself.
+    func connect(_ purpose: TunnelRequest.Purpose, _ record: FailoverRecord) throws -> Wire {
+        guard record.primary != self.node.me || purpose == .archive else { return try self.directory.connect() }
+        let request = TunnelRequest(space: self.group.rawValue, term: record.term, node: self.node.me, purpose: purpose)
+        let primary = record.nodes[record.primary] ?? CopyReport()
+        return try self.node.port.dial((primary.host, primary.port), request) { self.isIn(record.term) }
+    }
+
+    /// The other end of `connect`.
+    func admit(_ request: TunnelRequest) -> ((Wire) throws -> Void)? {
+        // The gate closes before its server stops, so a connection that was made while it is open is to that server.
+        guard let gate = self.gate(of: request.term), let server = try? self.directory.connect(), gate.isOpen else {
+            return nil
+        }
+        return { client in
+            // A clean shutdown sends its last WAL after the gate has closed.
+            let isWanted = { (request.purpose == .stream || gate.isOpen) && !self.hasLost(request.node) }
+            var relay = Relay(client: client, server: server, isWanted: isWanted)
+            switch request.purpose {
+            case .archive: try Archive(space: self, gate: gate, client: client, keepWaiting: isWanted).serve()
+            case .direct: relay.run()
+            case .stream: try gate.stream(to: request.node, relay)
+            case .session:
+                try relay.passStartupPacket()
+                var conversation = Conversation()
+                relay.onReply = { if try conversation.serverSent($0) { try gate.hold() } }
+                gate.run(relay)
+            }
+        }
+    }
+}

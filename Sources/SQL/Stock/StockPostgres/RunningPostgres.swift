@@ -1,0 +1,240 @@
+import Catalog
+import NIOCore
+import Node
+import NodeCore
+import Platform
+import PostgresFailover
+import PostgresRelay
+import Replication
+import Synchronization
+
+/// What the core knows of the nodes.
+struct ClusterOutlook: Equatable {
+    var surroundings = Surroundings()
+    /// Unavailable for so long that their connections are given up.
+    var lost: [Int] = []
+    var isCutOff = false
+    var isDiskWell = true
+    /// All nodes know `Feature.sickPostgres`.
+    var knowsSickness = false
+}
+
+/// The service on the core loop: it tells the spaces' threads what the core knows, and deposes a primary whose node has failed.
+final class RunningPostgres {
+    /// A failover ends all sessions, so a node that is only silent gets this long beyond the suspicion.
+    private static let silenceGrace = Nanoseconds.milliseconds(400)
+    private static let lostAfter = Nanoseconds.seconds(3)
+    private static let handOverTimeout = Nanoseconds.seconds(5)
+
+    let host: ServiceHost
+    let node: NodeLink
+    let servers: [any SpaceServer] = []
+    let incidents: CopyIncidents
+    private let router: Router
+    private(set) var spaces: [GroupID: PostgresSpace] = [:] {
+        didSet { self.router.spaces.withLock { [spaces] in $0 = spaces } }
+    }
+    /// The spaces that had a directory at the start. They may have been dropped while the node was down.
+    private var stored: [GroupID]
+    private var absentSince: [NodeID: Instant] = [:]
+    /// The spaces for which a command of the core loop is under way.
+    private var proposing: Set<GroupID> = []
+    private var triages: [GroupID: Triage] = [:]
+    private var supervised: [GroupID: SupervisedSpace] = [:]
+    private var stopping: (deadline: Instant, done: () -> Void)?
+    private(set) var isStopped = false
+
+    init(_ host: ServiceHost, _ node: NodeLink, _ router: Router, stored: [GroupID]) {
+        self.host = host
+        self.node = node
+        self.router = router
+        self.stored = stored
+        self.incidents = CopyIncidents(host)
+        let bound = NIOLoopBound(self, eventLoop: node.context.loop)
+        node.service.withLock { $0 = bound }
+    }
+
+    func handle(_ event: ServiceEvent) {
+        switch event {
+        case .beganServing, .spaceOpened, .spaceDropped, .second: self.followCatalog()
+        case .tick:
+            for space in self.spaces.values { self.refresh(space) }
+            self.stopIfRelieved()
+        case .stateReplaced, .accountsChanged: break
+        }
+    }
+
+    func followCatalog() {
+        let catalog = self.host.directory
+        for (group, space) in self.spaces where catalog.isDropped(group) {
+            space.shared.change { ($0.isEnded, $0.isDropped) = (true, true) }
+            self.spaces[group] = nil
+            self.supervised[group] = nil
+            self.triages[group] = nil
+            self.node.onCoreLoop {
+                $0.host.supervise(group, as: nil)
+                $0.incidents.closeAll(of: group, action: "\(space.name) was dropped")
+            }
+        }
+        for name in catalog.names(of: .postgres) {
+            guard let group = catalog.group(of: name, .postgres) else { continue }
+            self.route(name, to: group)
+            guard self.spaces[group] == nil else { continue }
+            let space = PostgresSpace(group, name: self.host.lastingName(of: group) ?? name, self.node)
+            let interval = Nanoseconds.milliseconds(UInt64(self.node.context.configuration.scrubIntervalMilliseconds))
+            self.spaces[group] = space
+            self.node.startThread("pg-agent") { Agent(space).run() }
+            self.node.startThread("pg-health") { HealthProbe(space).run() }
+            self.node.startThread("pg-room") { GrowthBrake(space).run() }
+            self.node.startThread("pg-scrub") { PageScrubber(space: space, interval: interval).run() }
+        }
+        for group in self.stored where catalog.isDropped(group) {
+            self.node.startThread("pg-delete") { [node] in CopyDirectory(of: group, in: node.directory).removeAll() }
+        }
+        self.stored.removeAll { catalog.isDropped($0) || self.spaces[$0] != nil }
+    }
+
+    /// Also forgets the group's former name, and the names of dropped groups.
+    private func route(_ name: String, to group: GroupID) {
+        let catalog = self.host.directory
+        self.router.groups.withLock { groups in
+            guard groups[name] != group else { return }
+            groups = groups.filter { $0.value != group && !catalog.isDropped($0.value) }
+            groups[name] = group
+        }
+    }
+
+    func refresh(_ space: PostgresSpace) {
+        guard let machine = self.host.machine(of: space.group) as? FailoverMachine else { return }
+        let (topology, known) = (self.host.topology(of: space.group), space.shared.value)
+        // A state that is being rebuilt goes back in time, which a fenced copy must not see.
+        let record = machine.record.revision > known.record.revision ? machine.record : known.record
+        let view = self.outlook(topology, for: space.group)
+        if record.revision != known.record.revision || view != known.view {
+            space.shared.change { ($0.record, $0.view) = (record, view) }
+            space.attention.raise()
+            self.node.onCoreLoop { $0.supervise(space) }
+        }
+        // Only the leader judges, because it reaches a majority. Two nodes with a broken link would depose each other in turn.
+        let hasLostPrimary =
+            topology.leader == topology.me && record.phase != .fencing && record.primary != self.node.me
+            && !view.surroundings.available.contains(record.primary)
+        let treatment = self.triage(space, record, view, known)
+        guard let command = hasLostPrimary ? .depose(term: record.term) : treatment,
+            self.proposing.insert(space.group).inserted
+        else { return }
+        self.host.gateway.write(FailoverMachine.encode(command), to: space.group) { _ in
+            self.proposing.remove(space.group)
+        }
+    }
+
+    private func triage(
+        _ space: PostgresSpace, _ record: FailoverRecord, _ view: ClusterOutlook, _ shared: PostgresSpace.Shared
+    ) -> FailoverCommand? {
+        guard !shared.isEnded else { return nil }
+        var triage = self.triages[space.group] ?? Triage(node: self.node.me)
+        let before = triage.condition
+        triage.observe(probes: shared.probes, room: shared.room, now: .now)
+        self.triages[space.group] = triage
+        if case let condition = triage.condition, condition != before {
+            space.shared.quietly { $0.isHung = condition.isHung }
+            self.node.onCoreLoop { $0.incidents.follow(condition, of: space) }
+        }
+        return triage.next(record, in: view.surroundings, mayDiagnose: view.knowsSickness)
+    }
+
+    private func outlook(_ topology: Topology, for group: GroupID) -> ClusterOutlook {
+        var view = ClusterOutlook(isCutOff: topology.isCutOff, isDiskWell: self.host.isDiskWell)
+        view.knowsSickness = self.host.hasAgreed(on: .sickPostgres)
+        let (now, voters) = (Instant.now, self.host.voters)
+        for node in topology.nodes {
+            self.absentSince[node.id] = node.isAvailable ? nil : self.absentSince[node.id] ?? now
+            let (number, absence) = (Int(node.id.rawValue), now - (self.absentSince[node.id] ?? now))
+            if node.isConnected, absence < Self.silenceGrace { view.surroundings.available.append(number) }
+            if absence >= Self.lostAfter { view.lost.append(number) }
+            if !node.isDrained,
+                node.hasCopy || voters.contains(node.id) || self.spaces[group]?.record.keeps(number) == true
+            {
+                view.surroundings.eligible.append(number)
+            }
+        }
+        for (node, site) in self.host.sites {
+            let number = Int(node.rawValue)
+            view.surroundings.zones[number] = site.zone
+            if view.surroundings.available.contains(number) { view.surroundings.room[number] = site.room }
+        }
+        // Each space begins at another node.
+        let eligible = view.surroundings.eligible
+        let first = Int(group.rawValue >> 32 + 1) % max(1, eligible.count)
+        view.surroundings.eligible = Array(eligible[first...] + eligible[..<first])
+        return view
+    }
+
+    private func supervise(_ space: PostgresSpace) {
+        let shared = space.shared.value
+        let (record, available) = (shared.record, shared.view.surroundings.available)
+        var state = SupervisedSpace()
+        state.primary = record.lastService.map { NodeID(UInt32(clamping: $0.primary)) }
+        state.term = Self.term(record.lastService?.term ?? 0)
+        state.isServing = record.isServing(with: available)
+        state.recovering = record.holders.filter { !record.isInService($0) }.map { NodeID(UInt32(clamping: $0)) }
+        state.losses = record.losses.map { loss in
+            let folder = CopyDirectory.quarantine(of: loss.ended.term)
+            return WALLoss(
+                term: Self.term(loss.nextTerm), maxBytes: loss.maxBytes, bytes: loss.lostBytes,
+                commits: loss.surplus.map { UInt64(clamping: $0.commits) },
+                node: NodeID(UInt32(clamping: loss.surplus?.node ?? loss.ended.primary)),
+                path: loss.isUntraceable == true ? nil : "\(space.directory.relativePath)/\(folder)")
+        }
+        guard !shared.isDropped, self.supervised.updateValue(state, forKey: space.group) != state else { return }
+        self.host.supervise(space.group, as: state)
+        self.incidents.primaryChanged(in: space.group)
+    }
+
+    private static func term(_ number: Int) -> Term { Term.first(ofEra: 1) - 1 + Term(UInt32(clamping: number)) }
+
+    // MARK: Stopping
+
+    func prepareToStop(_ done: @escaping () -> Void) {
+        self.stopping = (self.stopping?.deadline ?? .now + Self.handOverTimeout, done)
+        for space in self.spaces.values {
+            space.shared.change { $0.isStopping = true }
+            space.attention.raise()
+        }
+        self.stopIfRelieved()
+    }
+
+    private func stopIfRelieved() {
+        guard let stopping else { return }
+        let isHandingOver = self.spaces.values.map(\.shared.value).contains {
+            $0.record.primary == self.node.me && $0.record.phase == .serving
+                && ($0.record.successor != nil || !$0.record.successors(in: $0.view.surroundings).isEmpty)
+                && $0.view.surroundings.available.count > 1
+        }
+        if !isHandingOver || .now >= stopping.deadline { self.stopping.take()?.done() }
+    }
+
+    func stop() {
+        self.isStopped = true
+        self.node.service.withLock { $0 = nil }
+        self.router.databases.withLock { $0 = nil }
+        for space in self.spaces.values {
+            space.shared.change { $0.isEnded = true }
+            space.attention.raise()
+        }
+        for space in self.spaces.values { space.shared.wait(atMost: .seconds(20)) { $0.hasLeft ? true : nil } }
+        self.node.context.serverLoop.execute { [node] in node.port.close() }
+        self.spaces = [:]
+        self.stopping = nil
+    }
+}
+
+extension FailoverRecord {
+    var isStalled: Bool { self.nodes[self.primary]?.isStalled == true }
+
+    func isServing(with available: [Int]) -> Bool {
+        self.phase == .serving && available.contains(self.primary) && !self.isStalled
+            && !self.condition(of: self.primary).isHung
+            && self.quorum.members.count(where: available.contains) >= self.quorum.size
+    }
+}

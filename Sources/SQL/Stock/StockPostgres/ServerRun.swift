@@ -1,0 +1,260 @@
+import Glibc
+import PostgresFailover
+import PostgresRelay
+import Replication
+
+/// One run of a copy's server, and what the node can see of it. Only on the `Agent`'s thread.
+///
+/// A standby takes no connection while its WAL leaves a transaction with more than 64 savepoints open. So all that a failover
+/// needs also works without SQL: from the replication stream, the server's log and the WAL's files.
+final class ServerRun {
+    enum Finding {
+        case nothing
+        /// It has given up its primary.
+        case stalled
+        /// It was sent after a timeline that it never reached, and forgets that only by a restart.
+        case needsNewStart
+    }
+
+    /// One state's measurements.
+    private struct Watch {
+        var standby = StandbyWatch()
+        var activity = Stagnation<Int>()
+        var activitySeenAt = Instant(nanoseconds: 0)
+        /// At which position it has found no more WAL.
+        var starvation = Stagnation<LSN>()
+    }
+
+    private static let probe = """
+        PREPARE probe AS SELECT
+          (SELECT bool_and(wait_event IS NOT DISTINCT FROM 'RecoveryRetrieveRetryInterval')
+             FROM pg_stat_get_activity(NULL) WHERE backend_type IN ('startup', 'walreceiver')),
+          CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END,
+          (SELECT sum(checksum_failures) FROM pg_stat_database)
+        """
+    /// Before it takes connections it syncs all its files, and one of them may take long.
+    private static let startTimeout = Nanoseconds.seconds(30)
+
+    let process: ChildProcess
+    let logOffset: Int
+    private(set) var state = CopyState.replaying
+    /// Nil while it takes no connections.
+    private(set) var sql: AdminSession?
+    private(set) var uplink: Uplink?
+    private(set) var gate: CommitGate?
+    /// How far it has replayed, or as a primary flushed, by its last answer.
+    private(set) var position: LSN = 0
+    private(set) var isStreaming = false
+    /// It was lately seen to work on its replay.
+    private(set) var isAdvancing = true
+    var needsRestart = false
+
+    private let number: Int
+    private let space: PostgresSpace
+    private var directory: CopyDirectory { self.space.directory }
+    private var replication: AdminSession?
+    private var watch = Watch()
+    private var probedAt = Instant(nanoseconds: 0)
+    /// Where the log ended when it was last cut off from its primary.
+    private var fencedAt: Int
+    /// From its last primary.
+    private var received: LSN = 0
+    private var isContinuous = false
+    private var checksumFailures = 0
+
+    init(_ number: Int, of space: PostgresSpace, _ process: ChildProcess, logOffset: Int) {
+        self.number = number
+        self.space = space
+        self.process = process
+        self.logOffset = logOffset
+        self.fencedAt = logOffset
+    }
+
+    // MARK: Steps
+
+    func follow(_ uplink: Uplink) {
+        self.uplink = uplink
+        self.enter(.following(term: uplink.term))
+    }
+
+    func fence() {
+        self.leavePrimary()
+        self.fencedAt = self.directory.logBytes
+        self.enter(.replaying)
+    }
+
+    /// Returns a new session, once the server has left recovery.
+    func promote(_ keepWaiting: KeepWaiting) throws -> AdminSession {
+        try self.directory.write("", to: "data/promote", durably: false)
+        self.process.signal(SIGUSR1)
+        let early = try? AdminSession(self.directory.connect())
+        while true {
+            if self.sql == nil { try self.connect() }
+            if try self.sql?.run("SELECT pg_is_in_recovery()", keepWaiting) == ["f"] { break }
+            guard keepWaiting(), self.process.isRunning else { throw Failure("PostgreSQL was not promoted") }
+            usleep(2000)
+        }
+        return try early ?? AdminSession(self.directory.connect())
+    }
+
+    func lead(through gate: CommitGate, ancestors: [WALPosition]) {
+        self.gate = gate
+        self.enter(.primary(term: gate.term, ancestors: ancestors))
+        self.space.shared.change {
+            $0.gate = gate
+            $0.probed = HealthProbe.Subject(run: self.number, term: gate.term)
+        }
+    }
+
+    func disconnect() {
+        self.space.shared.quietly { $0.probed = nil }
+        self.sql = nil
+        self.replication = nil
+    }
+
+    func close() {
+        self.space.shared.quietly { $0.probed = nil }
+        self.gate?.close()
+        self.uplink?.close()
+    }
+
+    private func enter(_ state: CopyState) {
+        self.state = state
+        self.watch = Watch()
+        self.isStreaming = false
+        self.isAdvancing = true
+    }
+
+    private func leavePrimary() {
+        guard let uplink = self.uplink.take() else { return }
+        uplink.close()
+        let progress = uplink.progress
+        self.received = progress.flushed
+        if progress.hasCaughtUp { self.isContinuous = true }
+    }
+
+    // MARK: Looking
+
+    /// Throws if the server has ended or hangs.
+    func look(controlFile: () throws -> ControlFile) throws -> Finding {
+        guard self.process.isRunning, self.gate?.isOpen ?? true else { throw Failure("it has ended") }
+        guard self.space.shared.quietly({ $0.hungRun }) != self.number else { throw Failure("it hangs") }
+        var isStarved = false
+        if self.state == .replaying || .now - self.probedAt >= .seconds(1) {
+            self.probedAt = .now
+            if self.sql == nil { try self.connect() }
+            if let sql { isStarved = try self.probe(sql) }
+        }
+        switch self.state {
+        case .replaying:
+            try self.expectActivity()
+            if let replication { return isStarved ? try self.settle(asking: replication) : .nothing }
+            return try self.settleWithoutSQL(controlFile)
+        case .following(let term): return try self.watchStream(term)
+        case .missing, .stopped, .unusable, .fenced, .stalled, .primary: return .nothing
+        }
+    }
+
+    private func connect() throws {
+        guard let sql = try? AdminSession(self.directory.connect()) else { return }
+        try sql.run(Self.probe)
+        self.replication = try AdminSession(self.directory.connect(), isReplication: true)
+        self.sql = sql
+        self.space.shared.quietly { $0.probed = HealthProbe.Subject(run: self.number, term: nil) }
+    }
+
+    /// Returns whether it has no primary, and has found no more WAL.
+    private func probe(_ sql: AdminSession) throws -> Bool {
+        let row = try sql.run("EXECUTE probe")
+        guard row.count == 3 else { throw Failure("it gave an unexpected answer") }
+        self.position = LSN(postgres: row[1]) ?? 0
+        if let failures = Int(row[2]), failures > self.checksumFailures {
+            self.checksumFailures = failures
+            self.space.shared.change { $0.verdict = .damaged }
+        }
+        return row[0] == "t"
+    }
+
+    private func expectActivity() throws {
+        guard .now - self.watch.activitySeenAt >= .milliseconds(500) else { return }
+        self.watch.activitySeenAt = .now
+        let idleness = self.process.replayActivity.map { self.watch.activity.note($0, now: .now) } ?? 0
+        self.isAdvancing = idleness < .seconds(2)
+        guard idleness < (self.sql == nil ? Self.startTimeout : Triage.hangTimeout) else {
+            throw Failure("its replay hangs")
+        }
+    }
+
+    private func watchStream(_ term: Int) throws -> Finding {
+        guard var progress = self.uplink?.progress else { return .nothing }
+        progress.replayed = max(progress.replayed, self.position)
+        func hasWholeRecord() -> Bool {
+            var reader = try? self.directory.reader(at: progress.replayed, limit: progress.flushed)
+            return reader?.readRecord() != .incomplete
+        }
+        let process = self.process
+        let verdict = self.watch.standby.judge(
+            progress, activity: { process.replayActivity }, hasWholeRecord: hasWholeRecord, now: .now)
+        self.isStreaming = verdict == .advancing && progress.keepsUp
+        self.space.shared.quietly { $0.flushed = progress.flushed }
+        switch verdict {
+        case .advancing, .stuck: return .nothing
+        case .hung: throw Failure("it no longer receives or replays WAL")
+        case .stalled:
+            self.leavePrimary()
+            self.enter(.stalled(term: term))
+            return .stalled
+        }
+    }
+
+    // MARK: The end of the WAL
+
+    private func settle(asking replication: AdminSession) throws -> Finding {
+        let row = try replication.run("IDENTIFY_SYSTEM")
+        guard row.count >= 3, let timeline = Int(row[1]), let received = LSN(postgres: row[2]) else {
+            throw Failure("it gave an unexpected answer")
+        }
+        let end = WALPosition(timeline: timeline, lsn: self.position)
+        guard received > end.lsn else { return self.settle(at: end) }
+        var reader = try self.directory.reader(at: end.lsn, limit: received)
+        let stop = reader.readRecord()
+        if stop == nil, self.watch.starvation.note(end.lsn, now: .now) < .seconds(3) { return .nothing }
+        // Only an incomplete record excuses WAL that it has acknowledged, and does not replay.
+        if stop != .incomplete { self.isContinuous = false }
+        return self.settle(at: end)
+    }
+
+    private func settleWithoutSQL(_ controlFile: () throws -> ControlFile) throws -> Finding {
+        // It says so only when it has no receiver. Mostly it takes connections a moment later.
+        guard self.directory.logTail(after: self.fencedAt).contains(where: { $0.contains("waiting for WAL") }),
+            self.watch.starvation.note(0, now: .now) >= .milliseconds(150)
+        else { return .nothing }
+        guard let control = try? controlFile() else { return try self.expectControlFile() }
+        var reader = try self.directory.reader(at: control.redo)
+        reader.readAll()
+        // A restart point may have deleted segments meanwhile.
+        guard control == (try? controlFile()) else { return .nothing }
+        guard !control.isInBackup, reader.end > control.checkpoint, reader.end >= control.consistentAt else {
+            throw Failure("its WAL ends before its pages are consistent")
+        }
+        if self.isContinuous, self.received > reader.end {
+            var rest = try self.directory.reader(at: reader.end, limit: self.received)
+            self.isContinuous = rest.readRecord() == .incomplete
+        }
+        let newest = self.directory.newestTimeline
+        let timeline = try self.directory.ancestors(of: newest).first { reader.end <= $0.lsn }?.timeline ?? newest
+        return self.settle(at: WALPosition(timeline: timeline, lsn: reader.end))
+    }
+
+    /// The server may have been writing the file.
+    private func expectControlFile() throws -> Finding {
+        guard self.watch.starvation.note(0, now: .now) < .seconds(3) else { throw Failure("pg_control is unreadable") }
+        return .nothing
+    }
+
+    private func settle(at end: WALPosition) -> Finding {
+        guard self.directory.newestTimeline == end.timeline else { return .needsNewStart }
+        self.enter(.fenced(end: end, isContinuous: self.isContinuous))
+        return .nothing
+    }
+}

@@ -1,0 +1,185 @@
+import AdminAPI
+import PostgresFailover
+import PostgresRelay
+import Replication
+import SQLText
+
+/// One `space create` or `space alter`, on a thread of its own.
+struct SpaceChange {
+    let space: PostgresSpace
+    let settings: SpaceSettings
+    let nodes: Int
+    private let deadline = Instant.now + .seconds(120)
+
+    init(space: PostgresSpace, settings: SpaceSettings, nodes: Int) {
+        self.space = space
+        self.settings = settings
+        self.nodes = nodes
+    }
+
+    /// Returns nil on success.
+    func run(isNew: Bool) -> AdminError? {
+        do {
+            if isNew { try self.create() }
+            try self.alter()
+            return nil
+        } catch let error as AdminError {
+            return error
+        } catch {
+            return (error as? Failure)?.code == nil
+                ? .timedOut("the primary did not answer (\(error)): try again") : .refused("\(error)")
+        }
+    }
+
+    /// Settings and extensions follow, once a server can check them.
+    private func create() throws {
+        var specification = try Specification(self.settings, nodes: self.nodes)
+        specification.settings = [:]
+        specification.settingsVersion = 0
+        specification.extensions = []
+        try self.wait("for the nodes") { record, available in available.allSatisfy { record.nodes[$0] != nil } }
+        let (record, surroundings) = self.space.shared.quietly { ($0.record, $0.view.surroundings) }
+        let present = surroundings.eligible.filter(surroundings.available.contains)
+        let versions = present.flatMap { record.nodes[$0]?.versions ?? [] }
+        let wanted = min(specification.copies, present.count)
+        let oldest = self.settings.postgresVersion ?? Installation.oldestVersion
+        let usable = versions.filter { version in version >= oldest && versions.count { $0 == version } >= wanted }
+        guard let version = self.settings.postgresVersion == nil ? usable.max() : usable.min() else {
+            let found = present.sorted().map {
+                "node \($0) has \(record.nodes[$0]?.versions.last.map { "\($0)" } ?? "none")"
+            }
+            throw AdminError.refused(
+                "each copy needs the same major version of PostgreSQL, \(oldest) or later, but "
+                    + "\(found.joined(separator: ", ")): \(Installation.advice)")
+        }
+        specification.version = version
+        let holders = record.placement(of: specification, in: surroundings)
+        guard wanted >= specification.needed(of: specification.copies),
+            let founder = present.first(where: holders.contains)
+        else {
+            throw AdminError.refused("too few nodes are up for \(specification.copies) copies")
+        }
+        try self.propose(.create(specification: specification, holders: holders, founder: founder))
+        try self.awaitCopies()
+    }
+
+    private func alter() throws {
+        guard let old = self.space.record.specification else {
+            throw AdminError.refused(
+                "the creation of '\(self.space.name)' was interrupted: drop it, and create it again")
+        }
+        let new = try old.changed(by: self.settings, nodes: self.nodes)
+        let capable = self.space.record.placement(of: new, in: self.space.shared.value.view.surroundings).count
+        guard new.copies <= max(old.copies, capable) else {
+            throw AdminError.refused("only \(capable) nodes have PostgreSQL \(new.version): \(Installation.advice)")
+        }
+        for text in self.settings.parameters ?? [] { try self.check(PostgresSetting(text)) }
+        // An extension may need a library that a setting loads, and is recorded only once it is installed.
+        var configured = new
+        configured.extensions = old.extensions
+        try self.propose(.alter(from: old, to: configured))
+        if self.settings.parameters != nil { try self.awaitCopies(with: configured, orRestore: old.settings) }
+        guard let extensions = self.settings.extensions, !extensions.isEmpty else { return }
+        let record = self.space.record
+        let gate = self.space.gate(of: record.term)
+        let statements = extensions.map { "CREATE EXTENSION IF NOT EXISTS \(quoted($0)) CASCADE;" }
+        try AdminSession(self.space.connect(.session, record), database: self.space.name).run(
+            statements.joined() + Self.restorable
+        ) {
+            .now < self.deadline
+        }
+        try gate?.hold()
+        try self.propose(.alter(from: configured, to: new))
+    }
+
+    /// Lets the owner use the extensions' schemas, and restore what a dump has of them: their tables' rows, and no comments.
+    private static let restorable = """
+        SET search_path = pg_catalog;
+        DO $$ DECLARE statement text; BEGIN
+          FOR statement IN
+            SELECT format('COMMENT ON EXTENSION %I IS NULL', extname) FROM pg_extension
+            UNION SELECT format('GRANT SELECT, INSERT, UPDATE, DELETE ON %s TO \(Role.owner)', unnest(extconfig)::regclass)
+              FROM pg_extension
+            UNION SELECT format('GRANT USAGE ON SCHEMA %s TO \(Role.owner)', extnamespace::regnamespace) FROM pg_extension
+              WHERE extnamespace::regnamespace::text NOT IN ('public', 'pg_catalog')
+          LOOP EXECUTE statement; END LOOP;
+        END $$
+        """
+
+    /// What would let a space start again needs no primary.
+    private func check(_ setting: PostgresSetting) throws {
+        guard !setting.mayOnlyRise || setting.value.flatMap({ UInt16($0) }).map({ "\($0)" }) ?? "" == setting.value
+        else {
+            throw AdminError.refused("\(setting.name) takes a number up to 65535, and cannot be lowered")
+        }
+        let record = self.space.record
+        guard let value = setting.value, record.hasPrimary || !setting.mayOnlyRise else { return }
+        let session = try AdminSession(self.space.connect(.direct, record))
+        let row = try session.run(
+            "SELECT setting, context FROM pg_settings WHERE lower(name) = \(literal(setting.name))")
+        // A library that is not loaded yet checks its settings itself.
+        if row.isEmpty, setting.name.contains(".") { return }
+        if setting.mayOnlyRise, let current = row.first.flatMap({ Int($0) }), Int(value) ?? 0 < current {
+            throw AdminError.refused(
+                "\(setting.name) is \(current) and cannot be lowered: standbys need it to replay the WAL")
+        }
+        // PostgreSQL has no other way to check a value for any setting. It takes no effect without a reload.
+        try session.run("ALTER SYSTEM SET \(quoted(setting.name)) = \(literal(value))")
+        try session.run("ALTER SYSTEM RESET ALL")
+    }
+
+    /// Settings with which one copy cannot start would stop the others at their next start.
+    private func awaitCopies(with new: Specification, orRestore settings: [String: String]) throws {
+        do { try self.awaitCopies() } catch let error as AdminError where error.kind == .refused {
+            let record = self.space.record
+            // A value that a primary has used may be one that cannot be lowered.
+            guard record.nodes[record.primary]?.settingsVersion != new.settingsVersion else { throw error }
+            var restored = new
+            restored.settings = settings
+            restored.settingsVersion += 1
+            try self.propose(.alter(from: new, to: restored))
+            throw AdminError.refused("the previous settings were restored, because a copy failed: \(error.message)")
+        }
+    }
+
+    /// Until all copies that are up serve with the current settings, or one has a new problem.
+    private func awaitCopies() throws {
+        let troubled = self.space.record.nodes.filter { $0.value.problem != nil && $0.value.port != 0 }.keys
+        var problem: String?
+        try self.wait("for the copies") { record, available in
+            let holders = record.holders.filter(available.contains)
+            problem =
+                holders.filter { !troubled.contains($0) }.compactMap { node in
+                    record.nodes[node]?.problem.map { "node \(node): \($0)" }
+                }.first
+            return problem != nil
+                || record.phase == .serving
+                    && holders.allSatisfy {
+                        record.isInService($0)
+                            && record.nodes[$0]?.settingsVersion == record.specification?.settingsVersion
+                    }
+        }
+        if let problem { throw AdminError.refused(problem) }
+    }
+
+    private func wait(_ what: String, until isDone: (FailoverRecord, _ available: [Int]) -> Bool) throws {
+        let outcome = self.space.shared.wait(atMost: self.deadline - min(self.deadline, .now)) {
+            $0.isEnded ? false : isDone($0.record, $0.view.surroundings.available) ? true : nil
+        }
+        guard outcome == true else { throw AdminError.timedOut("still waiting \(what): see `kintsugi space list`") }
+    }
+
+    private func propose(_ command: FailoverCommand) throws {
+        guard self.space.propose(command) == true else {
+            throw AdminError.timedOut("the change was not confirmed: check `kintsugi space list`, and try again")
+        }
+    }
+}
+
+extension Specification {
+    /// Of a new space, whose version is not known yet.
+    init(_ settings: SpaceSettings, nodes: Int) throws(AdminError) {
+        self = try Specification(version: 0, copies: min(nodes, max(3, settings.minCopies ?? 0))).changed(
+            by: settings, nodes: nodes)
+    }
+}

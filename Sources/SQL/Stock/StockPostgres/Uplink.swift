@@ -1,0 +1,80 @@
+import Glibc
+import NIOCore
+import Platform
+import PostgresFailover
+import PostgresRelay
+import Replication
+
+/// A Unix socket through which this copy's server or tools reach the primary of one term, and no other.
+final class Uplink: Sendable {
+    private static let port = 1
+
+    let term: Int
+    let connectionString: String
+    private let listener: Int32
+    private let state = Watched((isOpen: true, progress: StandbyProgress()))
+
+    init(_ space: PostgresSpace, _ purpose: TunnelRequest.Purpose, _ record: FailoverRecord) throws {
+        let path = "\(space.directory.path)/.s.PGSQL.\(Self.port)"
+        unlink(path)
+        let listener = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        self.term = record.term
+        self.listener = listener
+        self.connectionString =
+            "host=\(ChildProcess.home) port=\(Self.port) user=\(Role.superuser) application_name=node\(space.node.me)"
+        let isBound = try Wire.withAddress(in: space.directory.path, port: Self.port) { address in
+            address.withSockAddr { bind(listener, $0, socklen_t($1)) } == 0
+        }
+        guard isBound, chown(path, ChildProcess.user.id, ChildProcess.user.group) == 0, listen(listener, 8) == 0,
+            startThread(stackBytes: 1 << 20, { self.accept(space, purpose, record) })
+        else { throw Failure(call: "listen on \(path)") }
+    }
+
+    deinit { Glibc.close(self.listener) }
+
+    var progress: StandbyProgress { self.state.value.progress }
+
+    func close() {
+        self.state.change { $0.isOpen = false }
+        shutdown(self.listener, Int32(SHUT_RDWR))
+    }
+
+    private func accept(_ space: PostgresSpace, _ purpose: TunnelRequest.Purpose, _ record: FailoverRecord) {
+        while self.state.value.isOpen {
+            let socket = Glibc.accept(self.listener, nil, nil)
+            if socket >= 0,
+                startThread(stackBytes: 1 << 20, { self.relay(Wire(socket: socket), space, purpose, record) })
+            {
+                continue
+            }
+            Glibc.close(socket)
+            self.pause()
+        }
+    }
+
+    private func relay(
+        _ client: Wire, _ space: PostgresSpace, _ purpose: TunnelRequest.Purpose, _ record: FailoverRecord
+    ) {
+        self.state.quietly { $0.progress.attempts += 1 }
+        do {
+            var relay = Relay(
+                client: client, server: try space.connect(purpose, record),
+                isWanted: { self.state.value.isOpen && !space.hasLost(record.primary) })
+            try relay.passStartupPacket()
+            var stream = ReplicationStream(term: record.term)
+            relay.onReply = { try stream.primarySent($0) }
+            relay.onRequest = { bytes in
+                let before = stream
+                try stream.standbySent(bytes)
+                self.state.quietly { $0.progress.add(stream, since: before) }
+            }
+            relay.run()
+            self.state.quietly { $0.progress.keepsUp = false }
+        } catch {
+            // A standby tries again at once, with a new process.
+            withExtendedLifetime(client) { self.pause() }
+        }
+    }
+
+    private func pause() { self.state.wait(atMost: .milliseconds(250)) { $0.isOpen ? nil : true } }
+}
