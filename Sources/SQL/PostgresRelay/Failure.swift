@@ -1,4 +1,4 @@
-package import Glibc
+import Glibc
 import Platform
 package import Replication
 
@@ -20,6 +20,6 @@ package struct Failure: Error, CustomStringConvertible {
 package typealias KeepWaiting = () -> Bool
 
 package func within(_ length: Nanoseconds, while isWanted: @escaping KeepWaiting = { true }) -> KeepWaiting {
-    package let end = monotonicNow() + length
+    let end = monotonicNow() + length
     return { monotonicNow() < end && isWanted() }
 }
