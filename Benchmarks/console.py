@@ -2,10 +2,6 @@
 """Measures how soon the console shows a failover, and what its viewers cost. Needs the packages of `make console`."""
 
 import argparse
-import json
-import os
-import shutil
-import signal
 import socket
 import statistics
 import subprocess
@@ -14,54 +10,35 @@ import time
 from contextlib import ExitStack
 from http.client import HTTPConnection
 from pathlib import Path
-from typing import Any
 
-from playwright.sync_api import sync_playwright
-
-
-class Cluster:
-    def __init__(self, binary: str, directory: str, base: int) -> None:
-        self.binary, self.directory, self.base = binary, directory, base
-
-    def run(self, *words: str) -> Any:
-        command = [self.binary, *words, "--dir", self.directory, "--json"]
-        return json.loads(subprocess.run(command, check=True, capture_output=True).stdout)
-
-    def leader(self) -> int:
-        return int(self.run("space", "list")["spaces"][0]["leader"])
-
-    def process(self, node: int) -> int:
-        return int(json.loads(Path(self.directory, "cluster.json").read_text())["nodes"][node - 1]["pid"])
+from harness.browser import new_page
+from harness.local import LocalCluster
 
 
-def failover_seconds(cluster: Cluster) -> float:
+def leader_of(cluster: LocalCluster) -> int:
+    return int(cluster.ask("space", "list")["spaces"][0]["leader"])
+
+
+def failover_seconds(cluster: LocalCluster) -> float:
     """From SIGKILL of the leader until another node's page says that the cluster serves without it."""
-    leader = cluster.leader()
-    flags = [
-        "--disable-background-networking",
-        "--no-proxy-server",
-        "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
-    ]
-    with sync_playwright() as playwright:
-        page = playwright.chromium.launch(
-            executable_path=shutil.which("chromium-headless-shell"), args=flags
-        ).new_page()
-        page.goto(f"http://127.0.0.1:{cluster.base + 400 + leader % 3 + 1}")
+    leader = leader_of(cluster)
+    with new_page() as page:
+        page.goto(cluster.url(leader % 3 + 1))
         page.get_by_text("All is well.").wait_for()
         began = time.monotonic()
-        os.kill(cluster.process(leader), signal.SIGKILL)
+        cluster.kill(leader)
         while not page.title().startswith(f"Serving, but node {leader} is down"):
             if time.monotonic() - began > 30:
                 raise TimeoutError(page.title())
             time.sleep(0.02)
         seconds = time.monotonic() - began
-    cluster.run("cluster", "restart", "--node", str(leader))
+    cluster.say("cluster", "restart", "--node", leader)
     return seconds
 
 
-def sets_per_second(cluster: Cluster, requests: int, is_watched: bool) -> float:
+def sets_per_second(cluster: LocalCluster, requests: int, is_watched: bool) -> float:
     """If watched, the leader has 20 viewers, and is scraped every second."""
-    port = cluster.base + cluster.leader()
+    port = cluster.port(leader_of(cluster), "redis")
     with ExitStack() as stack:
         viewers = [
             stack.enter_context(socket.create_connection(("127.0.0.1", port + 400), 10))
@@ -83,25 +60,24 @@ def sets_per_second(cluster: Cluster, requests: int, is_watched: bool) -> float:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--kintsugi", default=".build/release/kintsugi")
+    parser.add_argument("--kintsugi", type=Path, default=".build/release/kintsugi")
     parser.add_argument("--base-port", type=int, default=25000)
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--requests", type=int, default=250_000)
     options = parser.parse_args()
-    with tempfile.TemporaryDirectory() as directory:
-        cluster = Cluster(options.kintsugi, directory, options.base_port)
-        try:
-            cluster.run("cluster", "start", "--base-port", str(cluster.base))
-            print("failover shown after, s:", *(f"{failover_seconds(cluster):.2f}" for _ in range(options.rounds)))
-            ratios = [
-                sets_per_second(cluster, options.requests, True) / sets_per_second(cluster, options.requests, False)
-                for _ in range(options.rounds)
-            ]
-            print(
-                f"SET throughput, watched / unwatched: {statistics.median(ratios):.3f} ({min(ratios):.3f} to {max(ratios):.3f})"
-            )
-        finally:
-            cluster.run("cluster", "stop")
+    with (
+        tempfile.TemporaryDirectory() as directory,
+        LocalCluster(options.kintsugi, Path(directory), options.base_port) as cluster,
+    ):
+        cluster.start(3)
+        print("failover shown after, s:", *(f"{failover_seconds(cluster):.2f}" for _ in range(options.rounds)))
+        ratios = [
+            sets_per_second(cluster, options.requests, True) / sets_per_second(cluster, options.requests, False)
+            for _ in range(options.rounds)
+        ]
+    print(
+        f"SET throughput, watched / unwatched: {statistics.median(ratios):.3f} ({min(ratios):.3f} to {max(ratios):.3f})"
+    )
 
 
 if __name__ == "__main__":

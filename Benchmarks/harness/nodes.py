@@ -7,26 +7,29 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Any, Self
+from typing import Any, Self, TypeVar
 
 NODES = (1, 2, 3)
 HOST = "127.0.0.1"
-PORT_OFFSETS = {"redis": 0, "peer": 100, "postgres": 200, "s3": 300, "sentinel": 600, "cluster": 700}
+PORT_OFFSETS = {"redis": 0, "peer": 100, "postgres": 200, "s3": 300, "console": 400, "sentinel": 600, "cluster": 700}
 # Reached only if something is wrong.
 TIMEOUT = 120
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("KINTSUGI")}
+Found = TypeVar("Found")
 
 
 class Failure(Exception):
     pass
 
 
-def eventually(what: str, condition: Callable[[], object]) -> None:
+def eventually(what: str, find: Callable[[], Found]) -> Found:
+    """Returns the first true result."""
     deadline = time.monotonic() + TIMEOUT
-    while not condition():
+    while not (found := find()):
         if time.monotonic() > deadline:
             raise Failure(f"timed out waiting for {what}")
         time.sleep(0.1)
+    return found
 
 
 class Cluster:
@@ -41,6 +44,8 @@ class Cluster:
         self.founders: Sequence[int] = NODES
         # Ports that are off by default.
         self.listeners: Sequence[str] = ()
+        # An overloaded machine should slow requests down, not fail them.
+        self.request_timeout = "60s"
         self._login: list[str] = []
         self._processes: dict[int, subprocess.Popen[bytes]] = {}
 
@@ -62,6 +67,10 @@ class Cluster:
 
     def pid(self, node: int) -> int:
         return self._processes[node].pid
+
+    @property
+    def running(self) -> list[int]:
+        return sorted(self._processes)
 
     def require_password(self, password: str) -> None:
         """Before the first start."""
@@ -97,16 +106,26 @@ class Cluster:
             peers = ",".join(f"{node}={self.address(node, 'peer')}" for node in self.founders)
             seed.write_text(self.run("init", "--peers", peers))
         for node in nodes:
-            words = [str(self.binary.absolute()), "serve", "--dir", str(node), "--node", str(node), "--seed", seed.name]
-            # An overloaded machine should slow requests down, not fail them.
-            words += ["--redis-listen", self.address(node, "redis"), "--request-timeout", "60s", *self.flags]
+            ticket = self.folder / f"{node}.join"
+            words = [str(self.binary.absolute()), "serve", "--dir", str(node), "--node", str(node)]
+            words += ["--seed", ticket.name if ticket.exists() else seed.name]
+            words += ["--redis-listen", self.address(node, "redis"), "--request-timeout", self.request_timeout]
+            words += self.flags
             words += [f"--{name}-listen={self.address(node, name)}" for name in self.listeners] + self._login
+            if (self.folder / f"{node}.log").exists():
+                with (self.folder / f"{node}.log.old").open("a") as old:
+                    old.write(self.log(node))
             with (self.folder / f"{node}.log").open("w") as log:
                 self._processes[node] = subprocess.Popen(
                     words, cwd=self.folder, env=ENVIRONMENT, stdout=log, stderr=log
                 )
         if waits:
             eventually("the nodes to be up", self._is_up)
+
+    def admit(self, node: int, *options: str) -> None:
+        """Lets a new node join when it starts."""
+        ticket = self.folder / f"{node}.join"
+        self.ask("node", "add", f"{node}={self.address(node, 'peer')}", "--out", str(ticket), *options)
 
     def _is_up(self) -> bool:
         for node, process in self._processes.items():
@@ -129,7 +148,8 @@ class Cluster:
                 raise Failure(f"node {node} exited with {code}")
             del self._processes[node]
 
-    def kill(self, node: int) -> None:
-        process = self._processes.pop(node)
-        process.kill()
-        process.wait()
+    def kill(self, *nodes: int) -> None:
+        for node in nodes:
+            self._processes[node].kill()
+        for node in nodes:
+            self._processes.pop(node).wait()

@@ -1,4 +1,4 @@
-"""Backups with real nodes and clients. Needs Benchmarks on PYTHONPATH.
+"""Backups with real nodes and clients.
 
 The S3 target is a second Kintsugi, or SeaweedFS if WEED names its binary.
 """
@@ -7,74 +7,12 @@ import json
 import os
 import subprocess
 from contextlib import contextmanager
-from pathlib import Path
 
-import boto3
-import botocore.config
 import pytest
 from botocore.exceptions import BotoCoreError, ClientError
 
-from harness.nodes import ENVIRONMENT, HOST, NODES, TIMEOUT, Cluster, eventually
-
-BINARY = Path(os.environ.get("KINTSUGI", Path(__file__).parents[2] / ".build/debug/kintsugi")).absolute()
-PORT = int(os.environ.get("BASE_PORT", "24020"))
-
-
-def run(*words):
-    words = [BINARY, *map(str, words), "--json"]
-    done = subprocess.run(words, env=ENVIRONMENT, capture_output=True, text=True, timeout=TIMEOUT, check=False)
-    assert done.stdout, done.stderr
-    return done.returncode, json.loads(done.stdout)
-
-
-class Command:
-    """Runs `kintsugi`, and returns its JSON."""
-
-    def __init__(self, *flags):
-        self.flags = flags
-
-    def __call__(self, *words):
-        code, answer = run(*words, *self.flags)
-        assert code == 0, answer
-        return answer
-
-    def refusal(self, *words):
-        code, answer = run(*words, *self.flags)
-        assert code > 0, answer
-        return answer["error"]["message"]
-
-    def status(self):
-        return run("backup", "status", *self.flags)[1]
-
-
-@contextmanager
-def one_node(folder, port, *flags):
-    command = Command("--dir", folder)
-    try:
-        command("cluster", "start", "--nodes", 1, "--base-port", port, *flags)
-        yield command
-    finally:
-        subprocess.run([BINARY, "cluster", "stop", "--dir", folder], env=ENVIRONMENT, check=False)
-
-
-@contextmanager
-def three_nodes(folder):
-    folder.mkdir()
-    with Cluster(BINARY, folder, PORT) as cluster:
-        cluster.start(*NODES)
-        yield cluster, Command("--connect", ",".join(cluster.address(node, "redis") for node in NODES))
-
-
-def s3_client(port, key):
-    os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
-    return boto3.client(
-        "s3",
-        endpoint_url=f"http://{HOST}:{port}",
-        aws_access_key_id=key["access_key"],
-        aws_secret_access_key=key["secret_key"],
-        region_name="eu-west-1",
-        config=botocore.config.Config(retries={"total_max_attempts": 1}, proxies={}),
-    )
+from harness.nodes import ENVIRONMENT, HOST, eventually
+from harness.testing import PORT, one_node, s3_client
 
 
 @contextmanager

@@ -4,9 +4,9 @@ import random
 
 import psycopg
 import redis
-from conftest import PORT, s3_client
 
 from harness.nodes import HOST
+from harness.testing import PORT, s3_client
 
 SPACES = ["default", "carts", "notes", "photos", "shop"]
 PHOTOS = {"empty": b"", "small.txt": b"small", "2026/large.bin": random.Random(1).randbytes(70_000)}

@@ -8,9 +8,9 @@ from contextlib import contextmanager
 
 import psycopg
 import redis
-from conftest import BINARY, PORT, s3_client
 
 from harness.nodes import ENVIRONMENT, HOST, TIMEOUT
+from harness.testing import BINARY, PORT, s3_client
 
 KINDS = {
     "cache": [],

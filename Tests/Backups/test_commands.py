@@ -6,9 +6,9 @@ from contextlib import closing
 import psycopg
 import pytest
 import redis
-from conftest import BINARY, PORT, one_node
 
 from harness.nodes import ENVIRONMENT, HOST, eventually
+from harness.testing import BINARY, PORT, one_node
 
 
 @pytest.fixture(scope="module")

@@ -7,11 +7,12 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
+import pytest
 import redis
-from conftest import s3_client, three_nodes
 
 from harness.nodes import HOST, eventually
 from harness.spaces import Bucket, Cache, Database
+from harness.testing import s3_client, three_nodes
 
 SPACES = [
     "dropped",
@@ -163,6 +164,7 @@ def load(cluster):
                 writer.result()
 
 
+@pytest.mark.long
 def test_everything_comes_back_after_all_disks_are_lost(tmp_path, vault, key):
     acknowledged = {}
     with three_nodes(tmp_path / "old") as (cluster, kintsugi):

@@ -11,9 +11,9 @@ from contextlib import closing, contextmanager, suppress
 import psycopg
 import pytest
 import redis
-from conftest import BINARY, PORT, Command
 
 from harness.nodes import ENVIRONMENT, HOST, TIMEOUT, Cluster, eventually
+from harness.testing import BINARY, PORT, Command
 
 RELAY = PORT + 9
 

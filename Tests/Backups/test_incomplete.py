@@ -9,9 +9,9 @@ import time
 import every_kind
 import pytest
 import redis
-from conftest import BINARY, PORT, one_node, run, s3_client, three_nodes
 
 from harness.nodes import ENVIRONMENT, HOST, NODES, eventually
+from harness.testing import BINARY, PORT, one_node, run, s3_client, three_nodes
 
 
 def incomplete(kintsugi, target):

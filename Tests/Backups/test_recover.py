@@ -1,10 +1,10 @@
 import subprocess
 
 import pytest
-from conftest import BINARY, PORT
 
 from harness.nodes import ENVIRONMENT, NODES, Cluster, eventually
 from harness.spaces import Cache
+from harness.testing import BINARY, PORT
 
 
 @pytest.mark.parametrize("strategy", ["in-sync", "primary-backup"])

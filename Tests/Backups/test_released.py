@@ -6,9 +6,9 @@ from pathlib import Path
 
 import every_kind
 import pytest
-from conftest import PORT, one_node
 
 from harness.nodes import eventually
+from harness.testing import PORT, one_node
 
 FIXTURES = Path(__file__).parents[1] / "Fixtures/backups"
 RELEASES = ["41717ba"]

@@ -8,10 +8,10 @@ import psycopg
 import pytest
 import redis
 from botocore.exceptions import ClientError
-from conftest import PORT, one_node
 from restoring import KINDS, Space, build_shim, items, listed, restoring
 
 from harness.nodes import HOST
+from harness.testing import PORT, one_node
 
 OLD, NEW = items("old"), items("new")
 LONG = pytest.mark.long

@@ -7,10 +7,10 @@ import signal
 from pathlib import Path
 
 import pytest
-from conftest import BINARY, PORT, Command, one_node, three_nodes
 from restoring import KINDS, Space, build_shim, items, listed, restoring
 
 from harness.nodes import ENVIRONMENT, NODES, Cluster, eventually
+from harness.testing import BINARY, PORT, Command, one_node, three_nodes
 
 SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
 SAVED, LIVE = items(f"saved-{SEED}"), items(f"live-{SEED}")

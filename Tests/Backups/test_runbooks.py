@@ -5,10 +5,10 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from conftest import BINARY, PORT, Command, one_node, three_nodes
 from restoring import Space, items, listed
 
 from harness.nodes import ENVIRONMENT, HOST, NODES, TIMEOUT, eventually
+from harness.testing import BINARY, PORT, Command, one_node, three_nodes
 
 MANUAL = (Path(__file__).parents[2] / "docs/operating/backup.md").read_text()
 OLD, NEW = items("old"), items("new")

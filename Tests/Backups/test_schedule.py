@@ -2,10 +2,10 @@ import os
 from urllib.request import urlopen
 
 import redis
-from conftest import PORT, one_node, three_nodes
 
 from harness.nodes import ENVIRONMENT, HOST, eventually
 from harness.spaces import Bucket
+from harness.testing import PORT, one_node, three_nodes
 
 
 def metrics(node):

@@ -9,10 +9,10 @@ from contextlib import contextmanager, suppress
 import psycopg
 import pytest
 import redis
-from conftest import BINARY, PORT, Command, one_node, run, three_nodes
 
 from harness.nodes import ENVIRONMENT, HOST, NODES, TIMEOUT, Cluster, eventually
 from harness.spaces import Cache
+from harness.testing import BINARY, PORT, Command, one_node, run, three_nodes
 
 
 def attempt(action):

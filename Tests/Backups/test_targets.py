@@ -10,10 +10,10 @@ import time
 
 import every_kind
 import pytest
-from conftest import BINARY, PORT, one_node, run
 from scripted_s3 import error, scripted_s3
 
 from harness.nodes import ENVIRONMENT, TIMEOUT, eventually
+from harness.testing import BINARY, PORT, one_node, run
 
 VAULT = "s3://vault"
 SMALL = ("--space", "default")

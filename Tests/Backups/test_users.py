@@ -1,8 +1,8 @@
 import psycopg
 import pytest
-from conftest import BINARY, PORT, Command
 
 from harness.nodes import HOST, NODES, Cluster, eventually
+from harness.testing import BINARY, PORT, Command
 
 
 def test_users_survive_snapshots_and_an_administrator_restores_a_removed_one(tmp_path):

@@ -8,19 +8,22 @@ import tempfile
 from pathlib import Path
 
 import pytest
-from conftest import BASE, KINTSUGI, check_layout, eventually
+
+from harness.browser import check_layout
+from harness.nodes import eventually
+from harness.testing import BINARY, PORT
 
 
 @pytest.fixture
 def home():
     with tempfile.TemporaryDirectory() as directory:
         os.chmod(directory, 0o777)
-        shutil.copy(KINTSUGI, f"{directory}/kintsugi")
+        shutil.copy(BINARY, f"{directory}/kintsugi")
         yield Path(directory)
 
 
 def drill(home, *words):
-    command = [home / "kintsugi", "drill", "run", *words, "--base-port", str(BASE)]
+    command = [home / "kintsugi", "drill", "run", *words, "--base-port", str(PORT)]
     user = "nobody" if os.getuid() == 0 else None
     return subprocess.Popen(command, cwd=home, env={"TMPDIR": home}, user=user, stdout=subprocess.PIPE, text=True)
 
@@ -36,16 +39,16 @@ def test_a_short_drill_passes_and_draws_its_report(home, page):
     assert (driver.returncode, result.get("failures")) == (0, []), result
     assert len(result["spaces"]) == 8
     assert result["faults"][0]["incident"]["node"] in result["faults"][0]["targets"]
-    eventually(lambda: not leftovers(home))
+    eventually("the drill's nodes to end", lambda: not leftovers(home))
     page.goto((home / "report.html").as_uri())
     assert page.inner_text("h1") == "1 fault. Every guarantee held."
-    check_layout(page, "drill")
+    check_layout(page, "drill", page.errors)
 
 
 def test_a_killed_driver_leaves_nothing(home):
     with drill(home, "node") as driver:
-        eventually(lambda: list(home.glob("kintsugi-*/3/LOCK")))
+        eventually("the nodes to start", lambda: list(home.glob("kintsugi-*/3/LOCK")))
         running = leftovers(home)
         driver.kill()
     assert len(running) > 3
-    eventually(lambda: not leftovers(home))
+    eventually("the nodes to end", lambda: not leftovers(home))

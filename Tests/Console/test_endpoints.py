@@ -13,43 +13,53 @@ from pathlib import Path
 import psycopg
 import pytest
 import redis
-from conftest import BASE, ROOT, eventually, run
+
+from harness.nodes import Failure, eventually
+from harness.testing import PORT, ROOT
 
 EXAMPLES = ROOT / "Examples/monitoring"
+
+
+def run(*words, **options):
+    done = subprocess.run(list(map(str, words)), capture_output=True, text=True, timeout=500, check=False, **options)
+    assert done.returncode == 0, done.stdout + done.stderr
 
 
 def test_metrics_rules_dashboard_and_api(cluster, tmp_path):
     cluster.start(3)
     for name, kind in [("sessions", "cache"), ("shop", "database"), ("photos", "files")]:
-        cluster("space", "create", name, "--kind", kind)
-    client = redis.Redis("127.0.0.1", BASE + 1, db=16)
+        cluster.say("space", "create", name, "--kind", kind)
+    client = redis.Redis("127.0.0.1", PORT + 1, db=16)
     client.set("a", "text", ex=1000)
     with pytest.raises(redis.ResponseError):
         client.incr("a")
-    with psycopg.connect(host="127.0.0.1", port=BASE + 201, dbname="shop", autocommit=True) as sql:
+    with psycopg.connect(host="127.0.0.1", port=PORT + 201, dbname="shop", autocommit=True) as sql:
         sql.execute("select 1")
         with pytest.raises(psycopg.Error):
             sql.execute("select * from missing")
-    assert cluster.get("/photos/unsigned", offset=300)[0] == 403
+    assert cluster.get("/photos/unsigned", protocol="s3")[0] == 403
     for protocol, space, count in [("redis", "sessions", 2), ("postgres", "shop", 2), ("s3", "photos", 1)]:
         labels = f'{{protocol="{protocol}",space="{space}"'
-        eventually(lambda labels=labels: cluster.metric(f'requests_total{labels},outcome="error"') == 1)
+        eventually(
+            "the error to be counted",
+            lambda labels=labels: cluster.metric(f'requests_total{labels},outcome="error"') == 1,
+        )
         assert cluster.metric(f"request_seconds_count{labels}") == count
     info = client.info()
     assert (info["db16"]["keys"], info["db16"]["expires"], info["space_shop"]["kind"]) == (1, 1, "database")
 
-    leader = eventually(lambda: cluster.overview()["spaces"][0].get("leader"))
+    leader = eventually("a leader", lambda: cluster.overview()["spaces"][0].get("leader"))
     cluster.kill(leader)
-    eventually(lambda: cluster.overview(leader % 3 + 1)["spaces"][0].get("leader", leader) != leader)
-    eventually(lambda: round(cluster.metric("recovery_rate", leader % 3 + 1), 2) == 0.67)
-    cluster("cluster", "restart", "--node", leader)
-    eventually(lambda: sum(cluster.metric("recovery_seconds_count", node) for node in (1, 2, 3)))
-    eventually(lambda: cluster.metric("disk_size_bytes") and cluster.metric("sync_seconds_count"))
-    eventually(lambda: "All is well." in cluster("top"))
-    assert json.loads(cluster("top", "--json")).keys() == cluster.overview().keys()
+    eventually("another leader", lambda: cluster.overview(leader % 3 + 1)["spaces"][0].get("leader", leader) != leader)
+    eventually("the recovery rate", lambda: round(cluster.metric("recovery_rate", leader % 3 + 1), 2) == 0.67)
+    cluster.say("cluster", "restart", "--node", leader)
+    eventually("the recovery's time", lambda: sum(cluster.metric("recovery_seconds_count", node) for node in (1, 2, 3)))
+    eventually("the disk's metrics", lambda: cluster.metric("disk_size_bytes") and cluster.metric("sync_seconds_count"))
+    eventually("a healthy cluster", lambda: "All is well." in cluster.say("top"))
+    assert cluster.ask("top").keys() == cluster.overview().keys()
 
-    cluster("backup", "create", tmp_path / "backups")
-    eventually(lambda: cluster.metric("backup_age_seconds"))
+    cluster.say("backup", "create", tmp_path / "backups")
+    eventually("the backup's age", lambda: cluster.metric("backup_age_seconds"))
     metrics = cluster.get("/metrics")[1]
     run("promtool", "check", "metrics", input=metrics)
     run("promtool", "test", "rules", EXAMPLES / "alerts-test.yaml")
@@ -74,26 +84,31 @@ def test_metrics_rules_dashboard_and_api(cluster, tmp_path):
 
 def test_readiness_and_latency_follow_the_majority(cluster):
     cluster.start(3, request_timeout="60s")
-    cluster("space", "create", "strict", "--min-copies", 3)
+    cluster.say("space", "create", "strict", "--min-copies", 3)
     cluster.kill(3)
-    eventually(lambda: cluster.metric('failures_tolerated{space="strict"}') == -1)
-    eventually(lambda: cluster.get("/readyz")[0] == cluster.get("/minio/health/ready", offset=300)[0] == 200)
+    eventually("the strict space to stop", lambda: cluster.metric('failures_tolerated{space="strict"}') == -1)
+    eventually(
+        "readiness", lambda: cluster.get("/readyz")[0] == cluster.get("/minio/health/ready", protocol="s3")[0] == 200
+    )
 
-    with socket.create_connection(("127.0.0.1", BASE + 1), timeout=90) as writer:
+    with socket.create_connection(("127.0.0.1", PORT + 1), timeout=90) as writer:
         cluster.kill(2, "STOP")
         writer.sendall(b"SET slow 1\r\n")
         time.sleep(1)
         cluster.kill(2, "CONT")
         writer.recv(100)
-    eventually(lambda: cluster.get("/readyz")[0] == 200)
-    client = redis.Redis("127.0.0.1", BASE + 1)
+    eventually("readiness", lambda: cluster.get("/readyz")[0] == 200)
+    client = redis.Redis("127.0.0.1", PORT + 1)
     [entry] = [entry for entry in client.slowlog_get(100) if entry["command"] == b"set slow 1"]
     assert client.info("latencystats")["latency_percentiles_usec_set"]["p50"] >= entry["duration"] > 100_000
 
     cluster.kill(2)
-    eventually(lambda: cluster.get("/readyz")[0] == cluster.get("/minio/health/ready", offset=300)[0] == 503)
+    eventually(
+        "the end of readiness",
+        lambda: cluster.get("/readyz")[0] == cluster.get("/minio/health/ready", protocol="s3")[0] == 503,
+    )
     assert "majority" in json.loads(cluster.get("/readyz")[1])["reason"]
-    assert cluster.get("/livez")[0] == cluster.get("/minio/health/live", offset=300)[0] == 200
+    assert cluster.get("/livez")[0] == cluster.get("/minio/health/live", protocol="s3")[0] == 200
 
 
 def test_loopback_checks_the_host_and_is_read_only(cluster):
@@ -114,15 +129,15 @@ def test_loopback_checks_the_host_and_is_read_only(cluster):
         b"GET /livez HTTP/1.1\r\n\r\n" * 3,
         b"GET /api/v1/events HTTP/1.1\r\nHost: localhost\r\n\r\n\xff",
     ]:
-        with socket.create_connection(("127.0.0.1", BASE + 401), timeout=60) as client:
+        with socket.create_connection(("127.0.0.1", PORT + 401), timeout=60) as client:
             client.sendall(request)
             client.makefile("rb").read()
     assert cluster.get("/livez")[0] == 200
 
 
 def test_elsewhere_it_needs_the_password(cluster, tmp_path):
-    address = f"0.0.0.0:{BASE + 401}"
-    with pytest.raises(AssertionError, match="no password is set"):
+    address = f"0.0.0.0:{PORT + 401}"
+    with pytest.raises(Failure, match="no password is set"):
         cluster.start(1, console_listen=address)
     (tmp_path / "password").write_text("open:sesame")
     cluster.start(1, console_listen=address, password_file=tmp_path / "password")
@@ -135,9 +150,9 @@ def test_elsewhere_it_needs_the_password(cluster, tmp_path):
         ]
     assert cluster.get("/readyz")[0] == 200
     for right in ["none", "read", "write", "admin"]:
-        word = json.loads(cluster("user", "add", right, "--space", "default", "--can", right, "--json"))["password"]
+        word = cluster.ask("user", "add", right, "--space", "default", "--can", right)["password"]
         assert [cluster.get("/metrics", user=user, password=word)[0] for user in [right, "any"]] == [200, 401]
-        cluster("user", "remove", right)
+        cluster.say("user", "remove", right)
         assert cluster.get("/metrics", user=right, password=word)[0] == 401
 
 
@@ -145,23 +160,23 @@ def test_peers_report_over_tls(cluster, tmp_path):
     (tmp_path / "password").write_text("sesame")
     assert "console https://" in cluster.start(2, "--tls", password_file=tmp_path / "password")
     connection = HTTPSConnection(
-        "127.0.0.1", BASE + 401, context=ssl.create_default_context(cafile=tmp_path / "tls/ca.pem")
+        "127.0.0.1", PORT + 401, context=ssl.create_default_context(cafile=tmp_path / "tls/ca.pem")
     )
 
     def get(path):
         connection.request("GET", path)
         return connection.getresponse().read()
 
-    eventually(lambda: "resources" in json.loads(get("/api/v1/nodes"))["nodes"][1])
+    eventually("the peer's report", lambda: "resources" in json.loads(get("/api/v1/nodes"))["nodes"][1])
     assert b"kintsugi_certificate_expiry_timestamp_seconds" in get("/metrics")
 
 
 def test_only_a_chosen_port_has_to_be_free(cluster, tmp_path):
-    with socket.create_server(("127.0.0.1", BASE + 401)):
-        with pytest.raises(AssertionError, match="--console-listen"):
-            cluster.start(1, console_listen=f"127.0.0.1:{BASE + 401}")
+    with socket.create_server(("127.0.0.1", PORT + 401)):
+        with pytest.raises(Failure, match="--console-listen"):
+            cluster.start(1, console_listen=f"127.0.0.1:{PORT + 401}")
         assert "console http" not in cluster.start(1)
-    eventually(lambda: "running without console" in (tmp_path / "1.log").read_text())
+    eventually("the warning", lambda: "running without console" in (tmp_path / "1.log").read_text())
 
 
 @pytest.mark.parametrize("has_password", [False, True])
@@ -177,9 +192,9 @@ def test_haproxy_checks_pass(cluster, tmp_path, has_password):
         301: "option httpchk GET /minio/health/ready",
         401: "option httpchk GET /readyz",
     }
-    text = f"defaults\noption log-health-checks\nfrontend unused\nbind 127.0.0.1:{BASE + 700}\n"
+    text = f"defaults\noption log-health-checks\nfrontend unused\nbind 127.0.0.1:{PORT + 700}\n"
     for port, check in checks.items():
-        text += f"backend b{port}\n{check}\nserver node 127.0.0.1:{BASE + port} check inter 1s\n"
+        text += f"backend b{port}\n{check}\nserver node 127.0.0.1:{PORT + port} check inter 1s\n"
     (tmp_path / "haproxy.cfg").write_text(text)
     log = tmp_path / "haproxy.log"
     with (
@@ -189,6 +204,8 @@ def test_haproxy_checks_pass(cluster, tmp_path, has_password):
         ) as proxy,
     ):
         try:
-            eventually(lambda: all(f"b{port}/node succeeded" in log.read_text() for port in checks))
+            eventually(
+                "all checks to pass", lambda: all(f"b{port}/node succeeded" in log.read_text() for port in checks)
+            )
         finally:
             proxy.kill()

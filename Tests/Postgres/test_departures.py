@@ -3,19 +3,20 @@
 import os
 import time
 
-from conftest import Space
+import pytest
 
 from harness.nodes import NODES, eventually
+from harness.postgres import Space
 
 
 def add_spare(cluster, node, *flags):
-    seed = cluster.folder / f"{node}.join"
-    cluster.ask("node", "add", f"{node}={cluster.address(node, 'peer')}", "--out", str(seed), "--spare")
-    cluster.flags = ["--seed", str(seed), *flags]
+    cluster.admit(node, "--spare")
+    cluster.flags = flags
     cluster.start(node)
     cluster.flags = []
 
 
+@pytest.mark.long
 def test_a_replaced_node_stays_until_its_only_copy_has_moved(cluster, refusal):
     def nodes():
         return {node["id"]: node for node in cluster.ask("node", "list")["nodes"]}
@@ -40,6 +41,7 @@ def test_a_replaced_node_stays_until_its_only_copy_has_moved(cluster, refusal):
     assert space.run("table t", 4) == [1]
 
 
+@pytest.mark.long
 def test_a_successor_without_postgresql_needs_force(cluster, refusal, tmp_path):
     cluster.ask("space", "create", "shop", "--kind", "postgres")
     add_spare(cluster, 5, "--postgres-bin", str(tmp_path))

@@ -1,4 +1,4 @@
-"""Repairs and changes of spaces of kind postgres. `make postgres` runs these."""
+"""Repairs and changes of spaces of kind postgres."""
 
 import contextlib
 import os
@@ -11,6 +11,8 @@ import psycopg
 import pytest
 
 from harness.nodes import NODES, eventually
+
+pytestmark = pytest.mark.long
 
 
 def await_incident(cluster, node, cause):
@@ -239,9 +241,8 @@ def test_a_node_is_replaced_and_another_removed(cluster, shop):
     cluster.ask("transfer", "--group", "shop", "--to", "3")
     shop.run("insert into t values (1)")
     for node, options in [(4, ["--spare"]), (5, [])]:
-        seed = cluster.folder / f"{node}.join"
-        cluster.ask("node", "add", f"{node}={cluster.address(node, 'peer')}", "--out", str(seed), *options)
-        cluster.flags = ["--seed", str(seed)]
+        cluster.admit(node, *options)
+        cluster.flags = []
         cluster.start(node)
         if options:
             cluster.kill(3)

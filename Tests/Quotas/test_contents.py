@@ -1,23 +1,22 @@
 """A bucket holds more than the memory, and more than one disk."""
 
 import json
-import os
 import random
 import shutil
 import subprocess
 
 import pytest
-from test_quotas import BINARY, space
 
 from harness.nodes import NODES, Cluster, eventually
 from harness.spaces import Bucket
+from harness.testing import BINARY, PORT, space
 
 OBJECT_BYTES = 60_000
 
 
 @pytest.fixture
 def cluster(tmp_path):
-    with Cluster(BINARY, tmp_path, int(os.environ.get("BASE_PORT", "24010")) + 20) as cluster:
+    with Cluster(BINARY, tmp_path, PORT) as cluster:
         cluster.start(*NODES)
         yield cluster
 

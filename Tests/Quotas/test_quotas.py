@@ -1,10 +1,9 @@
-"""Quotas and eviction, with real nodes and clients. Needs Benchmarks on PYTHONPATH."""
+"""Quotas and eviction, with real nodes and clients."""
 
 import os
 import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from urllib.request import urlopen
 
 import psycopg
@@ -14,21 +13,16 @@ from botocore.exceptions import ClientError
 
 from harness.nodes import HOST, NODES, TIMEOUT, Cluster, eventually
 from harness.spaces import STRATEGIES, Bucket, Database
+from harness.testing import BINARY, PORT, space
 
-BINARY = Path(os.environ.get("KINTSUGI", Path(__file__).parents[2] / ".build/debug/kintsugi"))
 INSERT = "insert into t (body) values (repeat('x', 10000))"
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    port = int(os.environ.get("BASE_PORT", "24010"))
-    with Cluster(BINARY, tmp_path_factory.mktemp("quotas"), port, ["--max-memory", "16mb"]) as cluster:
+    with Cluster(BINARY, tmp_path_factory.mktemp("quotas"), PORT, ["--max-memory", "16mb"]) as cluster:
         cluster.start(*NODES)
         yield cluster
-
-
-def space(cluster, words):
-    return cluster.ask("space", *words.split())["spaces"][0]
 
 
 def connect(cluster, node, number):

@@ -7,21 +7,22 @@ import threading
 from urllib.request import urlopen
 
 import pytest
-from test_quotas import BINARY, connect, space
+from test_quotas import connect
 
 from harness.nodes import HOST, NODES, Cluster, eventually
+from harness.testing import BINARY, PORT, space
 
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="mounts a file system")
 
 
 @pytest.fixture
 def cluster(tmp_path):
-    with Cluster(BINARY, tmp_path, int(os.environ.get("BASE_PORT", "24010")) + 10) as cluster:
+    with Cluster(BINARY, tmp_path, PORT) as cluster:
         yield cluster
 
 
 def page(cluster, node, path):
-    with urlopen(f"http://{HOST}:{cluster.port(node, 'redis') + 400}{path}") as response:
+    with urlopen(f"http://{HOST}:{cluster.port(node, 'console')}{path}") as response:
         return response.read().decode()
 
 
@@ -62,8 +63,11 @@ def test_a_file_can_be_truncated_above_the_quota(cluster):
 
 
 def test_writes_lost_while_all_nodes_were_down_are_shown(cluster):
+    # The stopped backup must stay in the set until all nodes are down: it is suspected late, and never excluded.
+    cluster.flags = ["--heartbeat", "500ms"]
     cluster.start(*NODES)
-    number = space(cluster, "create two --strategy primary-backup --copies 2 --max-lag 10000,16mb,60s")["number"]
+    options = "--strategy primary-backup --copies 2 --min-copies 2 --max-lag 10000,16mb,60s"
+    number = space(cluster, f"create two {options}")["number"]
 
     def roles():
         nodes = cluster.ask("status")["nodes"]
@@ -76,9 +80,7 @@ def test_writes_lost_while_all_nodes_were_down_are_shown(cluster):
     assert connect(cluster, backup, number).get("n") == b"0"
     os.kill(cluster.pid(backup), signal.SIGSTOP)
     assert [client.incr("n") for _ in range(5)] == [1, 2, 3, 4, 5]
-    # The third node first, so that no majority is left to exclude the backup.
-    for node in (*set(NODES) - {primary, backup}, primary, backup):
-        cluster.kill(node)
+    cluster.kill(*NODES)
     cluster.start(*(node for node in NODES if node != primary))
     eventually("the backup to take over", lambda: roles().get("primary") == backup)
     cluster.start(primary)

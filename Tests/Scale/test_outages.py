@@ -5,11 +5,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import redis
-from conftest import PASSWORD, refusal, space
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from harness.nodes import HOST, TIMEOUT, eventually
+from harness.testing import PASSWORD, refusal, space
 
 
 @pytest.fixture(scope="module")

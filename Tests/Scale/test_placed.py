@@ -3,9 +3,9 @@ from concurrent.futures import ThreadPoolExecutor, wait
 import psycopg
 import pytest
 import redis
-from conftest import PASSWORD, space
 
 from harness.nodes import HOST, NODES, TIMEOUT, eventually
+from harness.testing import PASSWORD, space
 
 
 def connect(cluster, name, node, user="default", password=PASSWORD):

@@ -3,9 +3,9 @@ from urllib.request import urlopen
 
 import pytest
 import redis
-from conftest import PASSWORD, refusal, space
 
 from harness.nodes import HOST, NODES, TIMEOUT, eventually
+from harness.testing import PASSWORD, refusal, space
 
 VALUES = {f"key{number}": str(number) for number in range(200)}
 LIBRARY = "#!lua name=l\nredis.register_function('f', function(keys) return redis.call('get', keys[1]) end)"

@@ -4,14 +4,14 @@ import socket
 
 import pytest
 import redis
-from conftest import BASE_PORT, BINARY, space
 
 from harness.nodes import HOST, Cluster, eventually
+from harness.testing import BINARY, PORT, space
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    with Cluster(BINARY, tmp_path_factory.mktemp("zones"), BASE_PORT) as cluster:
+    with Cluster(BINARY, tmp_path_factory.mktemp("zones"), PORT) as cluster:
         cluster.founders = (1, 2, 3, 4)
         for node, zone in zip(cluster.founders, "aabc", strict=True):
             cluster.flags = ["--zone", zone, "--balance-after", "1s", "--max-memory", "16mb" if node == 4 else "1gb"]

@@ -12,7 +12,6 @@ import argparse
 import contextlib
 import json
 import os
-import random
 import re
 import select
 import shlex
@@ -80,8 +79,9 @@ def steps_of(page: str) -> list[Step]:
 
 
 def free_base_port() -> int:
-    """A base for three nodes, below the kernel's ephemeral ports and away from those that tests get by default."""
-    for base in random.sample(range(21000, 21090, 10), 9):
+    """A base for three nodes, among the hundred ports from BASE_PORT."""
+    first = int(os.environ.get("BASE_PORT", "21000"))
+    for base in range(first, first + 100, 10):
         ports = [base + offset + node for offset in range(0, 600, 100) for node in (1, 2, 3)]
         with contextlib.suppress(OSError), contextlib.ExitStack() as sockets:
             for port in ports:
@@ -89,7 +89,7 @@ def free_base_port() -> int:
                 probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
                 probe.bind(("127.0.0.1", port))
             return base
-    raise Failure("no block of ports is free between 21000 and 21600")
+    raise Failure(f"no block of ports is free from {first}")
 
 
 class Session:

@@ -6,7 +6,6 @@ The spaces are caches, a sharded cache, and a database and a bucket with three c
 
 import argparse
 import itertools
-import json
 import shutil
 import subprocess
 import sys
@@ -16,8 +15,9 @@ from collections import Counter
 from pathlib import Path
 from typing import Any
 
-from cluster import Stuck, run, wait_until
+from cluster import Stuck, wait_until
 from counting import Counting, CountingKeys, CountingObjects, CountingRows
+from harness.nodes import NODES, Cluster, Failure
 
 STRATEGIES = ("consensus", "in-sync")
 # Clients use these, which are never stopped.
@@ -28,56 +28,24 @@ def zone(node: int) -> str:
     return "abc"[(node - 1) % 3]
 
 
-class ZonedCluster:
-    """Processes on the loopback interface."""
+def start(cluster: Cluster, patience: int, *nodes: int) -> None:
+    for node in nodes:
+        cluster.flags = ["--zone", zone(node), "--balance-after", f"{patience}s"]
+        cluster.start(node, waits=False)
 
-    def __init__(self, options: argparse.Namespace, directory: Path) -> None:
-        self.program: Path = options.kintsugi
-        self.base_port: int = options.base_port
-        self.patience: int = options.balance_after
-        self.directory = directory
-        self.processes: dict[int, subprocess.Popen[bytes]] = {}
 
-    def peer(self, node: int) -> str:
-        return f"{node}=127.0.0.1:{self.base_port + 100 + node}"
+def count_logged(cluster: Cluster, text: str) -> int:
+    return sum(path.read_text().count(text) for path in cluster.folder.glob("*.log*"))
 
-    def found(self) -> None:
-        run(self.program, "init", "--out", self.directory / "seed", "--peers", ",".join(map(self.peer, (1, 2, 3))))
-        for node in 1, 2, 3:
-            self.start(node, "--seed", str(self.directory / "seed"))
-        wait_until("node 1 serves", lambda: "ready node=" in (self.directory / "1.log").read_text())
 
-    def add(self, node: int) -> None:
-        self.ask("node", "add", self.peer(node), "--out", self.directory / f"{node}.join")
-        self.start(node, "--seed", str(self.directory / f"{node}.join"))
-
-    def start(self, node: int, *more: str) -> None:
-        words = [str(self.program), "serve", "--node", str(node), "--dir", str(self.directory / str(node)), *more]
-        words += ["--redis-listen", f"127.0.0.1:{self.base_port + node}", "--zone", zone(node)]
-        words += ["--balance-after", f"{self.patience}s"]
-        with (self.directory / f"{node}.log").open("ab") as log:
-            self.processes[node] = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-
-    def kill(self, *nodes: int) -> None:
-        for node in nodes:
-            self.processes[node].kill()
-        for node in nodes:
-            self.processes.pop(node).wait()
-
-    def ask(self, *words: str | int | Path) -> Any:
-        return json.loads(run(self.program, *words, "--connect", f"127.0.0.1:{self.base_port + 1}", "--json"))
-
-    def count_logged(self, text: str) -> int:
-        return sum(path.read_text().count(text) for path in self.directory.glob("*.log"))
-
-    def is_settled(self) -> bool:
-        time.sleep(1)
-        try:
-            up = {node["id"] for node in self.ask("node", "list")["nodes"] if node["state"] == "up"}
-            return up == set(self.processes) and self.ask("cluster", "balance")["settled"]
-        except subprocess.CalledProcessError:
-            # On a busy machine, a command gives up on a node sooner than the clients do.
-            return False
+def is_settled(cluster: Cluster) -> bool:
+    time.sleep(1)
+    try:
+        up = [node["id"] for node in cluster.ask("node", "list")["nodes"] if node["state"] == "up"]
+        return sorted(up) == cluster.running and cluster.ask("cluster", "balance")["settled"]
+    except subprocess.CalledProcessError:
+        # On a busy machine, a command gives up on a node sooner than the clients do.
+        return False
 
 
 def check_writers(writers: list[Counting]) -> None:
@@ -98,61 +66,63 @@ def check_spread(spaces: list[Any], nodes: list[int]) -> None:
             raise Stuck(f"{space['name']} is only on {space['nodes']}")
 
 
-def settle(step: str, cluster: ZonedCluster, writers: list[Counting]) -> None:
+def settle(step: str, cluster: Cluster, writers: list[Counting], patience: int) -> None:
     began = time.monotonic()
-    wait_until(f"balancing ends ({step})", cluster.is_settled, 180 + 20 * cluster.patience)
+    wait_until(f"balancing ends ({step})", lambda: is_settled(cluster), 180 + 20 * patience)
     seconds = time.monotonic() - began
     check_writers(writers)
     spaces = [part for space in cluster.ask("space", "list")["spaces"] for part in space.get("shards", [space])]
-    nodes = sorted(cluster.processes)
+    nodes = cluster.running
     check_spread(spaces, nodes)
     print(
         f"{step}: at rest after {seconds:.0f} s;",
         f"replicas {[sum(node in space['nodes'] for space in spaces) for node in nodes]},",
         f"leaders {[sum(node == space['leader'] for space in spaces) for node in nodes]};",
-        f"{cluster.count_logged('moving a replica')} moves so far,",
+        f"{count_logged(cluster, 'moving a replica')} moves so far,",
         f"longest wait {max(writer.longest_wait for writer in writers):.2f} s",
         flush=True,
     )
 
 
-def soak(cluster: ZonedCluster, options: argparse.Namespace) -> None:
-    cluster.found()
+def soak(cluster: Cluster, options: argparse.Namespace) -> None:
+    patience: int = options.balance_after
+    start(cluster, patience, *NODES)
+    wait_until("node 1 serves", lambda: "ready node=" in cluster.log(1))
     for number in range(options.caches):
         cluster.ask("space", "create", f"cache{number}", "--strategy", STRATEGIES[number % len(STRATEGIES)])
-    cluster.ask("space", "create", "sharded", "--shards", options.shards)
-    cluster.ask("space", "alter", "default", "--copies", 3)
+    cluster.ask("space", "create", "sharded", "--shards", str(options.shards))
+    cluster.ask("space", "alter", "default", "--copies", "3")
     ports = [cluster.base_port + node for node in LASTING]
     writers: list[Counting] = [
         CountingKeys(ports, space["number"], 8 * len(space.get("shards", [])) or 1)
         for space in cluster.ask("space", "list")["spaces"]
     ]
     for kind in "database", "files":
-        cluster.ask("space", "create", kind, "--kind", kind, "--copies", 3)
+        cluster.ask("space", "create", kind, "--kind", kind, "--copies", "3")
     rows = CountingRows([port + 200 for port in ports], "database")
     objects = CountingObjects([port + 300 for port in ports], "files", cluster.ask("files", "env"))
     writers += [rows, objects]
     for writer in writers:
         writer.pause = len(writers) / options.rate
         writer.start()
-    settle("3 nodes", cluster, writers)
+    settle("3 nodes", cluster, writers, patience)
     for nodes in (4, 5, 6), (7, 8, 9):
         for node in nodes:
-            cluster.add(node)
-        settle(f"{nodes[-1]} nodes", cluster, writers)
+            cluster.admit(node)
+            start(cluster, patience, node)
+        settle(f"{nodes[-1]} nodes", cluster, writers, patience)
     cluster.kill(3, 6, 9)
-    settle("zone c is down", cluster, writers)
+    settle("zone c is down", cluster, writers, patience)
     objects.check()
-    for node in 3, 6, 9:
-        cluster.start(node)
-    settle("zone c is back", cluster, writers)
+    start(cluster, patience, 3, 6, 9)
+    settle("zone c is back", cluster, writers, patience)
     for node in 9, 8, 7, 6:
-        cluster.ask("node", "remove", node, "--force")
+        cluster.ask("node", "remove", str(node), "--force")
         cluster.kill(node)
-    settle("5 nodes", cluster, writers)
-    moves = cluster.count_logged("balancing:")
-    time.sleep(3 * cluster.patience)
-    if cluster.count_logged("balancing:") != moves:
+    settle("5 nodes", cluster, writers, patience)
+    moves = count_logged(cluster, "balancing:")
+    time.sleep(3 * patience)
+    if count_logged(cluster, "balancing:") != moves:
         raise Stuck("balancing began again")
     check_writers(writers)
     objects.check()
@@ -169,14 +139,15 @@ def main() -> None:
     parser.add_argument("--rate", type=int, default=500, help="the most writes a second, in all")
     parser.add_argument("--balance-after", type=int, default=3, help="in seconds")
     options = parser.parse_args()
-    cluster = ZonedCluster(options, Path(tempfile.mkdtemp(prefix="kintsugi-zones-")))
+    folder = Path(tempfile.mkdtemp(prefix="kintsugi-zones-"))
     try:
-        soak(cluster, options)
-    except (Stuck, subprocess.CalledProcessError) as error:
-        sys.exit(f"{error}; the logs are in {cluster.directory}")
-    finally:
-        cluster.kill(*cluster.processes)
-    shutil.rmtree(cluster.directory)
+        with Cluster(options.kintsugi, folder, options.base_port) as cluster:
+            # As in production: a request that waits longer is an error, which fails the run.
+            cluster.request_timeout = "5s"
+            soak(cluster, options)
+    except (Stuck, Failure, subprocess.CalledProcessError) as error:
+        sys.exit(f"{error}; the logs are in {folder}")
+    shutil.rmtree(folder)
 
 
 if __name__ == "__main__":

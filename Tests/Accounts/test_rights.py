@@ -1,14 +1,14 @@
-#!/usr/bin/env python3
-"""Tries every right against every protocol and administrative command, on a new cluster. Usage: rights.py KINTSUGI"""
+"""Tries every right against every protocol and administrative command."""
 
 import json
-import os
 import socket
 import subprocess
-import sys
-import tempfile
-from pathlib import Path
-from typing import Any
+
+import pytest
+
+from harness.local import LocalCluster
+from harness.nodes import ENVIRONMENT, HOST, TIMEOUT
+from harness.testing import BINARY, PORT
 
 RIGHTS = ["none", "read", "write", "admin", "root"]
 SPACES = ["--space", "cache", "--space", "data", "--space", "photos"]
@@ -38,47 +38,40 @@ STATEMENTS = {
 }
 
 
-def run(*words: str, stdin: str = "", **environment: str) -> str:
+def run(*words, stdin="", **environment):
     done = subprocess.run(
-        words, input=stdin, env=os.environ | environment, capture_output=True, text=True, timeout=60, check=False
+        words, input=stdin, env=ENVIRONMENT | environment, capture_output=True, text=True, timeout=TIMEOUT, check=False
     )
     return done.stdout + done.stderr
 
 
-class Cluster:
-    def __init__(self, directory: str, nodes: int) -> None:
-        self.directory = directory
-        self.node = self.ask("cluster", "start", "--nodes", str(nodes))["nodes"][-1]
+class Clients:
+    """The standard clients, at one node."""
 
-    def ask(self, *words: str) -> Any:
-        command = [sys.argv[1], *words, "--dir", self.directory, "--json"]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
-        assert done.returncode == 0, (words, done.stdout, done.stderr)
-        return json.loads(done.stdout)
+    def __init__(self, cluster, node):
+        self.ask = cluster.ask
+        self.port = lambda protocol: str(cluster.port(node, protocol))
 
-    def port(self, name: str) -> str:
-        return str(self.node[name].split(":")[-1])
-
-    def redis(self, user: Any, *lines: str) -> str:
+    def redis(self, user, *lines):
         login = [f"AUTH {user['user']} {user['password']}"] if user else []
         return run("redis-cli", "-p", self.port("redis"), stdin="\n".join([*login, *lines, ""]))
 
-    def sql(self, user: Any, text: str) -> str:
+    def sql(self, user, text):
         address = f"host=127.0.0.1 port={self.port('postgres')} dbname=data user={user['user']}"
         return run("psql", "-XwAt", address, "-c", text, PGPASSWORD=user["password"])
 
-    def s3(self, key: Any, path: str, *options: str) -> str:
+    def s3(self, key, path, *options):
         signing = ["--aws-sigv4", "aws:amz:us-east-1:s3", "-u", f"{key['access_key']}:{key['secret_key']}"]
         output = ["-s", "--noproxy", "*", "-o", "/dev/null", "-w", "%{http_code}"]
         url = f"http://127.0.0.1:{self.port('s3')}/{path}"
         return run("curl", *signing, *output, "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", *options, url)
 
 
-def cases(table: dict[str, str], right: str) -> list[tuple[str, bool]]:
+def cases(table, right):
     return [(text, RIGHTS.index(right) >= RIGHTS.index(least)) for least in table for text in table[least].split(";")]
 
 
-def check_right(cluster: Cluster, right: str, user: Any) -> None:
+def check_right(cluster, right, user):
     for text, allowed in cases(REQUESTS, right):
         reply = cluster.redis(user, f"KINTSUGI {text}")
         assert reply.startswith("OK") and ("NOPERM" not in reply) == allowed, (right, text, reply)
@@ -97,12 +90,13 @@ def check_right(cluster: Cluster, right: str, user: Any) -> None:
         assert cluster.s3(user, *text.split()) == ("200" if allowed else "403"), (right, text)
 
 
-def check_mount(cluster: Cluster, right: str, user: Any) -> None:
-    folder, password = Path(cluster.directory + "-mount"), Path(cluster.directory + "-password")
-    folder.mkdir(exist_ok=True)
+def check_mount(cluster, right, user, scratch):
+    folder = scratch / "mount"
+    folder.mkdir()
+    password = scratch / "password"
     password.write_text(user["password"])
-    login = ["--connect", cluster.node["redis"], "--user", user["user"], "--password-file", str(password)]
-    run(sys.argv[1], "mount", "photos", str(folder), *login)
+    login = ["--connect", f"{HOST}:{cluster.port('redis')}", "--user", user["user"], "--password-file", str(password)]
+    run(BINARY, "mount", "photos", str(folder), *login)
     try:
         assert (run("cat", f"{folder}/a") == "x") == (right != "none"), right
         run("cp", f"{folder}/a", f"{folder}/{right}")
@@ -111,12 +105,12 @@ def check_mount(cluster: Cluster, right: str, user: Any) -> None:
     written = cluster.s3(cluster.ask("files", "env"), f"photos/{right}")
     assert written == ("404" if right in ["none", "read"] else "200"), right
     # Backups read a bucket's settings, which hold its keys, through the mounts' protocol.
-    request = Path(cluster.directory + "-request")
+    request = scratch / "request"
     request.write_bytes(bytes([1, 5, 0, 0, 0, 6, 0, 0, 0, 0]))
     assert (cluster.s3(user, "photos?mount=", "--data-binary", f"@{request}") == "200") == (right == "root"), right
 
 
-def check_rules(cluster: Cluster) -> None:
+def check_rules(cluster):
     assert cluster.redis(None, "ACL SETUSER cart on >secret ~cart:* +@all -incr") == "OK\n"
     cart = {"user": "cart", "password": "secret"}
     assert cluster.redis(cart, "ACL WHOAMI", "EVAL \"return redis.call('set','cart:1',1)\" 0") == "OK\ncart\nOK\n"
@@ -125,7 +119,7 @@ def check_rules(cluster: Cluster) -> None:
         assert "script can't" in cluster.redis(cart, "MULTI", f'EVAL "return redis.call({call})" 0', "EXEC")
     for text in ["GET other", "SORT cart:l STORE other", "SORT cart:l BY o*", "XREAD STREAMS other 0", "PUBLISH c m"]:
         assert "NOPERM" in cluster.redis(cart, text), text
-    with socket.create_connection(("127.0.0.1", int(cluster.port("redis"))), timeout=30) as connection:
+    with socket.create_connection((HOST, int(cluster.port("redis"))), timeout=TIMEOUT) as connection:
         connection.sendall(b"AUTH cart secret\r\n")
         assert connection.recv(99) == b"+OK\r\n"
         cluster.ask("user", "remove", "cart")
@@ -133,22 +127,41 @@ def check_rules(cluster: Cluster) -> None:
     assert "WRONGPASS" in cluster.redis(cart)
 
 
-def check(first: Cluster, second: Cluster) -> None:
-    for name, kind in [("cache", "cache"), ("data", "database"), ("photos", "files"), ("other", "files")]:
-        first.ask("space", "create", name, "--kind", kind)
+@pytest.fixture(scope="module")
+def first(tmp_path_factory):
+    with LocalCluster(BINARY, tmp_path_factory.mktemp("rights"), PORT) as cluster:
+        cluster.start(3)
+        for name, kind in [("cache", "cache"), ("data", "database"), ("photos", "files"), ("other", "files")]:
+            cluster.ask("space", "create", name, "--kind", kind)
+        yield Clients(cluster, 3)
+
+
+@pytest.fixture
+def second(tmp_path):
+    with LocalCluster(BINARY, tmp_path, PORT + 10) as cluster:
+        cluster.start(1)
+        yield Clients(cluster, 1)
+
+
+@pytest.fixture(scope="module")
+def users(first):
     users = {right: first.ask("user", "add", right, *SPACES, "--can", right) for right in RIGHTS[:-1]}
     users["root"] = root = first.ask("user", "add", "root", "--space", "*", "--can", "admin")
     first.sql(root, "create table t (a int)")
     assert [first.s3(root, path, "-XPUT", "-dx") for path in ["photos/a", "other/a"]] == ["200", "200"]
+    return users
+
+
+def test_every_right_against_every_protocol_and_administrative_command(first, second, users, tmp_path_factory):
     master = first.ask("files", "env")
     for right, user in users.items():
         check_right(first, right, user)
-        check_mount(first, right, user)
+        check_mount(first, right, user, tmp_path_factory.mktemp(right))
     check_rules(first)
 
     # The administrator has rotated the key. A restarted node needs the new one.
     assert first.ask("key", "rotate")["rotations"] == 2
-    first.ask("cluster", "restart", "--node", str(first.node["id"]))
+    first.ask("cluster", "restart", "--node", 3)
     assert first.s3(master, "photos/a") == "200"
     newer = first.ask("user", "passwd", "read", "--keep-old")
     assert [first.sql(user, "select 1") for user in [users["read"], newer]] == ["1\n", "1\n"]
@@ -166,17 +179,3 @@ def check(first: Cluster, second: Cluster) -> None:
     audit = first.redis(None, "KINTSUGI AUDIT")
     assert all(text in audit for text in ["USER REMOVE cart", "KEY ROTATE", "postgres login"]), audit
     assert "secret" not in audit and newer["password"] not in audit
-
-
-def main() -> None:
-    with tempfile.TemporaryDirectory() as parent:
-        try:
-            check(Cluster(f"{parent}/a", 3), Cluster(f"{parent}/b", 1))
-        finally:
-            for name in "ab":
-                run(sys.argv[1], "cluster", "stop", "--dir", f"{parent}/{name}")
-    print("all rights hold")
-
-
-if __name__ == "__main__":
-    main()
