@@ -16,8 +16,11 @@ struct AccessTests {
     @Test func aClusterWithTLSInADirectoryWithAnAwkwardName() throws {
         let parent = try TemporaryDirectory()
         let directory = parent.path + "/it's my $HOME"
-        defer { _ = try? Program.kintsugi("cluster", "stop", "--dir", directory) }
-        try #require(try Program.kintsugi("cluster", "start", "--nodes", "1", "--tls", "--dir", directory).code == 0)
+        let ports = try PortBlock()
+        defer { withExtendedLifetime(ports) { _ = try? Program.kintsugi("cluster", "stop", "--dir", directory) } }
+        let started = try Program.kintsugi(
+            "cluster", "start", "--nodes", "1", "--tls", "--dir", directory, "--base-port", "\(ports.base)")
+        try #require(started.code == 0)
 
         let script = #"eval "$("$0" files env --dir "$1")"; printf %s "$AWS_CA_BUNDLE""#
         let authority = try Program.run("sh", ["-c", script, Program.kintsugi, directory]).output

@@ -58,7 +58,9 @@ struct ChunkRecoveryTests {
                 try FileManager.default.removeItem(atPath: directory + "/" + name)
             }
             try photos.cluster.restart(node)
-            try eventually { try photos.incidents("disk lost") == Array(repeating: "closed", count: node) }
+            try eventually(every: .milliseconds(200)) {
+                try photos.incidents("disk lost") == Array(repeating: "closed", count: node)
+            }
             #expect(try !FileManager.default.contentsOfDirectory(atPath: directory + "/chunks").isEmpty)
         }
         #expect(try photos.isReadable("film", at: 1))
@@ -68,13 +70,13 @@ struct ChunkRecoveryTests {
     func deletedFilesAreRecorded() throws {
         let photos = try Photos(TestCluster())
         try photos.put("film", at: 3)
-        try eventually { try photos.hasAllCopies() }
+        try eventually(every: .milliseconds(200)) { try photos.hasAllCopies() }
         try photos.cluster.kill(3)
         try FileManager.default.removeItem(atPath: "\(photos.cluster.path)/3/chunks")
         try photos.cluster.restart(3)
-        try eventually { try photos.incidents("rot") == ["closed"] && photos.hasAllCopies() }
+        try eventually(every: .milliseconds(200)) { try photos.incidents("rot") == ["closed"] && photos.hasAllCopies() }
         try FileManager.default.removeItem(atPath: "\(photos.cluster.path)/2/serve.settings")
-        try eventually { try photos.incidents("rot") == ["closed", "closed"] }
+        try eventually(every: .milliseconds(200)) { try photos.incidents("rot") == ["closed", "closed"] }
     }
 
     @Test("a drained node serves large objects, and keeps chunks again after the drain is undone")
@@ -85,7 +87,7 @@ struct ChunkRecoveryTests {
         try photos.put("drained", at: 3)
         #expect(try photos.isReadable("before", at: 3))
         #expect(try Program.kintsugi("node", "drain", "3", "--undo", "--dir", photos.cluster.path).code == 0)
-        try eventually {
+        try eventually(every: .milliseconds(200)) {
             let check = try Program.kintsugi("files", "check", "photos", "--json", "--dir", photos.cluster.path)
                 .json()
             return check["copies"] as? Int == 3 && check["short"] as? Int == 0
@@ -99,7 +101,7 @@ struct ChunkRecoveryTests {
         let photos = try Photos(TestCluster())
         let (cluster, directory) = (photos.cluster, try TemporaryDirectory())
         try photos.put("film", at: 1)
-        try eventually { try photos.hasAllCopies() }
+        try eventually(every: .milliseconds(200)) { try photos.hasAllCopies() }
         #expect(try Program.kintsugi("cluster", "stop", "--dir", cluster.path).code == 0)
         try FileManager.default.removeItem(atPath: "\(cluster.path)/\(lacking)/chunks")
         let new = directory.path + "/new"
@@ -122,12 +124,12 @@ struct ChunkRecoveryTests {
         try #require(mount("tmpfs", disk, "tmpfs", 0, "size=4m") == 0)
         let photos = try Photos(cluster)
         try photos.put("film", at: 1)
-        try eventually { try photos.incidents("disk full") == ["open"] }
+        try eventually(every: .milliseconds(200)) { try photos.incidents("disk full") == ["open"] }
         let full = try photos.status(of: 3)
         #expect(
             full.state == "sick" && full.chunks["disk_full"] as? Bool == true && full.chunks["missing"] as? Int == 3)
         try #require(mount("tmpfs", disk, "tmpfs", UInt(MS_REMOUNT), "size=64m") == 0)
-        try eventually { try photos.incidents("disk full") == ["closed"] }
+        try eventually(every: .milliseconds(200)) { try photos.incidents("disk full") == ["closed"] }
         #expect(try photos.status(of: 3).state == "up" && photos.hasAllCopies())
     }
 }

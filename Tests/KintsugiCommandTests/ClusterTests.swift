@@ -1,3 +1,4 @@
+import Eventually
 import Foundation
 import Testing
 
@@ -26,7 +27,7 @@ struct ClusterTests {
     @Test(
         "a command is as large as a segment takes or refused in words; many at once stay apart; no node falls over it")
     func largeCommands() throws {
-        let cluster = try TestCluster()
+        let cluster = try TestCluster(environment: TestCluster.patient)
         let script = """
             import socket, sys
             ports = [int(port) for port in sys.argv[1:]]
@@ -111,15 +112,10 @@ struct ClusterTests {
     }
 
     static func closedIncident(of node: Int, in cluster: TestCluster) throws -> [String: Any] {
-        for _ in 0..<200 {
-            if let incident = try cluster.incidents().last(where: { $0["node"] as? Int == node }),
-                incident["state"] as? String == "closed"
-            {
-                return incident
-            }
-            usleep(50_000)
+        try awaited("node \(node)'s incident to close") {
+            let incident = try cluster.incidents().last { $0["node"] as? Int == node }
+            return incident?["state"] as? String == "closed" ? incident : nil
         }
-        throw Failure("the incident of node \(node) is not closed: \(try cluster.incidents())")
     }
 
     @Test("a graceful stop hands over, ends with 0 within 10 s, and is booked as planned")
@@ -152,9 +148,7 @@ struct ClusterTests {
         #expect(try Program.redisCLI(cluster.port(1), "set", "a", "3") == "OK")
         try cluster.restart(3)
         #expect(try Program.redisCLI(cluster.port(3), "get", "a") == "3")
-        func log() throws -> String { try String(contentsOfFile: cluster.path + "/1.log", encoding: .utf8) }
-        for _ in 0..<300 where try !log().contains("incident closed") { usleep(20_000) }
-        #expect(try log().contains("incident closed"))
+        try eventually("the incident to close") { try cluster.log(of: 1).contains("incident closed") }
     }
 
     @Test("a node that slept past compaction catches up by snapshot, under load")
@@ -166,31 +160,31 @@ struct ClusterTests {
         let away = leader % 3 + 1
         try cluster.kill(away)
         let load = try Program.run(
-            Program.python, ["-c", Self.loadScript, "\(cluster.port(leader))", "20000"], seconds: 120)
+            Program.python, ["-c", Self.loadScript, "\(cluster.port(leader))", "2000"], seconds: 120)
         #expect(load.code == 0, "\(load.errors)")
         try cluster.restart(away)
         let check = try Program.run(
-            Program.python, ["-c", Self.checkScript, "\(cluster.port(away))", "20000"], seconds: 120)
+            Program.python, ["-c", Self.checkScript, "\(cluster.port(away))", "2000"], seconds: 120)
         #expect(check.code == 0, "\(check.errors)")
-        let log = try String(contentsOfFile: "\(cluster.path)/\(away).log", encoding: .utf8)
+        let log = try cluster.log(of: away)
         #expect(log.contains("snapshot installed group=default"), "caught up without a snapshot:\n\(log)")
     }
 
     private static let loadScript = """
         import redis, sys
         c = redis.Redis(port=int(sys.argv[1])); n = int(sys.argv[2])
-        for at in range(0, n, 500):
+        for at in range(0, n, 50):
             p = c.pipeline(transaction=False)
-            for i in range(at, at + 500): p.set(f"key:{i}", f"value {i} " + "x" * 400)
+            for i in range(at, at + 50): p.set(f"key:{i}", f"value {i} " + "x" * 4000)
             p.execute()
         """
     private static let checkScript = """
         import redis, sys
         c = redis.Redis(port=int(sys.argv[1])); n = int(sys.argv[2])
         assert c.dbsize() == n, c.dbsize()
-        for at in range(0, n, 500):
-            values = c.mget([f"key:{i}" for i in range(at, at + 500)])
-            for i, value in zip(range(at, at + 500), values): assert value == (f"value {i} " + "x" * 400).encode(), i
+        for at in range(0, n, 50):
+            values = c.mget([f"key:{i}" for i in range(at, at + 50)])
+            for i, value in zip(range(at, at + 50), values): assert value == (f"value {i} " + "x" * 4000).encode(), i
         """
 
     @Test("redis-py: pipelines, transactions and optimistic locking, in RESP2 and RESP3")
@@ -256,14 +250,8 @@ struct ClusterTests {
         node.standardError = log
         try node.run()
         defer { if node.isRunning { Glibc.kill(node.processIdentifier, SIGKILL) } }
-        var answer = ""
-        for _ in 0..<200 where answer != "OK" {
-            answer = try Program.redisCLI(cluster.port(1), "set", "a", "1")
-            usleep(50_000)
-        }
-        #expect(answer == "OK")
+        try until("a write") { try Program.redisCLI(cluster.port(1), "set", "a", "1") == "OK" }
         node.terminate()
-        for _ in 0..<200 where node.isRunning { usleep(50_000) }
-        #expect(!node.isRunning)
+        try eventually("the node to end") { !node.isRunning }
     }
 }

@@ -63,20 +63,19 @@ struct DatabaseCommandTests {
                 try Program.run(Program.kintsugi, ["space", action, "shop", "--dir", cluster.path] + options).code == 0)
         }
         try space("create", "--kind", "database")
+        let created = cluster.path + "/created"
+        let replaced = cluster.path + "/replaced"
+        let pause = "\\! touch \(created); while [ -e \(created) ] && [ ! -e \(replaced) ]; do sleep 0.1; done"
         let session = Program.inBackground(
             "psql",
             [
                 "-h", "127.0.0.1", "-p", "\(postgres)", "-U", "me", "-d", "shop", "-c", "CREATE TABLE t (a int)", "-c",
-                "SELECT pg_sleep(5)", "-c", "INSERT INTO t VALUES (1)",
+                pause, "-c", "INSERT INTO t VALUES (1)",
             ])
-        // It sleeps once its table is there.
-        for _ in 0..<100 {
-            let words = ["-h", "127.0.0.1", "-p", "\(postgres)", "-U", "me", "-d", "shop", "-c", "SELECT * FROM t"]
-            if try Program.run("psql", words).code == 0 { break }
-            usleep(50_000)
-        }
+        try until("the table") { FileManager.default.fileExists(atPath: created) }
         try space("drop")
         try space("create", "--kind", "database")
+        _ = FileManager.default.createFile(atPath: replaced, contents: nil)
         let outcome = try #require(session())
         #expect(outcome.errors.contains("the database was dropped"), "\(outcome)")
     }

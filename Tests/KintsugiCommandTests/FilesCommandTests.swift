@@ -1,3 +1,4 @@
+import AdminAPI
 import Foundation
 import Testing
 
@@ -36,12 +37,7 @@ struct FilesCommandTests {
             #expect(FileManager.default.contentsEqual(atPath: film, andPath: back))
         }
         // Chunks come to all nodes, over a port of their own.
-        var check: [String: Any] = [:]
-        for _ in 0..<100 {
-            check = try self.files("check", "photos", "--json", in: cluster).json()
-            if check["short"] as? Int == 0 { break }
-            usleep(100_000)
-        }
+        let check = try self.settled("photos", chunks: 3, in: cluster)
         #expect(check["files"] as? Int == 3 && check["bytes"] as? Int == 900_000 && check["copies"] as? Int == 3)
         #expect(
             check["chunks"] as? Int == 3 && check["short"] as? Int == 0 && (check["lost"] as? [Any])?.isEmpty == true)
@@ -57,17 +53,20 @@ struct FilesCommandTests {
 
     /// Until the copies are as wanted; what `check` said last.
     private func settled(_ space: String, chunks: Int, in cluster: TestCluster) throws -> [String: Any] {
-        var check: [String: Any] = [:]
-        for _ in 0..<300 {
-            check = try self.files("check", space, "--json", in: cluster).json()
-            if check["short"] as? Int == 0, check["chunks"] as? Int == chunks,
-                (check["away"] as? [Any])?.isEmpty == true
-            {
-                break
-            }
-            usleep(100_000)
+        try awaited("\(chunks) chunks with all their copies") {
+            let check = try self.files("check", space, "--json", in: cluster).json()
+            let isWhole = check["short"] as? Int == 0 && (check["away"] as? [Any])?.isEmpty == true
+            return isWhole && check["chunks"] as? Int == chunks ? check : nil
         }
-        return check
+    }
+
+    /// The index of the latest checkpoint of `photos`.
+    private func checkpoint(at node: Int, in cluster: TestCluster) throws -> UInt64 {
+        let line = try cluster.log(of: node).split(separator: "\n").last {
+            $0.contains("checkpoint done") && $0.contains("space=photos")
+        }
+        let index = line?.split(separator: " ").first { $0.hasPrefix("index=") }
+        return index.flatMap { UInt64($0.dropFirst("index=".count)) } ?? 0
     }
 
     /// Node by node: one is away while its contents are replaced, one loses its disk, and all are restarted.
@@ -99,9 +98,14 @@ struct FilesCommandTests {
 
         try cluster.kill(2)
         try put("/photos/film", note, 1)
+        let replaced = try awaited("the commit index") {
+            try cluster.statuses().flatMap(\.groups).first { $0.group == "photos" && $0.leads }?.commit
+        }
         #expect(try Program.s3(root, cluster.port(3) + 300, "/photos/a/note", "--request", "DELETE").code == 0)
-        // Checkpoints are taken meanwhile, and the log before them goes.
-        sleep(3)
+        // The log before a checkpoint goes.
+        for node in [1, 3] {
+            try until("a checkpoint at node \(node)") { try self.checkpoint(at: node, in: cluster) >= replaced }
+        }
         try cluster.restart(2)
         try compare(2)
         try cluster.kill(3)
@@ -126,13 +130,9 @@ struct FilesCommandTests {
         check = try self.settled("photos", chunks: 0, in: cluster)
         #expect(check["chunks"] as? Int == 0 && check["snapshot_bytes"] as? Int == 0 && check["files"] as? Int == 1)
         // The holders let go of them as well.
-        var disk: Any?
-        for _ in 0..<300 {
+        try until("the disks to be empty") {
             let spaces = try self.files("df", "--json", in: cluster).json()["spaces"] as? [[String: Any]]
-            disk = spaces?.first?["disk_bytes"]
-            if disk as? Int == 0 { break }
-            usleep(100_000)
+            return spaces?.first?["disk_bytes"] as? Int == 0
         }
-        #expect(disk as? Int == 0)
     }
 }

@@ -1,3 +1,4 @@
+import Eventually
 import Foundation
 import Testing
 
@@ -50,7 +51,7 @@ struct InSyncTests {
             Int(try Program.redisCLI(cluster.port(survivor), "-n", "\(number)", "get", "count")))
         #expect(expected.contains(found), "\(found), acknowledged \(expected)")
         try cluster.restart(primary)
-        #expect(try self.isComplete(space, cluster))
+        try self.awaitAllCopies(of: space, cluster)
     }
 
     @Test("a killed primary's successor has every acknowledged write, and the killed one counts again")
@@ -75,18 +76,10 @@ struct InSyncTests {
         #expect(groups.contains { $0["group"] as? String == "carts" && $0["writes_lost"] as? Int == 0 }, "\(groups)")
     }
 
-    private func roles(of space: String, _ cluster: TestCluster) throws -> [String] {
-        try cluster.status().flatMap { $0["groups"] as? [[String: Any]] ?? [] }
-            .filter { $0["group"] as? String == space }.compactMap { $0["role"] as? String }.sorted()
-    }
-
-    /// Every copy counts.
-    private func isComplete(_ space: String, _ cluster: TestCluster) throws -> Bool {
-        for _ in 0..<500 {
-            if try self.roles(of: space, cluster) == ["in-sync", "in-sync", "primary"] { return true }
-            usleep(20_000)
+    private func awaitAllCopies(of space: String, _ cluster: TestCluster) throws {
+        try until("all copies of \(space) to be in sync") {
+            try cluster.roles(of: space) == ["in-sync", "in-sync", "primary"]
         }
-        return false
     }
 
     /// One backup dies; the other stands still, and leaves the set when the first is back, which is not let in at once. So the primary
@@ -96,7 +89,10 @@ struct InSyncTests {
         let primary = try cluster.leader(of: space)
         let (first, second) = (primary % 3 + 1, (primary + 1) % 3 + 1)
         func set(_ key: String) throws {
-            #expect(try Program.redisCLI(cluster.port(primary), "-n", "16", "set", key, "1") == "OK")
+            // It is refused until the restarted node makes a majority, which can take longer than a request waits.
+            try eventually("a majority for \(key)") {
+                try Program.redisCLI(cluster.port(primary), "-n", "16", "set", key, "1") == "OK"
+            }
         }
         Glibc.kill(try #require(cluster.pids[first]), SIGKILL)
         try set("a")
@@ -115,9 +111,9 @@ struct InSyncTests {
             let copy = try Program.redisCLI(cluster.port(node), "kintsugi", "space", "copy", space)
             return (try JSONSerialization.jsonObject(with: Data(copy.utf8)) as? [String: Any])?["index"] as? Int ?? 0
         }
-        if try self.roles(of: space, cluster).contains("primary") || ends[0] == ends[1] {
+        if try cluster.roles(of: space).contains("primary") || ends[0] == ends[1] {
             try cluster.restart(primary)
-            #expect(try self.isComplete(space, cluster))
+            try self.awaitAllCopies(of: space, cluster)
             return nil
         }
         return ends[0] > ends[1] ? (primary, first, second) : (primary, second, first)
@@ -148,7 +144,7 @@ struct InSyncTests {
         #expect(try Program.redisCLI(cluster.port(worse), "-n", "16", "set", "c", "1") == "OK")
 
         try cluster.restart(dead)
-        #expect(try self.isComplete("carts", cluster))
+        try self.awaitAllCopies(of: "carts", cluster)
         #expect(try Program.redisCLI(cluster.port(dead), "-n", "16", "get", "c") == "1")
         let names = try FileManager.default.contentsOfDirectory(atPath: "\(cluster.path)/\(dead)")
         #expect(names.contains { $0.hasPrefix("lost-") }, "\(names)")

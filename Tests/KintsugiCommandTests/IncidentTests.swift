@@ -5,9 +5,10 @@ import Testing
 @Suite(.serialized) struct IncidentTests {
     @Test func anOutageOfAllNodesAndAFileDeletedMeanwhileAreRecorded() throws {
         let cluster = try TestCluster()
-        try until("all nodes to be up") { try cluster.status().allSatisfy { $0["state"] as? String == "up" } }
+        _ = try cluster.leader()
         for signal in [SIGSTOP, SIGKILL] { for pid in cluster.pids.values { kill(pid, signal) } }
         try FileManager.default.removeItem(atPath: cluster.path + "/2/node.identity.a")
+        // The outage's length is checked below.
         sleep(3)
         try cluster.start()
         func closed(_ cause: String, _ nodes: [Int]) throws -> [String: Any]? {

@@ -7,7 +7,7 @@ struct LongScriptTests {
         "a script that never ends holds up one node, and is killed there; one that has written is in the log, and is not"
     )
     func endless() throws {
-        let cluster = try TestCluster()
+        let cluster = try TestCluster(environment: TestCluster.patient)
         let script = """
             import concurrent.futures, redis, socket, sys
             own, other = (redis.Redis(port=int(port), socket_timeout=60) for port in sys.argv[1:])
@@ -36,11 +36,12 @@ struct LongScriptTests {
             assert other.blpop("hasty", 20)
             running = begin("EVAL", "redis.call('set', 'written', 1) while true do end", 0)
             assert said(own.script_kill).startswith("UNKILLABLE")
-            assert "what it wrote stays" in running.result() and other.get("written") == b"1"
+            assert "what it wrote stays" in running.result(), running.result()
+            assert other.get("written") == b"1"
             """
         let leader = try cluster.leader()
         let ports = [leader % 3 + 1, leader].map { "\(cluster.port($0))" }
-        let outcome = try Program.run(Program.python, ["-c", script] + ports)
+        let outcome = try Program.run(Program.python, ["-c", script] + ports, seconds: 120)
         #expect(outcome.code == 0, "\(outcome.errors)")
     }
 }

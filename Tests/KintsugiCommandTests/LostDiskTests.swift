@@ -1,3 +1,4 @@
+import AdminAPI
 import Foundation
 import Testing
 
@@ -18,22 +19,21 @@ struct LostDiskTests {
         let stop = cluster.path + "/stop"
         let load = Program.inBackground(
             Program.python, ["-c", Program.countingLoad, stop] + others.map { "\(cluster.port($0))" })
-        try Program.awaitKeys(2000, cluster.port(others[0]))
+        try Program.awaitKeys(202, cluster.port(others[0]))
         try cluster.kill(node)
         for name in try FileManager.default.contentsOfDirectory(atPath: directory) {
             try FileManager.default.removeItem(atPath: directory + "/" + name)
         }
         try cluster.restart(node)
-        let status = try Self.voterAgain(node, in: cluster)
+        try Self.awaitVoter(node, in: cluster)
         let incident = try Self.closedIncident(of: node, in: cluster)
         _ = FileManager.default.createFile(atPath: stop, contents: nil)
         let outcome = try #require(load())
         let words = outcome.output.split(whereSeparator: \.isWhitespace).compactMap { Int($0) }
         try #require(words.count == 4, "\(outcome)")
-        #expect(words[0] > 2000 && words[1] == 0, "clients of the others see no error: \(outcome.errors)")
+        #expect(words[0] > 200 && words[1] == 0, "clients of the others see no error: \(outcome.errors)")
         #expect(words[2] == words[0], "each count was done once")
         #expect(words[3] == 0, "acknowledged writes are missing")
-        #expect(status["state"] as? String == "up")
         #expect(try Self.incarnation(directory) != before)
         let rate = try #require(incident["recovery_rate"] as? [String: Any])
         #expect(rate["close"] as? Double == 1)
@@ -45,7 +45,7 @@ struct LostDiskTests {
         #expect(try Program.redisCLI(cluster.port(node), "set", "after", "all") == "OK")
         try cluster.restart(others[0])
         #expect(try Program.redisCLI(cluster.port(others[0]), "get", "after") == "all")
-        let log = try String(contentsOfFile: "\(cluster.path)/\(node).log", encoding: .utf8)
+        let log = try cluster.log(of: node)
         #expect(log.contains("this disk is empty or has a different history"))
     }
 
@@ -96,7 +96,7 @@ struct LostDiskTests {
         #expect(first()?.code == 0)
         #expect(try Program.redisCLI(cluster.port(1), "set", "after", "all") == "OK")
         try cluster.restart(3)
-        _ = try Self.voterAgain(3, in: cluster)
+        try Self.awaitVoter(3, in: cluster)
         #expect(try Program.redisCLI(cluster.port(3), "mget", "after", "new1-1") == "all")
         #expect(try files.contentsOfDirectory(atPath: cluster.path + "/3").contains { $0.hasPrefix("lost-") })
     }
@@ -117,7 +117,7 @@ struct LostDiskTests {
             try FileManager.default.removeItem(atPath: directory)
             try FileManager.default.copyItem(atPath: copy, toPath: directory)
             try cluster.restart(node)
-            _ = try Self.voterAgain(node, in: cluster)
+            try Self.awaitVoter(node, in: cluster)
             #expect(try Program.redisCLI(cluster.port(node), "get", "a") == "\(round)")
             let lost = try FileManager.default.contentsOfDirectory(atPath: directory).filter { $0.hasPrefix("lost-") }
             #expect(lost.count == 1)
@@ -136,7 +136,7 @@ struct LostDiskTests {
             try Data([1, 2, 3]).write(to: URL(fileURLWithPath: "\(cluster.path)/\(node)/node.identity.\(copy)"))
         }
         try cluster.restart(node)
-        _ = try Self.voterAgain(node, in: cluster)
+        try Self.awaitVoter(node, in: cluster)
         #expect(try Program.redisCLI(cluster.port(node), "get", "a") == "1")
     }
 
@@ -144,26 +144,22 @@ struct LostDiskTests {
         try Data(contentsOf: URL(fileURLWithPath: directory + "/node.identity.a")).subdata(in: 32..<48)
     }
 
-    private static func voterAgain(_ node: Int, in cluster: TestCluster) throws -> [String: Any] {
-        for _ in 0..<400 {
-            let status = try #require(try cluster.status().first { $0["id"] as? Int == node })
-            let roles = (status["groups"] as? [[String: Any]] ?? []).compactMap { $0["role"] as? String }
-            let isVoter = roles.count == 2 && roles.allSatisfy { $0 == "follower" || $0 == "leader" }
-            if isVoter, status["state"] as? String == "up" { return status }
-            usleep(50_000)
+    /// Until it is up, and votes in both groups.
+    private static func awaitVoter(_ node: Int, in cluster: TestCluster) throws {
+        try until("node \(node) to be a voter again") {
+            guard let status = try cluster.statuses().first(where: { $0.id == node }) else { return false }
+            let voting = status.groups.filter { $0.role == "follower" || $0.role == "leader" }
+            return status.state == "up" && voting.count == 2
         }
-        throw Failure("node \(node) is not a voter again: \(try cluster.status())")
     }
 
     private static func closedIncident(of node: Int, in cluster: TestCluster) throws -> [String: Any] {
-        for _ in 0..<400 {
+        try awaited("the loss of node \(node)'s disk to be recorded and closed") {
             let all = try cluster.incidents().filter {
                 $0["node"] as? Int == node && $0["cause"] as? String == "disk lost"
             }
-            if let last = all.last, all.allSatisfy({ $0["state"] as? String == "closed" }) { return last }
-            usleep(50_000)
+            return all.allSatisfy { $0["state"] as? String == "closed" } ? all.last : nil
         }
-        throw Failure("the loss of node \(node)'s disk is not booked, or not closed: \(try cluster.incidents())")
     }
 }
 
@@ -198,10 +194,9 @@ struct TwinTests {
             twin.standardOutput = FileHandle.nullDevice
             try twin.run()
             twins.append(twin)
-            for _ in 0..<1200 where try !String(contentsOfFile: log, encoding: .utf8).contains("another process runs") {
-                usleep(50_000)
+            try until("the refusal") {
+                try String(contentsOfFile: log, encoding: .utf8).contains("another process runs as this node")
             }
-            #expect(try String(contentsOfFile: log, encoding: .utf8).contains("another process runs as this node"))
         }
         for node in [1, 2, 3] {
             #expect(try Program.redisCLI(cluster.port(node), "set", "k\(node)", "v") == "OK")

@@ -1,3 +1,4 @@
+import Eventually
 import Foundation
 import Glibc
 import Testing
@@ -193,7 +194,7 @@ struct MountTests {
                 "-ec",
                 "cd \(one.path); head -c 20000000 /dev/urandom > ../film; for i in $(seq 40); do echo $i > f$i; done; cp ../film film; ls | wc -l",
             ])
-        usleep(300_000)
+        try eventually("the first file") { FileManager.default.fileExists(atPath: one.path + "/f1") }
         try cluster.kill(1)
         let copied = copying()
         #expect(copied?.code == 0 && copied?.output == "41\n", "\(String(describing: copied))")
@@ -242,15 +243,14 @@ struct MountTests {
         #expect(again.code == 1 && again.errors.contains("has a space mounted already"), "\(again)")
         let pid = try #require(mounted.pid)
         kill(pid, SIGKILL)
-        for _ in 0..<100 where mounted.pid != nil { usleep(50_000) }
+        try until("the mount to die") { mounted.pid == nil }
         #expect(try Program.run("ls", [mounted.path]).errors.contains("not connected"))
         let anew = try mounted.mount()
         #expect(anew.code == 0, "\(anew)")
         #expect(try mounted.shell("cat a") == "x\n")
         // In order: what is open is written first.
         try mounted.shell("exec 5> b; echo y >&5; kill -TERM \(try #require(mounted.pid)); sleep 0.5; exec 5>&-")
-        for _ in 0..<100 where mounted.pid != nil { usleep(100_000) }
-        #expect(mounted.pid == nil)
+        try until("the mount to end") { mounted.pid == nil }
         #expect(try self.s3(cluster, 1, "/photos/b") == "y\n")
         #expect(try Program.run("ls", [mounted.path]).output == "", "unmounted")
         let none = try Program.run(

@@ -62,7 +62,7 @@ struct NodeCommandTests {
             Program.python, ["-c", Program.countingLoad, stop, "\(cluster.port(1))", "\(cluster.port(3))"])
         let fourth = try Self.serve(4, join, cluster)
         defer { Self.end(fourth) }
-        try eventually { try Self.states(cluster)[4] == "up" }
+        try eventually(every: .milliseconds(200)) { try Self.states(cluster)[4] == "up" }
         try #require(try Self.states(cluster)[4] == "up", "it counts")
 
         // Node 4 is killed while node 2 leaves: of four three are there, then of three two.
@@ -72,8 +72,8 @@ struct NodeCommandTests {
         defer { Self.end(again) }
         let removed = try #require(removal())
         #expect(removed.code == 0, "\(removed.errors)")
-        try eventually { try Self.states(cluster) == [1: "up", 3: "up", 4: "up"] }
-        #expect(try Self.states(cluster) == [1: "up", 3: "up", 4: "up"])
+        try eventually(every: .milliseconds(200)) { try Self.states(cluster) == [1: "up", 3: "up", 4: "up"] }
+        try Program.awaitKeys(102, cluster.port(1))
         _ = FileManager.default.createFile(atPath: stop, contents: nil)
         let outcome = try #require(load())
         let words = outcome.output.split(whereSeparator: \.isWhitespace).compactMap { Int($0) }
@@ -109,7 +109,9 @@ struct NodeCommandTests {
             try #require(added.code == 0, "\(added.errors)")
             spares.append(try Self.serve(node, join, cluster))
         }
-        try eventually { try Self.states(cluster) == [1: "up", 2: "up", 3: "up", 4: "spare", 5: "spare"] }
+        try eventually(every: .milliseconds(200)) {
+            try Self.states(cluster) == [1: "up", 2: "up", 3: "up", 4: "spare", 5: "spare"]
+        }
         try #require(try Self.states(cluster)[5] == "spare")
         #expect(try Program.redisCLI(cluster.port(1) + 3, "set", "through", "a spare") == "OK")
 
@@ -118,11 +120,13 @@ struct NodeCommandTests {
             plan.output.contains("the cluster survives the loss of 1 node, as now; nothing is copied first"), "\(plan)")
         let replaced = try Self.node("replace", "2", "--with", "4", in: cluster)
         #expect(replaced.code == 0 && replaced.output.contains("node 4 has the place of node 2"), "\(replaced)")
-        try eventually { try Self.states(cluster) == [1: "up", 3: "up", 4: "up", 5: "spare"] }
+        try eventually(every: .milliseconds(200)) {
+            try Self.states(cluster) == [1: "up", 3: "up", 4: "up", 5: "spare"]
+        }
         #expect(try Self.states(cluster) == [1: "up", 3: "up", 4: "up", 5: "spare"])
 
         try cluster.kill(3)
-        try eventually { try Self.states(cluster) == [1: "up", 4: "up", 5: "up"] }
+        try eventually(every: .milliseconds(200)) { try Self.states(cluster) == [1: "up", 4: "up", 5: "up"] }
         #expect(try Self.states(cluster) == [1: "up", 4: "up", 5: "up"])
         #expect(try Program.redisCLI(cluster.port(1) + 4, "get", "through") == "a spare")
     }

@@ -18,14 +18,16 @@ struct PlacementCommandTests {
             return subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
         def client(node): return redis.Redis(port=int(ports[node - 1]), db=16, socket_timeout=30)
         def space(): return json.loads(kintsugi("space list"))["spaces"][1]
-        def holders():
-            status = subprocess.run([program, "status", "--dir", directory, "--json"], capture_output=True).stdout
-            return [node["id"] for node in json.loads(status)["nodes"] if any(g["group"] == "jobs" for g in node["groups"])]
+        def holds(port):
+            try: status = json.loads(redis.Redis(port=int(port), socket_timeout=30).execute_command("KINTSUGI", "STATUS"))
+            except redis.ConnectionError: return False
+            return any(group["group"] == "jobs" for group in status["groups"])
+        def holders(): return [node for node, port in enumerate(ports, 1) if holds(port)]
         def until(isSo):
-            end = time.time() + 30
+            end = time.time() + 60
             while not isSo():
                 assert time.time() < end, space()
-                time.sleep(0.02)
+                time.sleep(0.2)
         kintsugi(f"space create jobs --strategy {strategy}")
         until(lambda: holders() == [1, 2, 3] and space()["leader"])
 
@@ -39,7 +41,7 @@ struct PlacementCommandTests {
         let outcome = try Program.run(
             Program.python, ["-c", Self.prelude + script, Program.kintsugi, cluster.path, strategy] + ports,
             environment: settings,
-            seconds: 150)
+            seconds: 300)
         #expect(outcome.code == 0, "\(outcome.errors)")
     }
 
@@ -90,6 +92,7 @@ struct PlacementCommandTests {
                     count += 1
                     assert clients[count % 4].pipeline().incr("count").publish("news", count).execute() == [count, 2]
                     assert int(clients[(count + 1) % 4].get("count")) == count
+                    time.sleep(0.05)
                 return count
             counted = beside(count)
             try:

@@ -14,7 +14,6 @@ struct PrimaryBackupTests {
                 replies = link.makefile("rb")
                 link.sendall(b"SELECT 16\\r\\n")
                 replies.readline()
-                if at == 0: print("ready", flush=True)
                 number = 0
                 while True:
                     keys = [f"{sys.argv[1]}:{at}:{number + i}" for i in range(16)]
@@ -24,6 +23,7 @@ struct PrimaryBackupTests {
                         if not reply: return
                         if reply == b"+OK\\r\\n": acknowledged[at].append(key)
                     number += 16
+                    if at == 0 and number == 64: print("ready", flush=True)
             except OSError: pass
         threads = [threading.Thread(target=write, args=(at,)) for at in range(9)]
         for thread in threads: thread.start()
@@ -41,7 +41,6 @@ struct PrimaryBackupTests {
         writer.standardOutput = output
         try writer.run()
         #expect(output.fileHandleForReading.readData(ofLength: 6) == Data("ready\n".utf8))
-        usleep(300_000)
         for node in 1...3 { Glibc.kill(try #require(cluster.pids[node]), SIGKILL) }
         let keys = String(decoding: output.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
         writer.waitUntilExit()
@@ -122,11 +121,10 @@ struct PrimaryBackupTests {
         _ = try cluster.leader(of: "shop", up: backups)
         #expect(try psql(backups[0], "select v from t").output == "old\n")
         try cluster.restart(primary)
-        var shown: [[String: Any]] = []
         // It tells the catalog a moment after it is back.
-        for _ in 0..<200 where shown.isEmpty {
-            shown = try self.quarantine("show", "q-1", in: cluster).json()["writes"] as? [[String: Any]] ?? []
-            usleep(50_000)
+        let shown: [[String: Any]] = try awaited("the lost transaction") {
+            let writes = try self.quarantine("show", "q-1", in: cluster).json()["writes"] as? [[String: Any]]
+            return writes?.isEmpty == false ? writes : nil
         }
         #expect(
             shown.map { $0["command"] as? [String] } == [
@@ -194,7 +192,7 @@ struct PrimaryBackupTests {
         #expect(try space("alter", "carts", "--strategy", "hope").code == 64)
         let victim = try cluster.leader(of: "carts") % 3 + 1
         try cluster.kill(victim)
-        usleep(200_000)
+        try cluster.awaitSuspicion(of: victim)
         let refused = try space("alter", "carts", "--strategy", "consensus")
         #expect(refused.code == 1 && refused.errors.contains("Node \(victim) is down"), "\(refused.errors)")
     }
@@ -221,17 +219,14 @@ struct PrimaryBackupTests {
         let survivor = (1...3).first { $0 != victim }!
         #expect(try Program.redisCLI(cluster.port(survivor), "-n", "16", "set", "a", "1") == "OK")
         try cluster.kill(victim)
-        usleep(1_500_000)
+        try until("writes to be refused") {
+            try Program.redisCLI(cluster.port(survivor), "-n", "16", "set", "probe", "1").hasPrefix("NOREPLICAS")
+        }
         #expect(try Program.redisCLI(cluster.port(survivor), "-n", "16", "set", "a", "2").hasPrefix("NOREPLICAS"))
         #expect(try Program.redisCLI(cluster.port(survivor), "-n", "16", "get", "a") == "1")
         #expect(try Program.redisCLI(cluster.port(survivor), "set", "a", "2") == "OK", "other spaces go on")
         try cluster.restart(victim)
         // It serves before the primary has had its word that it has the log.
-        let deadline = ContinuousClock.now + .seconds(5)
-        var reply = ""
-        while reply != "OK", ContinuousClock.now < deadline {
-            reply = try Program.redisCLI(cluster.port(survivor), "-n", "16", "set", "a", "3")
-        }
-        #expect(reply == "OK")
+        try until("a write") { try Program.redisCLI(cluster.port(survivor), "-n", "16", "set", "a", "3") == "OK" }
     }
 }

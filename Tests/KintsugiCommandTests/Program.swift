@@ -18,8 +18,9 @@ struct Outcome {
 
 /// Programs run by tests, each with a time limit; ended by pid.
 enum Program {
-    /// The program under test: it stands beside the tests' own.
+    /// The program under test: the one that `KINTSUGI` names, or else the one beside the tests' own.
     static let kintsugi: String = {
+        if let named = ProcessInfo.processInfo.environment["KINTSUGI"] { return URL(fileURLWithPath: named).path }
         let own = try! FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
         return URL(fileURLWithPath: own).deletingLastPathComponent().appendingPathComponent("kintsugi").path
     }()
@@ -94,11 +95,7 @@ enum Program {
 extension Program {
     /// Until the load has written so many.
     static func awaitKeys(_ count: Int, _ port: Int) throws {
-        for _ in 0..<600 {
-            if Int(try self.redisCLI(port, "dbsize")) ?? 0 >= count { return }
-            usleep(50_000)
-        }
-        throw Failure("the load does not get to \(count) keys")
+        try until("\(count) keys") { try Int(self.redisCLI(port, "dbsize")) ?? 0 >= count }
     }
 
     /// Counts up, and writes as many numbered keys, through the ports given in turn, until the file that stops it appears. Tells
@@ -114,6 +111,7 @@ extension Program {
                 pipe = clients[acked % len(clients)].pipeline()
                 pipe.incr("count").set(f"key:{acked}", f"value {acked}").execute()
                 acked += 1
+                time.sleep(0.02)
             except redis.exceptions.RedisError as error:
                 errors += 1
                 print(error, file=sys.stderr)
@@ -155,104 +153,6 @@ final class TemporaryDirectory {
     }
 
     deinit { try? FileManager.default.removeItem(atPath: self.path) }
-}
-
-/// A local cluster of real processes, ended when its owner lets go.
-final class TestCluster {
-    let directory: TemporaryDirectory
-    let environment: [String: String]
-    private let options: [String]
-    private(set) var ports: [Int: Int] = [:]
-    private(set) var pids: [Int: Int32] = [:]
-    /// Ports of other protocols, by node and name.
-    private(set) var serverPorts: [Int: [String: Int]] = [:]
-
-    var path: String { self.directory.path }
-
-    /// - Parameter prepare: is given the cluster's directory before anything is in it.
-    init(
-        nodes: Int = 3, environment: [String: String] = [:], options: [String] = [],
-        prepare: (String) throws -> Void = { _ in }
-    ) throws {
-        self.directory = try TemporaryDirectory()
-        self.options = options
-        self.environment = environment
-        try prepare(self.directory.path)
-        try self.start(nodes: nodes)
-    }
-
-    deinit {
-        _ = try? Program.kintsugi("cluster", "stop", "--dir", self.path)
-        // What did not end by itself.
-        for (_, pid) in self.pids where Self.runs(pid, in: self.path) { Glibc.kill(pid, SIGKILL) }
-    }
-
-    private static func runs(_ pid: Int32, in directory: String) -> Bool {
-        let command = FileManager.default.contents(atPath: "/proc/\(pid)/cmdline") ?? Data()
-        return String(decoding: command, as: UTF8.self).contains(directory)
-    }
-
-    func start(nodes: Int = 3) throws {
-        let outcome = try Program.run(
-            Program.kintsugi, ["cluster", "start", "--nodes", "\(nodes)", "--dir", self.path, "--json"] + self.options,
-            environment: self.environment)
-        try #require(outcome.code == 0, "\(outcome.output) \(outcome.errors)")
-        try self.take(outcome)
-    }
-
-    private func take(_ outcome: Outcome) throws {
-        for node in try #require(try outcome.json()["nodes"] as? [[String: Any]]) {
-            let id = try #require(node["id"] as? Int)
-            let redis = try #require(node["redis"] as? String)
-            self.ports[id] = Int(redis.split(separator: ":")[1])
-            self.pids[id] = (node["pid"] as? Int).map(Int32.init)
-            self.serverPorts[id] = node.compactMapValues { address in
-                (address as? String)?.split(separator: ":").last.flatMap { Int($0) }
-            }
-        }
-    }
-
-    func port(_ node: Int) -> Int { self.ports[node]! }
-
-    func kill(_ node: Int, signal: String = "KILL") throws {
-        let outcome = try Program.kintsugi(
-            "cluster", "kill", "--node", "\(node)", "--signal", signal, "--dir", self.path)
-        try #require(outcome.code == 0, "\(outcome.errors)")
-    }
-
-    func restart(_ node: Int) throws {
-        let outcome = try Program.kintsugi(
-            "cluster", "restart", "--node", "\(node)", "--dir", self.path, "--json", environment: self.environment)
-        try #require(outcome.code == 0, "\(outcome.output) \(outcome.errors)")
-        try self.take(outcome)
-    }
-
-    func status() throws -> [[String: Any]] {
-        try #require(try Program.kintsugi("status", "--dir", self.path, "--json").json()["nodes"] as? [[String: Any]])
-    }
-
-    /// Who leads the group, as soon as somebody does and every node in `up` says it is up.
-    func leader(of group: String = "default", up: [Int] = [1, 2, 3]) throws -> Int {
-        for _ in 0..<200 {
-            let nodes = try self.status()
-            let isUp = nodes.allSatisfy { !up.contains($0["id"] as? Int ?? 0) || $0["state"] as? String == "up" }
-            for node in nodes where isUp {
-                for entry in node["groups"] as? [[String: Any]] ?? []
-                where entry["group"] as? String == group
-                    && ["leader", "primary"].contains(entry["role"] as? String)
-                {
-                    return try #require(node["id"] as? Int)
-                }
-            }
-            usleep(20_000)
-        }
-        throw Failure("nobody leads \(group)")
-    }
-
-    func incidents() throws -> [[String: Any]] {
-        try #require(
-            try Program.kintsugi("incidents", "--dir", self.path, "--json").json()["incidents"] as? [[String: Any]])
-    }
 }
 
 struct Failure: Error, CustomStringConvertible {

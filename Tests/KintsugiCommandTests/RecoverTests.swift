@@ -33,14 +33,8 @@ struct RecoverTests {
             node.terminate()
             node.waitUntilExit()
         }
-        let deadline = Date().addingTimeInterval(30)
         for space in spaces {
-            var answer = ""
-            while answer != space, Date() < deadline {
-                usleep(50_000)
-                answer = (try? Program.redisCLI(cluster.port(2), "-n", space, "get", "a")) ?? ""
-            }
-            #expect(answer == space)
+            try until("space \(space)") { try Program.redisCLI(cluster.port(2), "-n", space, "get", "a") == space }
             #expect(try Program.redisCLI(cluster.port(2), "-n", space, "set", "b", "1") == "OK")
         }
     }

@@ -173,9 +173,19 @@ struct RefusalTests {
         let (seed, data) = (try Self.seed(directory), directory.path + "/d")
         func serve(_ flags: [String]) throws {
             let any = ["redis", "peer", "postgres", "s3", "files"].flatMap { ["--\($0)-listen", "127.0.0.1:0"] }
-            let served = try Program.run(
-                "timeout", ["3", Program.kintsugi, "serve", "--dir", data] + any + flags, environment: [:], seconds: 20)
-            #expect(served.output.contains("ready"), "\(served)")
+            let node = Process()
+            let output = directory.path + "/output"
+            _ = FileManager.default.createFile(atPath: output, contents: nil)
+            node.executableURL = URL(fileURLWithPath: Program.kintsugi)
+            node.arguments = ["serve", "--dir", data] + any + flags
+            node.standardOutput = FileHandle(forWritingAtPath: output)
+            node.standardError = FileHandle.nullDevice
+            try node.run()
+            defer {
+                node.terminate()
+                node.waitUntilExit()
+            }
+            try until("the node to serve") { try String(contentsOfFile: output, encoding: .utf8).contains("ready") }
         }
         func limit() throws -> [String]? {
             let settings = try Program.kintsugi("config", "show", "--json", "--dir", data).json()

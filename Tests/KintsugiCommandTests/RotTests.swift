@@ -38,14 +38,11 @@ struct RotTests {
     }
 
     static func incident(of node: Int, in cluster: TestCluster) throws -> [String: Any] {
-        for _ in 0..<200 {
-            let found = try cluster.incidents().last {
+        try awaited("a closed incident of node \(node)") {
+            try cluster.incidents().last {
                 $0["node"] as? Int == node && $0["kind"] as? String == "data" && $0["state"] as? String == "closed"
             }
-            if let found { return found }
-            usleep(50_000)
         }
-        throw Failure("no closed incident of node \(node): \(try cluster.incidents())")
     }
 
     @Test("a snapshot, a journal and small files that rot while their node runs are found, booked and repaired")
@@ -114,10 +111,7 @@ struct RotTests {
         let running = try Program.kintsugi("doctor", directory)
         #expect(running.code == 73 && running.output.contains("a running node has this directory"))
         try cluster.kill(node, signal: "TERM")
-        for _ in 0..<200 {
-            if try Program.kintsugi("doctor", directory).code != 73 { break }
-            usleep(20_000)
-        }
+        try until("the node to end") { try Program.kintsugi("doctor", directory).code != 73 }
         let well = try Program.kintsugi("doctor", directory)
         #expect(well.code == 0 && well.output.contains("the node starts"), "\(well.output)")
         // Whoever reads that of the contents of files may delete them.

@@ -1,3 +1,4 @@
+import Eventually
 import Foundation
 import Glibc
 import Testing
@@ -25,21 +26,9 @@ struct SickDiskTests {
         try Program.redisCLI(cluster.port(node), "set", "key:\(number % 20)", Self.value + "\(number)")
     }
 
-    private func state(_ cluster: TestCluster, of node: Int) throws -> String? {
-        try cluster.status().first { $0["id"] as? Int == node }?["state"] as? String
-    }
-
-    private func wait(_ what: String, seconds: Int = 20, until isTrue: () throws -> Bool) throws {
-        for _ in 0..<seconds * 20 {
-            if try isTrue() { return }
-            usleep(50_000)
-        }
-        throw Failure("not within \(seconds) s: \(what)")
-    }
-
     /// While the node's disk is sick: another leads, and every node takes writes and answers reads, the sick one too.
     private func checkService(_ cluster: TestCluster, sick: Int) throws {
-        try self.wait("another leads") { try cluster.leader(up: []) != sick }
+        try eventually("another leads") { try cluster.leader(up: []) != sick }
         for node in 1...3 {
             for number in 0..<5 {
                 #expect(try Program.redisCLI(cluster.port(node), "set", "while:\(node)", "\(number)") == "OK")
@@ -50,20 +39,20 @@ struct SickDiskTests {
                 try Program.redisCLI(cluster.port(node), "mget", "while:1", "while:2", "while:3") == "4\n4\n4",
                 "through node \(node)")
         }
-        #expect(try self.state(cluster, of: sick) == "sick")
+        #expect(try cluster.state(of: sick) == "sick")
     }
 
     private func checkRecovery(_ cluster: TestCluster, of node: Int, cause: String) throws {
-        try self.wait("node \(node) is up") { try self.state(cluster, of: node) == "up" }
+        try eventually("node \(node) is up") { try cluster.state(of: node) == "up" }
         // It counts again: with one of the others gone a write still finds a majority.
         let other = try cluster.leader()
         let killed = other == node ? node % 3 + 1 : other
         try cluster.kill(killed)
-        try self.wait("a write with node \(node) in the majority") {
+        try eventually("a write with node \(node) in the majority") {
             try Program.redisCLI(cluster.port(node), "set", "after", "1") == "OK"
         }
         try cluster.restart(killed)
-        try self.wait("the incident is closed") {
+        try until("the incident is closed") {
             try cluster.incidents().contains {
                 $0["cause"] as? String == cause && $0["node"] as? Int == node && $0["state"] as? String == "closed"
             }
@@ -115,11 +104,11 @@ struct SickDiskTests {
         let leader = try cluster.leader()
         disks.fill(leader)
         var number = 0
-        try self.wait("node \(leader) notices") {
+        try eventually("node \(leader) notices") {
             number += 1
             #expect(try self.write(cluster, through: leader % 3 + 1, number) == "OK")
             // It is sick at once, and leads until its journal needs room.
-            return try self.state(cluster, of: leader) == "sick" && cluster.leader(up: []) != leader
+            return try cluster.state(of: leader) == "sick" && cluster.leader(up: []) != leader
         }
         try self.checkService(cluster, sick: leader)
         for more in 0..<20 { #expect(try self.write(cluster, through: leader, number + more) == "OK") }
@@ -147,7 +136,7 @@ struct SickDiskTests {
         for node in 1...3 { disks.fill(node) }
         var number = 0
         var last = ""
-        try self.wait("writes are refused") {
+        try eventually("writes are refused") {
             number += 1
             last = try self.write(cluster, through: number % 3 + 1, number)
             return last != "OK"
@@ -167,7 +156,7 @@ struct SickDiskTests {
         let removed = try Program.s3(
             key, cluster.port(2) + 300, "/photos/series", "--request", "DELETE", "--write-out", "%{http_code}")
         #expect(removed.output == "204", "\(removed)")
-        try self.wait("writes are taken") { try self.write(cluster, through: 1, 0) == "OK" }
+        try eventually("writes are taken") { try self.write(cluster, through: 1, 0) == "OK" }
         #expect(try Program.redisCLI(cluster.port(2), "get", "a") == "1")
     }
 
@@ -179,7 +168,7 @@ struct SickDiskTests {
         var number = 0
         for start in 1...4 {
             for node in 1...3 { disks.fill(node) }
-            try self.wait("writes are refused") {
+            try eventually("writes are refused") {
                 number += 1
                 return try self.write(cluster, through: number % 3 + 1, number).hasPrefix("MISCONF")
             }
@@ -213,16 +202,16 @@ struct SickDiskTests {
         }
         #expect(there >= 4 && last == "507", "\(there) objects, then \(last)")
         for number in 0..<20 { #expect(try self.write(cluster, through: 2, number) == "OK") }
-        for node in 1...3 { #expect(try self.state(cluster, of: node) == "up") }
+        for node in 1...3 { #expect(try cluster.state(of: node) == "up") }
         #expect(try request("0", "--request", "DELETE") == "204")
-        try self.wait("there is room for another") {
+        try eventually("there is room for another") {
             try request("new", "--upload-file", cluster.path + "/film", "--output", "/dev/null") == "200"
         }
         // Also what a node wrote in its last moment, and has said nothing more of.
         Glibc.kill(try #require(cluster.pids[1]), SIGKILL)
         node = 2
         #expect(try request("new", "--request", "DELETE") == "204")
-        try self.wait("there is room for one more", seconds: 60) {
+        try eventually("there is room for one more") {
             try request("newer", "--upload-file", cluster.path + "/film", "--output", "/dev/null") == "200"
         }
     }
@@ -234,7 +223,7 @@ struct SickDiskTests {
         let leader = try cluster.leader()
         try shim.set("eio \(cluster.path)/\(leader)/")
         _ = try Program.redisCLI(cluster.port(leader), "set", "a", "1")
-        try self.wait("node \(leader) notices") { try self.state(cluster, of: leader) == "sick" }
+        try eventually("node \(leader) notices") { try cluster.state(of: leader) == "sick" }
         try self.checkService(cluster, sick: leader)
         try shim.set("")
         try self.checkRecovery(cluster, of: leader, cause: "i/o error")
@@ -251,24 +240,24 @@ struct SickDiskTests {
         try shim.set("hang \(cluster.path)/\(first)/")
         // One that is with the leader when its disk hangs may be answered by the others alone.
         _ = try Program.redisCLI(cluster.port(first % 3 + 1), "set", "a", "1")
-        try self.wait("node \(first) notices") { try self.state(cluster, of: first) == "sick" }
+        try eventually("node \(first) notices") { try cluster.state(of: first) == "sick" }
         try self.checkService(cluster, sick: first)
         try shim.set("")
-        try self.wait("node \(first) is up") { try self.state(cluster, of: first) == "up" }
+        try eventually("node \(first) is up") { try cluster.state(of: first) == "up" }
 
         let second = try cluster.leader()
         try shim.set("hang \(cluster.path)/\(second)/")
         _ = try Program.redisCLI(cluster.port(second % 3 + 1), "set", "a", "2")
-        try self.wait("node \(second) notices") { try self.state(cluster, of: second) == "sick" }
+        try eventually("node \(second) notices") { try cluster.state(of: second) == "sick" }
         let pid = try #require(cluster.pids[second])
         try cluster.kill(second, signal: "TERM")
-        try self.wait("node \(second) has ended", seconds: 10) {
+        try eventually("node \(second) has ended") {
             // A process that nobody has waited for yet has no command line.
             FileManager.default.contents(atPath: "/proc/\(pid)/cmdline")?.isEmpty ?? true
         }
         try shim.set("")
         try cluster.restart(second)
-        try self.wait("node \(second) is up") { try self.state(cluster, of: second) == "up" }
+        try eventually("node \(second) is up") { try cluster.state(of: second) == "up" }
         for node in 1...3 { #expect(try Program.redisCLI(cluster.port(node), "get", "a") == "2") }
     }
 }

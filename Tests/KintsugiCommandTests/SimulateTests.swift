@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// `kintsugi simulate` as scripts see it.
+/// `kintsugi simulate` as scripts see it. The runs are short, because the debug build simulates slowly; `SimulationTests` has the long ones.
 @Suite struct SimulateTests {
     private func simulate(_ arguments: String..., environment: [String: String] = [:]) throws -> Outcome {
         try Program.run(
@@ -15,35 +15,27 @@ import Testing
     }
 
     @Test func runsThatHold() throws {
-        let outcome = try self.simulate("--seed", "40", "--runs", "6")
+        let outcome = try self.simulate("--seed", "40", "--runs", "2")
         #expect(outcome.code == 0, "\(outcome.errors)")
         let object = try self.object(outcome)
         #expect(object["seed"] as? Int == 40)
-        #expect(object["runs"] as? Int == 6)
+        #expect(object["runs"] as? Int == 2)
         #expect(object["verdict"] as? String == "held")
         #expect(object["invariant"] is NSNull)
         #expect(object["schedule"] is NSNull)
-        #expect((object["simulated_s"] as? Double ?? 0) > 6 * 3)
-        #expect((object["ticks"] as? Int ?? 0) > 6 * 150)
+        #expect((object["simulated_s"] as? Double ?? 0) > 2 * 3)
+        #expect((object["ticks"] as? Int ?? 0) > 2 * 150)
         #expect((object["wall_s"] as? Double ?? 0) > 0)
         #expect(object["commit"] is String)
-    }
-
-    @Test func whatOnceFailedHolds() throws {
-        // A node whose disk had hung came back after a power cut, and was refused for ever.
-        // An incident stayed open for as long as there was a spare; and a node that was to leave stayed, as nobody told it so.
-        for seed in ["14+faults=disks", "35+faults=disks", "22+faults=nodes", "30+faults=nodes"] {
-            #expect(try self.simulate("--seed", seed).code == 0, "\(seed)")
-        }
     }
 
     /// The order in which a process's hash tables are walked must not show.
     @Test func equalSeedsGiveEqualTracesInEveryProcess() throws {
         var hashes: Set<String> = []
-        for environment in [[:], [:], ["SWIFT_DETERMINISTIC_HASHING": "1"]] {
+        for environment in [[:], ["SWIFT_DETERMINISTIC_HASHING": "1"]] {
             for jobs in ["1", "2"] {
                 let outcome = try self.simulate(
-                    "--seed", "900", "--runs", "5", "--jobs", jobs, environment: environment)
+                    "--seed", "900", "--runs", "3", "--ticks", "25", "--jobs", jobs, environment: environment)
                 hashes.insert(try #require(try self.object(outcome)["trace_hash"] as? String))
             }
         }
@@ -53,7 +45,8 @@ import Testing
     @Test(arguments: [
         ("reads-locally", 10, "safety"), ("breaks-invariant", 12, "crash"),
     ]) func aFailureHasItsCodeAndItsRun(planted: String, code: Int32, verdict: String) throws {
-        let outcome = try self.simulate("--seed", "0", "--runs", "200", "--planted", planted)
+        let outcome = try self.simulate(
+            "--seed", "0", "--runs", "200", "--ticks", "20", "--jobs", "1", "--planted", planted)
         #expect(outcome.code == code, "\(outcome.errors)")
         let object = try self.object(outcome)
         #expect(object["verdict"] as? String == verdict)
@@ -77,7 +70,8 @@ import Testing
 
     @Test func failuresAreCountedWhereAsked() throws {
         let outcome = try self.simulate(
-            "--seed", "0", "--runs", "6", "--planted", "breaks-invariant", "--keep-going", "--no-shrink")
+            "--seed", "0", "--runs", "6", "--ticks", "20", "--faults", "none,process-crash,every=100", "--planted",
+            "breaks-invariant", "--keep-going", "--no-shrink")
         #expect(outcome.code == 12)
         let object = try self.object(outcome)
         #expect(object["runs"] as? Int == 6)

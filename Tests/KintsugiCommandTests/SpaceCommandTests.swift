@@ -39,11 +39,9 @@ struct SpaceCommandTests {
         let restarted = Program.inBackground(
             Program.kintsugi, ["cluster", "restart", "--node", "2", "--dir", cluster.path, "--json"])
         func select(_ space: Int) throws -> String { try Program.redisCLI(cluster.port(2), "select", "\(space)") }
-        var said = ""
-        for _ in 0..<200 {
-            said = try select(16)
-            if !said.isEmpty { break }
-            usleep(20_000)
+        let said: String = try awaited("an answer") {
+            let reply = try select(16)
+            return reply.isEmpty ? nil : reply
         }
         #expect(said.contains("NOQUORUM") && !said.contains("out of range"), "\(said)")
         func connect() throws -> Outcome {

@@ -20,6 +20,7 @@ final class ClientSocket {
     /// Bytes that were read and not yet taken.
     private(set) var received: [UInt8] = []
     private(set) var isEnded = false
+    var patienceSeconds: Int32 = 20
 
     init(port: Int) throws {
         self.descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
@@ -52,18 +53,19 @@ final class ClientSocket {
     func endOutput() { shutdown(self.descriptor, Int32(SHUT_WR)) }
 
     /// Writes all of `bytes` and reads until `isEnough` says so of what has come, or the server closes. Fails where
-    /// nothing moves for 20 s.
+    /// nothing moves for `patienceSeconds`.
     func exchange(_ bytes: [UInt8], until isEnough: ([UInt8]) -> Bool) throws {
         var sent = 0
         var isWritten = bytes.isEmpty
         while !self.isEnded, !isWritten || !isEnough(self.received) {
             var poller = pollfd(fd: self.descriptor, events: Int16(POLLIN | (isWritten ? 0 : POLLOUT)), revents: 0)
-            let ready = poll(&poller, 1, 20_000)
+            let ready = poll(&poller, 1, self.patienceSeconds * 1000)
             if ready < 0, errno == EINTR { continue }
             guard ready > 0 else {
                 throw SocketError(
                     description:
-                        "nothing came for 20 s; so far \(String(decoding: self.received.suffix(300), as: UTF8.self))")
+                        "nothing came for \(self.patienceSeconds) s; so far "
+                        + String(decoding: self.received.suffix(300), as: UTF8.self))
             }
             if poller.revents & Int16(POLLOUT) != 0, !isWritten {
                 let count = bytes.withUnsafeBytes {
@@ -103,7 +105,7 @@ final class ClientSocket {
         var rest = bytes[...]
         while !rest.isEmpty {
             var poller = pollfd(fd: self.descriptor, events: Int16(POLLOUT), revents: 0)
-            guard poll(&poller, 1, 20_000) > 0 else {
+            guard poll(&poller, 1, self.patienceSeconds * 1000) > 0 else {
                 throw SocketError(description: "\(rest.count) bytes are not taken")
             }
             guard let count = self.push(Array(rest.prefix(1 << 20))) else {

@@ -87,6 +87,8 @@ final class ReferenceServer {
     }
 
     private static let tried = Atomic(0)
+    /// A test process has the thousand ports from here.
+    private static let basePort = getenv("BASE_PORT").flatMap { Int(String(cString: $0)) } ?? 20_000
 
     /// Below the ports that the system gives to connections and to other listeners: one of those may be given away between
     /// this look and the server's start.
@@ -95,7 +97,7 @@ final class ReferenceServer {
         defer { Glibc.close(descriptor) }
         for _ in 0..<1000 {
             let step = Self.tried.wrappingAdd(1, ordering: .relaxed).newValue
-            let port = 20_000 + (Int(getpid()) % 100 * 100 + step) % 10_000
+            let port = Self.basePort + (Int(getpid()) % 10 * 100 + step) % 1000
             var address = sockaddr_in(loopback: port)
             let result = withUnsafePointer(to: &address) {
                 $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {

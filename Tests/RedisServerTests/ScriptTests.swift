@@ -89,24 +89,31 @@ import Testing
     }
 
     /// One that never ends gives its turn to others, and ends by work done: in Lua, in the allocator, within a function of the
-    /// library, and in the commands that it calls.
-    @Test(arguments: [
-        ("while true do end", "the script was ended"),
-        ("local t={} while true do t[#t+1]=string.rep('x',1000)..#t end", "not enough memory"),
-        ("return string.find(string.rep('a',3000), string.rep('a-',10)..'b')", "the script was ended"),
-        ("return string.find(string.rep('a',100000), string.rep('a?',100000))", "user_script:1: pattern too complex"),
-        ("local t={} for i=1,1000000 do table.insert(t,1,i) end", "the script was ended"),
-        (
-            """
-            for i=1,50000 do redis.call('sadd','s',i) end
-            while true do redis.call('sintercard',2,'s','s','limit',1) end
-            """, "the script was ended"
-        ),
-    ])
+    /// library, and in the commands that it calls. A process runs one script at a time, so the cases take turns.
+    @Test(
+        .serialized,
+        arguments: [
+            ("while true do end", "the script was ended"),
+            ("local t={} while true do t[#t+1]=string.rep('x',1000)..#t end", "not enough memory"),
+            ("return string.find(string.rep('a',3000), string.rep('a-',10)..'b')", "the script was ended"),
+            (
+                "return string.find(string.rep('a',100000), string.rep('a?',100000))",
+                "user_script:1: pattern too complex"
+            ),
+            ("local t={} for i=1,1000000 do table.insert(t,1,i) end", "the script was ended"),
+            (
+                """
+                for i=1,50000 do redis.call('sadd','s',i) end
+                while true do redis.call('sintercard',2,'s','s','limit',1) end
+                """, "the script was ended"
+            ),
+        ])
     func nothingGoesOnForEver(script: String, error: String) throws {
         let server = try TestServer()
         defer { try? server.stop() }
         let socket = try server.connect()
+        // The limit is an amount of work. How long that takes depends on the build and on the machine's load.
+        socket.patienceSeconds = 300
         #expect(try socket.ask("EVAL", script, "0").hasPrefix("-ERR " + error))
         #expect(try socket.ask("PING") == "+PONG\r\n")
     }
