@@ -2,6 +2,7 @@
 SHELL := /bin/bash
 BUILD := .build/release
 PREFIX := /usr/local
+LAST_RELEASE := 41717ba
 PYTHON := .build/python/bin/python
 HARNESS := PYTHONPATH=Benchmarks $(PYTHON) -B
 SWIFT_FILES := Package.swift Sources Tests tools/simulator/Package.swift tools/simulator/Seeds
@@ -10,37 +11,69 @@ SWIFT_FILES := Package.swift Sources Tests tools/simulator/Package.swift tools/s
 # More jobs than processors: else the longest chain of modules, which begins with NIO, is taken up last, and ends alone.
 SWIFT_BUILD := swift build -c release --jobs $(shell expr $$(nproc) + 4) --static-swift-stdlib -Xswiftc -enforce-exclusivity=unchecked
 
-.PHONY: upgrade example docs
-.PHONY: help build install setup demo apps test units processes simulation differential fuzz soak rot kills alter bench bars lint format clean
+# Tests are built for debugging, so every check is on. Backtraces name functions even without debug information.
+DEBUG_FLAGS ?= -debug-info-format none -Xswiftc -index-ignore-system-modules
+DEBUG_BUILD ?= swift build $(DEBUG_FLAGS)
+
+# BINARY names a program to run instead of building one. Otherwise a target takes the debug build or the optimized one.
+DEBUG_PROGRAM := $(or $(BINARY),.build/debug/kintsugi)
+FAST_PROGRAM := $(or $(BINARY),$(BUILD)/kintsugi)
+NEEDS_DEBUG := $(if $(BINARY),,debug-build)
+NEEDS_FAST := $(if $(BINARY),,build)
+
+# Each stage has a thousand ports of its own, from BASE_PORT on. All are below the kernel's ephemeral ports.
+BASE_PORT ?= 20000
+LANES ?= 3
+WITH_PROGRAM := KINTSUGI='$(abspath $(DEBUG_PROGRAM))' BASE_PORT=$(BASE_PORT)
+SWIFT_TEST := .build/debug/kintsugiPackageTests.xctest --testing-library swift-testing --no-parallel
+PYTEST := $(PYTHON) -B -m pytest --quiet
+STAGES := $(PYTHON) tools/test/stages.py
+SUBMAKE := $(MAKE) --no-print-directory
+
+.PHONY: help check test long demo build install setup lint format clean package docs example containers
+.PHONY: debug-build test-build units processes simulation console backups postgres differential fuzz
+.PHONY: apps clients drill drill-broken rot kills alter eviction soak postgres-soak zones upgrade bench bars
 
 help:
+	@echo "make check        lint, build incrementally and run the unit tests (ONLY=Suite, Tests/Folder or test_name)"
+	@echo "make test         run everything that must pass before a change lands (LANES=$(LANES) stages at a time)"
+	@echo "make long         run the remaining tests, the fuzzers and the soaks; takes hours, and needs root"
 	@echo "make demo         inject faults into three local nodes under load (STAY=1 leaves them running)"
 	@echo "make build        build the optimized binary, $(BUILD)/kintsugi"
 	@echo "make install      install the binary in PREFIX/bin (/usr/local); it runs without Swift"
-	@echo "make package      write a Debian package and a tarball to dist/"
-	@echo "make backups      back up a cluster under load, delete its disks, restore it and compare"
-	@echo "make containers   check the container files, and run their command lines in namespaces (needs root)"
-	@echo "make apps         run Celery, RQ and others while nodes are killed (SECONDS=600: ten minutes each)"
-	@echo "make clients      kill the node of each Sentinel, Cluster, SQL and S3 client 10 times (FAULT=silent, cut-off)"
-	@echo "make test         run all tests"
-	@echo "make simulation   run only the simulator's tests"
-	@echo "make differential compare the replies to 1,000,000 random requests with redis-server"
-	@echo "make fuzz         fuzz each parser for 5 minutes (FUZZ_SECONDS, FUZZ_SEED, ONLY=Suite)"
-	@echo "make console      the console, probes and metrics, in Chromium and with promtool, HAProxy and schemathesis"
-	@echo "make drill        the smoke drill; drill-broken checks that it convicts a planted bug 10 times"
-	@echo "make rot          corrupt a stopped node's files 100 times, and check the repair"
-	@echo "make kills        kill a leader 100 times under each strategy, and count lost writes"
-	@echo "make alter        change a space's strategy 100 times under load, and count lost writes"
-	@echo "make eviction     write ten times max-memory to an evicting cache, through leader kills (MIB=128)"
-	@echo "make soak         run all protocols under mixed faults, for 20 minutes under each strategy"
-	@echo "make zones        grow a cluster under load from 3 to 9 nodes, kill a zone, and shrink it to 5"
-	@echo "make postgres     test stock PostgreSQL's repairs; postgres-soak runs 100 kills and 100 mixed faults (needs root)"
-	@echo "make upgrade      test a rolling upgrade under load (FROM=commit or binary; TO=binary)"
-	@echo "make example      build the library's example outside the checkout, and kill its nodes"
-	@echo "make docs         build the libraries' API reference with DocC"
-	@echo "make bench        compare throughput and latency with Redis"
-	@echo "make bars         measure the cache's failover, throughput, memory and restart time"
-	@echo "make lint format  check the code's style and the manual's links; format the Swift code"
+	@echo
+	@echo "Every target that starts nodes takes BINARY=PATH, and then runs that program."
+	@echo
+	@echo "Parts of make test"
+	@echo "  units           the unit tests"
+	@echo "  simulation      the simulator's tests (ONLY=Suite)"
+	@echo "  processes       all but the simulator's tests"
+	@echo "  console         the console, probes and metrics, in Chromium and with promtool, HAProxy and schemathesis"
+	@echo
+	@echo "Parts of make long"
+	@echo "  backups         all tests of backups, such as the loss of every disk under load"
+	@echo "  postgres        all tests of stock PostgreSQL; postgres-soak runs 100 kills and 100 mixed faults (needs root)"
+	@echo "  differential    compare the replies to 1,000,000 random requests with redis-server"
+	@echo "  fuzz            fuzz each parser for 5 minutes (FUZZ_SECONDS, FUZZ_SEED, ONLY=Suite)"
+	@echo "  drill           the smoke drill; drill-broken checks that it convicts a planted bug 10 times"
+	@echo "  rot             corrupt a stopped node's files 100 times, and check the repair"
+	@echo "  kills           kill a leader 100 times under each strategy, and count lost writes"
+	@echo "  alter           change a space's strategy 100 times under load, and count lost writes"
+	@echo "  eviction        write ten times max-memory to an evicting cache, through leader kills (MIB=128)"
+	@echo "  zones           grow a cluster under load from 3 to 9 nodes, kill a zone, and shrink it to 5"
+	@echo "  soak            run all protocols under mixed faults, for 20 minutes under each strategy (needs root)"
+	@echo "  apps            run Celery, RQ and others while nodes are killed (SECONDS=600: ten minutes each)"
+	@echo "  clients         kill the node of each Sentinel, Cluster, SQL and S3 client 10 times (FAULT=silent, cut-off)"
+	@echo "  upgrade         test a rolling upgrade under load (FROM=commit or binary)"
+	@echo "  example         build the library's example outside the checkout, and kill its nodes"
+	@echo "  docs            build the libraries' API reference with DocC"
+	@echo
+	@echo "Packages, measurements and style"
+	@echo "  package         write a Debian package and a tarball to dist/"
+	@echo "  containers      check the container files, and run their command lines in namespaces (needs root)"
+	@echo "  bench           compare throughput and latency with Redis"
+	@echo "  bars            measure the cache's failover, throughput, memory and restart time"
+	@echo "  lint, format    check the code's style and the manual's links; format the Swift code"
 
 build:
 	@tools/setup.sh build
@@ -51,174 +84,251 @@ build:
 install: build
 	install -D -m 755 $(BUILD)/kintsugi $(DESTDIR)$(PREFIX)/bin/kintsugi
 
-.PHONY: package
 package: build
 	@tools/setup.sh package
 	packaging/build.sh $(BUILD)/kintsugi
 
-.PHONY: backups
-backups: setup $(PYTHON)
-	swift build --product kintsugi
-	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Backups
+backups: setup $(NEEDS_DEBUG) $(PYTHON)
+	$(WITH_PROGRAM) $(PYTEST) Tests/Backups
 
-.PHONY: containers
-containers: $(if $(BINARY),,build) $(PYTHON)
+containers: $(NEEDS_FAST) $(PYTHON)
 	hadolint packaging/containers/Containerfile
 	docker-compose --file packaging/containers/compose.yaml config --quiet
 	kubernetes-validate --strict packaging/containers/kubernetes.yaml
-	unshare --net --pid --fork --mount-proc env $(HARNESS) packaging/containers/check.py '$(or $(BINARY),$(BUILD)/kintsugi)'
+	unshare --net --pid --fork --mount-proc env $(HARNESS) packaging/containers/check.py '$(FAST_PROGRAM)'
 
 setup:
 	@tools/setup.sh
 
 # In a fresh clone it does not wait for the optimiser, which takes most of a build; `make test` goes on from what is built here.
-ifeq ($(wildcard $(BUILD)/kintsugi),)
+ifeq ($(BINARY)$(wildcard $(BUILD)/kintsugi),)
 demo:
-	@tools/setup.sh build
 	@echo "building without optimisation (some minutes); after 'make build' the demo shows the program at its real speed"
-	@swift build --product kintsugi
-	@.build/debug/kintsugi demo $(if $(STAY),--stay)
+	@$(SUBMAKE) --silent debug-build
+	@$(DEBUG_PROGRAM) demo $(if $(STAY),--stay)
 else
-demo: build
-	@$(BUILD)/kintsugi demo $(if $(STAY),--stay)
+demo: $(NEEDS_FAST)
+	@'$(FAST_PROGRAM)' demo $(if $(STAY),--stay)
 endif
 
 # The frameworks have a Python of their own, outside the system's; arq wants an older redis-py than the others.
-apps: build
+apps: $(NEEDS_FAST)
 	@test -x .build/apps/bin/python || python3 -m venv .build/apps
 	@.build/apps/bin/pip install --quiet --disable-pip-version-check --requirement Examples/apps/requirements.txt
 	@test -d .build/apps/arq || .build/apps/bin/pip install --quiet --disable-pip-version-check --no-warn-conflicts --target .build/apps/arq arq
-	@.build/apps/bin/python Examples/apps/run.py --kintsugi $(BUILD)/kintsugi --seconds $(or $(SECONDS),30)
+	@.build/apps/bin/python Examples/apps/run.py --kintsugi '$(FAST_PROGRAM)' --seconds $(or $(SECONDS),30)
 
-.PHONY: clients
-clients:
+clients: $(NEEDS_DEBUG)
 	@tools/setup.sh clients
-	$(if $(BINARY),,swift build --product kintsugi)
 	@test -x .build/clients/bin/python || python3 -m venv .build/clients
 	@.build/clients/bin/pip install --quiet --disable-pip-version-check --requirement tools/clients/requirements.txt
-	PYTHONPATH=Benchmarks .build/clients/bin/python -B tools/clients/run.py --kintsugi $(or $(BINARY),.build/debug/kintsugi) \
+	PYTHONPATH=Benchmarks .build/clients/bin/python -B tools/clients/run.py --kintsugi '$(DEBUG_PROGRAM)' \
 		--fault $(or $(FAULT),dead) --rounds $(or $(ROUNDS),10) $(if $(ONLY),--only $(ONLY))
 
-# Built for debugging: every check is on. The process tests run the program that was built with them, one after the other. The
-# simulator knows no real time: it takes what all of these leave of the processors. (Swift's tools undo `nice` where they may.)
-test: setup
-	@$(MAKE) --no-print-directory --jobs 2 --output-sync=line processes simulation NICE='chrt --idle 0'
+debug-build:
+	@tools/setup.sh build
+	$(DEBUG_BUILD) --product kintsugi
 
-processes: units $(PYTHON)
-	$(PYTHON) tools/manual/reference.py --kintsugi .build/debug/kintsugi --check
-	$(PYTHON) tools/manual/follow.py --kintsugi .build/debug/kintsugi
-	$(HARNESS) tools/upgrade/stored.py --kintsugi .build/debug/kintsugi
-	tools/swift-test.sh --skip-build --filter RedisServerTests
-	tools/swift-test.sh --skip-build --no-parallel --filter KintsugiCommandTests
-	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Quotas
-	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Scale
-	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Backups --ignore Tests/Backups/test_disaster.py -m 'not long'
-	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Postgres/test_failover.py Tests/Postgres/test_damage.py -m 'not long'
-	@$(MAKE) --no-print-directory console
+test-build: setup
+	$(DEBUG_BUILD) --build-tests
 
-# Two tests at a time. If all start at once, one that waits for a socket or a timer also waits minutes for a thread.
-units:
-	swift build --build-tests
-	SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=2 \
-		tools/swift-test.sh --skip-build --skip 'KintsugiCommandTests|SimulationTests\.(?!CounterTests)|RedisServerTests'
+# A Python test is selected by its path or its name, and a Swift test by a regular expression.
+ifneq ($(filter Tests/% test_%,$(ONLY)),)
+check: lint setup $(NEEDS_DEBUG)
+	$(WITH_PROGRAM) $(PYTEST) $(if $(filter Tests/%,$(ONLY)),$(ONLY),Tests -k '$(ONLY)')
+else ifneq ($(ONLY),)
+check: lint test-build
+	$(WITH_PROGRAM) $(SWIFT_TEST) --filter '$(ONLY)'
+else
+check: lint units
+endif
+
+# Runs the stages that $(1) leads to, also past a failure, and then reports on all of them.
+define run-stages
+	@rm -rf $(LOGS)
+	@$(SUBMAKE) --keep-going $(1); status=$$?; $(STAGES) $(LOGS) report && exit $$status
+endef
+LOGS = .build/logs/$(RUN)
+export RUN
+
+test processes units long: RUN = $@
+test: setup $(PYTHON)
+	$(call run-stages,--jobs 2 lanes stage-simulation)
+
+processes: setup $(PYTHON)
+	$(call run-stages,lanes)
+
+units: test-build $(PYTHON)
+	$(call run-stages,--jobs $(LANES) $(UNIT_STAGES:%=stage-%) IS_BUILT=1)
+
+long: setup $(PYTHON)
+	$(call run-stages,--jobs 1 $(LONG_STAGES:%=long-%))
+
+# Lanes are processes, because these tests block their threads. The simulator is outside them: it knows no real time, and
+# takes what they leave of the processors. Without MAKEFLAGS, this make has job slots of its own.
+.PHONY: lanes
+lanes:
+	@MAKEFLAGS= $(SUBMAKE) --keep-going --jobs $(LANES) stage-test-build $(TEST_STAGES:%=stage-%)
+
+# The longest come first. Every suite and every folder is in exactly one stage; a new one falls to `commands`, `units`
+# or `scripts`. Suites that depend on timeouts share a stage, and so never run beside each other. `commands` has all that
+# use the program's default ports.
+TIMING_SUITES := ForgetfulDisk|InSync|Incident|LongScript|Mount|Network|PartialFault|PrimaryBackup|SickDisk|SpaceJob
+MEMBERSHIP_SUITES := ChunkRecovery|LostDisk|NodeCommand|PageRot|PlacementCommand|Quarantine|Twin
+process-suites = ^KintsugiCommandTests\.($(1))Tests/
+SERVER_MODULES := ^(DatabaseTests|RedisServerTests|S3ServerTests)\.
+NOT_UNITS := ^KintsugiCommandTests\.|^SimulationTests\.(?!CounterTests)
+QUICK_PYTEST = $(PYTEST) --durations 0 -m 'not long'
+
+UNIT_STAGES := units servers
+SWIFT_STAGES := timing membership commands $(UNIT_STAGES)
+PYTHON_STAGES := backups scripts postgres manual
+TEST_STAGES := $(SWIFT_STAGES) $(PYTHON_STAGES)
+
+stage-timing: BLOCK = 0
+stage-timing: COMMAND = $(SWIFT_TEST) --filter '$(call process-suites,$(TIMING_SUITES))'
+stage-membership: BLOCK = 1
+stage-membership: COMMAND = $(SWIFT_TEST) --filter '$(call process-suites,$(MEMBERSHIP_SUITES))'
+stage-commands: BLOCK = 2
+stage-commands: COMMAND = $(SWIFT_TEST) --filter '^KintsugiCommandTests\.' \
+	--skip '$(call process-suites,$(TIMING_SUITES)|$(MEMBERSHIP_SUITES))'
+stage-backups: BLOCK = 3
+stage-backups: COMMAND = $(QUICK_PYTEST) Tests/Backups
+# The recorded data directories have the ports from 24000 in them.
+stage-manual: BLOCK = 4
+stage-manual: COMMAND = $(SUBMAKE) manual BINARY=$(PROGRAM_COPY)
+stage-postgres: BLOCK = 5
+stage-postgres: COMMAND = $(QUICK_PYTEST) Tests/Postgres Tests/Console
+stage-scripts: BLOCK = 6
+stage-scripts: COMMAND = $(QUICK_PYTEST) Tests --ignore Tests/Backups --ignore Tests/Postgres --ignore Tests/Console
+stage-units: BLOCK = 7
+stage-units: COMMAND = $(SWIFT_TEST) --skip '$(NOT_UNITS)|$(SERVER_MODULES)'
+stage-servers: BLOCK = 8
+stage-servers: COMMAND = $(SWIFT_TEST) --filter '$(SERVER_MODULES)'
+
+# The Python stages start as soon as the program is built. They run a copy, which building the tests cannot replace.
+PROGRAM_COPY = $(LOGS)/kintsugi
+.PHONY: $(TEST_STAGES:%=stage-%) stage-build stage-test-build stage-simulation manual
+$(PYTHON_STAGES:%=stage-%): stage-build
+$(SWIFT_STAGES:%=stage-%): $(if $(IS_BUILT),,stage-test-build)
+$(TEST_STAGES:%=stage-%): stage-%:
+	@$(STAGES) $(LOGS) run $* env MAKEFLAGS= KINTSUGI='$(abspath $(PROGRAM_COPY))' \
+		BASE_PORT=$$(($(BASE_PORT) + 1000 * $(BLOCK))) $(COMMAND)
+
+stage-build:
+	@$(STAGES) $(LOGS) run build $(if $(BINARY),true,$(DEBUG_BUILD) --product kintsugi)
+	@cp '$(DEBUG_PROGRAM)' $(PROGRAM_COPY)
+
+stage-test-build: stage-build
+	@$(STAGES) $(LOGS) run --idle test-build $(DEBUG_BUILD) --build-tests
+
+stage-simulation:
+	@MAKEFLAGS= $(STAGES) $(LOGS) run --idle simulation $(SUBMAKE) simulation
+
+LONG_STAGES := slow-pytest simulation differential fuzz drill drill-broken rot kills alter eviction zones soak postgres-soak \
+	apps clients upgrade example docs
+long-simulation: export SIMULATION_SEEDS = all
+long-upgrade: export FROM ?= $(LAST_RELEASE)
+long-%:
+	@$(STAGES) $(LOGS) run $* $(SUBMAKE) $*
+
+.PHONY: slow-pytest
+slow-pytest: setup $(NEEDS_DEBUG) $(PYTHON)
+	$(WITH_PROGRAM) $(PYTEST) --durations 0 -m long Tests
+
+manual: $(NEEDS_DEBUG) $(PYTHON)
+	$(PYTHON) tools/manual/reference.py --kintsugi '$(DEBUG_PROGRAM)' --check
+	BASE_PORT=$(BASE_PORT) $(PYTHON) tools/manual/follow.py --kintsugi '$(DEBUG_PROGRAM)'
+	$(HARNESS) tools/upgrade/stored.py --kintsugi '$(DEBUG_PROGRAM)'
 
 # Optimised, as these are thousands of runs; invariants, overflows and exclusive access are checked all the same.
 simulation:
 	@tools/setup.sh build
-	$(NICE) tools/swift-test.sh --package-path tools/simulator -c release -debug-info-format none $(if $(ONLY),--filter '$(ONLY)')
+	tools/swift-test.sh --package-path tools/simulator -c release -debug-info-format none $(if $(ONLY),--filter '$(ONLY)')
 
 # Some two minutes.
-differential: setup
-	swift build --build-tests
-	for seed in $$(seq 1 2 19); do DIFFERENTIAL_SEED=$$seed swift test --skip-build --filter DifferentialTests || exit; done
+differential: test-build
+	for seed in $$(seq 1 2 19); do BASE_PORT=$(BASE_PORT) DIFFERENTIAL_SEED=$$seed $(SWIFT_TEST) --filter DifferentialTests || exit; done
 
 # Every suite whose name ends in FuzzTests, one after the other, each with 2 GiB of memory at most.
 FUZZ_SECONDS ?= 300
 FUZZ_SEED ?= $(shell date +%s)
-fuzz: setup
-	swift build --build-tests
-	@suites=$$(swift test list --skip-build | cut -d/ -f1 | grep 'FuzzTests$$' | grep -e '$(ONLY)' | sort -u); \
+fuzz: test-build
+	@suites=$$($(SWIFT_TEST) --list-tests | cut -d/ -f1 | grep 'FuzzTests$$' | grep -e '$(ONLY)' | sort -u); \
 	test -n "$$suites" || { echo "no such suite" >&2; exit 1; }; \
 	for suite in $$suites; do \
 		FUZZ_SECONDS=$(FUZZ_SECONDS) FUZZ_SEED=$(FUZZ_SEED) prlimit --data=$$((2 << 30)) \
-			.build/debug/kintsugiPackageTests.xctest --testing-library swift-testing --filter "^$$suite/" || exit; \
+			$(SWIFT_TEST) --filter "^$$suite/" || exit; \
 	done
 
 # Some three minutes; each run is bounded by its own patience for each round.
-rot: build
-	@timeout 1200 $(BUILD)/kintsugi drill rot --rounds 50
-	@timeout 1200 $(BUILD)/kintsugi drill rot --rounds 50 --mode sectors
+rot: $(NEEDS_FAST)
+	@timeout 1200 '$(FAST_PROGRAM)' drill rot --rounds 50
+	@timeout 1200 '$(FAST_PROGRAM)' drill rot --rounds 50 --mode sectors
 
-.PHONY: console drill drill-broken
-console: setup $(PYTHON)
-	swift build --product kintsugi
-	$(PYTHON) -B -m pytest --quiet -p no:cacheprovider Tests/Console
+console: setup $(NEEDS_DEBUG) $(PYTHON)
+	$(WITH_PROGRAM) $(PYTEST) Tests/Console
 
-drill: build
-	$(BUILD)/kintsugi drill run smoke --report .build/drill.html
+drill: $(NEEDS_FAST)
+	'$(FAST_PROGRAM)' drill run smoke --report .build/drill.html
 
 # In a directory of its own, so that no other target picks up the broken binary. A timeout is no conviction.
 drill-broken: setup
-	PLANT_EARLY_REPLY=1 swift build --scratch-path .build/broken --product kintsugi
+	PLANT_EARLY_REPLY=1 $(DEBUG_BUILD) --scratch-path .build/broken --product kintsugi
 	for seed in $$(seq 10); do \
 		.build/broken/debug/kintsugi drill run smoke --seed $$seed > .build/broken/verdict; \
 		test $$? = 1 && grep -E '^redis-.*writes were (lost|missed)' .build/broken/verdict || exit; \
 	done
 
 # Some ten minutes.
-kills: build
-	@Benchmarks/kills.py --kintsugi $(BUILD)/kintsugi
+kills: $(NEEDS_FAST)
+	@Benchmarks/kills.py --kintsugi '$(FAST_PROGRAM)'
 
 # Some two minutes.
-alter: build
-	@Benchmarks/alter.py --kintsugi $(BUILD)/kintsugi
+alter: $(NEEDS_FAST)
+	@Benchmarks/alter.py --kintsugi '$(FAST_PROGRAM)'
 
-.PHONY: postgres postgres-soak
-postgres: setup $(PYTHON)
-	swift build --product kintsugi
-	$(HARNESS) -m pytest --quiet -p no:cacheprovider Tests/Postgres
+postgres: setup $(NEEDS_DEBUG) $(PYTHON)
+	$(WITH_PROGRAM) $(PYTEST) Tests/Postgres
 
-POSTGRES_SOAK = $(HARNESS) tools/soak/postgres.py --kintsugi '$(or $(BINARY),$(BUILD)/kintsugi)'
-postgres-soak: setup $(if $(BINARY),,build) $(PYTHON)
+POSTGRES_SOAK = $(HARNESS) tools/soak/postgres.py --kintsugi '$(FAST_PROGRAM)'
+postgres-soak: setup $(NEEDS_FAST) $(PYTHON)
 	for strategy in consensus in-sync primary-backup; do \
 		$(POSTGRES_SOAK) --strategy $$strategy --faults kill && $(POSTGRES_SOAK) --strategy $$strategy || exit; \
 	done
 
-.PHONY: eviction
-eviction: $(if $(BINARY),,build) $(PYTHON)
+eviction: $(NEEDS_FAST) $(PYTHON)
 	for strategy in consensus in-sync primary-backup; do \
-		$(HARNESS) Benchmarks/eviction.py flood --kintsugi '$(or $(BINARY),$(BUILD)/kintsugi)' --strategy $$strategy \
+		$(HARNESS) Benchmarks/eviction.py flood --kintsugi '$(FAST_PROGRAM)' --strategy $$strategy \
 			--max-memory $(or $(MIB),128) $(if $(PORT),--base-port $(PORT)) || exit; \
 	done
 
-upgrade: setup $(PYTHON)
+upgrade: setup $(if $(TO),,$(NEEDS_DEBUG)) $(PYTHON)
 	$(if $(FROM),,$(error Name the old release: make upgrade FROM=COMMIT))
-	$(if $(TO),,swift build --product kintsugi)
-	$(HARNESS) tools/upgrade/rolling.py --from '$(FROM)' --kintsugi '$(or $(TO),.build/debug/kintsugi)'
+	$(HARNESS) tools/upgrade/rolling.py --from '$(FROM)' --kintsugi '$(or $(TO),$(DEBUG_PROGRAM))'
 
 example: $(PYTHON)
 	$(HARNESS) tools/manual/example.py
 
 docs:
 	@tools/setup.sh build
-	swift build --target KintsugiTesting
+	$(DEBUG_BUILD) --target KintsugiTesting
 	@tools/manual/docc.sh
 
-bench: build
-	@Benchmarks/bench.py
+bench: $(NEEDS_FAST)
+	@Benchmarks/bench.py --program '$(abspath $(FAST_PROGRAM))'
 
-bars: build
-	@Benchmarks/bars.py
+bars: $(NEEDS_FAST)
+	@Benchmarks/bars.py --program '$(abspath $(FAST_PROGRAM))'
 
 # 20 minutes for each strategy. Needs root, for network namespaces and mounts.
-soak: setup build $(PYTHON)
+soak: setup $(NEEDS_FAST) $(PYTHON)
 	for strategy in consensus in-sync primary-backup; do \
-		$(PYTHON) -B tools/soak/soak.py --kintsugi $(BUILD)/kintsugi --strategy $$strategy || exit; \
+		$(PYTHON) -B tools/soak/soak.py --kintsugi '$(FAST_PROGRAM)' --strategy $$strategy || exit; \
 	done
 
-.PHONY: zones
-zones: $(if $(BINARY),,build) $(PYTHON)
-	$(PYTHON) -B tools/soak/zones.py --kintsugi '$(or $(BINARY),$(BUILD)/kintsugi)' --rate $(or $(RATE),100)
+zones: $(NEEDS_FAST) $(PYTHON)
+	$(HARNESS) tools/soak/zones.py --kintsugi '$(FAST_PROGRAM)' --rate $(or $(RATE),100)
 
 $(PYTHON): tools/python/requirements.txt
 	@tools/setup.sh python
