@@ -56,7 +56,7 @@ let engine = folder(
         layer("PageStore", ["Formats", "Replication"]),
         layer("Accounts", ["Digests"]),
         layer("Catalog", ["Accounts", "Replication"]),
-        layer("NodeCore", ["Catalog", "Formats", "PageStore", "Replication"] + collections),
+        layer("NodeCore", ["Accounts", "Catalog", "Formats", "PageStore", "Replication"] + collections),
         layer("AdminAPI", []),
         layer("Platform", ["CKintsugi", "Replication"]),
         layer("Authentication", ["Accounts", "Platform"]),
@@ -216,7 +216,8 @@ let tools = folder(
         layer(
             "Simulation",
             [
-                "Cache", "Catalog", "Database", "Files", "Formats", "Linearizability", "NodeCore", "PageStore", "Pages",
+                "Accounts", "Cache", "Catalog", "Database", "Files", "Formats", "Linearizability", "NodeCore",
+                "PageStore", "Pages",
                 "Platform", "Replication", "Sharding",
             ] + collections),
         layer("Linearizability", ["Replication"]),
@@ -258,7 +259,7 @@ let testTargets: [Target] = [
     tests(of: "S3Server", ["AdminAPI", "Chunks", "Files", "Digests", "Fuzzing", "Replication", logging] + nio),
     tests(of: "RedisServer", ["Cache", "Eventually", "Fuzzing", "NodeCore", "Replication", logging] + nio),
     tests(of: "Linearizability", ["Replication", "Cache"]),
-    tests(of: "Simulation", ["NodeCore", "Formats", "Cache", "Catalog", "Replication", "Counter"]),
+    tests(of: "Simulation", ["Accounts", "NodeCore", "Formats", "Cache", "Catalog", "Replication", "Counter"]),
     tests(of: "KintsugiNode", ["Eventually", "Formats", "Replication", lifecycle, logging]),
     tests(of: "AdminAPI"),
     tests(of: "BackupFormat", ["AdminAPI", "Replication"]),

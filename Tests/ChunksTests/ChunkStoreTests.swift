@@ -188,6 +188,35 @@ private final class Stores: Sendable {
         }
     }
 
+    /// The second round of writes finds the packers asleep, and their own limit is far beyond this test's.
+    @Test func appliedEntriesWakeThePackers() async throws {
+        let stores = try await Stores(keepUp: true)
+        defer { stores.end() }
+        try await stores.loop.submit {
+            stores.space.value.names = ["photos"]
+            stores.space.value.version = Pack.version
+            for node in 1...3 { stores[node].spacesChanged() }
+        }.get()
+        func hasWork() async throws -> Bool {
+            try await stores.loop.submit {
+                (stores.space.value.appliedState(of: photos) as? FilesMachine)?.nextToPack() != nil
+            }.get()
+        }
+        for round in 0..<2 {
+            try await Task.sleep(for: .seconds(round))
+            for at in 0..<40 {
+                let source = ContentSource.bytes(Array(contents[at..<at + 60_000]))
+                let key = Array("\(round)/\(at)".utf8)
+                _ = try await stores.client.send(
+                    .write(source, to: .object(key: key, .none), .none, metadata: []), to: photos)
+            }
+            for node in 1...3 { stores[node].entriesApplied() }
+            let deadline = ContinuousClock.now + .seconds(40)
+            while try await hasWork(), .now < deadline { try await Task.sleep(for: .milliseconds(20)) }
+            try #require(try await !hasWork())
+        }
+    }
+
     /// A node that was away reads from the others what it missed, and then has it itself; what is removed goes everywhere.
     @Test func aNodeThatWasAwayCatchesUp() async throws {
         try await withStores { stores in

@@ -4,14 +4,8 @@ import Synchronization
 
 /// The accounts as one node enforces them. The core loop publishes them, and the servers of all protocols ask from any thread.
 ///
-/// Users are served under a lease, so a node that cannot hear of a revocation stops by itself:
-///
-/// 1. A node notes the time, reads the catalog through its leader, and serves users until that time plus `lease`.
-/// 2. A revocation commits. Every read that began before it gives a lease that ends within `lease`.
-/// 3. The revoking command returns when all nodes have confirmed it, or when that long has passed.
+/// Users are served only until the end of the lease that comes with them: see `AccessLease`.
 package final class Authenticator: Sendable {
-    /// In nanoseconds.
-    package static let lease: UInt64 = 5_000_000_000
     /// Events that wait for the catalog. The oldest make room.
     private static let maxPendingEvents = 64
 

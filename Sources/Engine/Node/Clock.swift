@@ -5,6 +5,8 @@ import Replication
 enum Clock {
     /// CLOCK_BOOTTIME: goes on while the machine is suspended, and never back.
     static var now: Instant { Instant(nanoseconds: bootTime()) }
+    /// CLOCK_MONOTONIC, by which the servers check the lease of users.
+    static var monotonic: Instant { Instant(nanoseconds: monotonicNow()) }
     /// CLOCK_REALTIME.
     static var wall: WallTime { WallTime(nanoseconds: realTime()) }
 

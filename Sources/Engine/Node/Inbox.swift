@@ -31,9 +31,9 @@ final class Inbox: Sendable {
         self.loop.execute { runtime.value.peerRunsWritten(version, error) }
     }
 
-    func keysSaved(_ version: UInt64, failure: String?) {
+    func keysSaved(failure: String?) {
         guard let runtime = self.runtime.withLock({ $0 }) else { return }
-        self.loop.execute { runtime.value.keysSaved(version, failure: failure) }
+        self.loop.execute { runtime.value.keysSaved(failure: failure) }
     }
 
     func rot(_ rot: Rot) {

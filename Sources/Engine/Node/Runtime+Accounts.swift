@@ -7,119 +7,62 @@ import Listening
 import Logging
 import NIOCore
 import NodeCore
-import Platform
 import Replication
 
-/// How far this node has followed the catalog's accounts. Times are by `monotonicNow`.
-struct AccountFollowing {
-    /// What the servers enforce; nil until the node serves.
-    var table: AccountTable?
-    var publishedLeaseEnd: UInt64 = 0
-    var wasCurrent = false
-    var leaseEnd: UInt64 = 0
-    var renewalDue: UInt64 = 0
-    var isRenewing = false
-    var isConfirming = false
-    /// The version of the cluster's keys that is on this node's disk.
-    var savedKeyVersion: UInt64 = 0
-    var isSavingKeys = false
-    var isKeySaveFailing = false
-    /// Events that the catalog has not taken yet.
-    var audit = AuditLog()
+/// Audit events on their way to the catalog.
+struct AuditBacklog {
+    var log = AuditLog()
     var isRecording = false
 }
 
-/// Enforces the catalog's users and keys at this node. A cluster without users sends nothing for it.
+/// Enforces the catalog's users and keys at this node, as `AccessFollower` decides.
 extension Runtime {
-    private static let renewalInterval: UInt64 = 1_000_000_000
     private static let maxPendingAuditEvents = 256
 
     var authenticator: Authenticator { self.configuration.authenticator }
 
     var masterKey: S3Key { self.core.accounts.table.masterKey ?? S3Key(clusterKey: self.directory.seed.key) }
 
-    /// At each tick.
+    /// At each tick. Not while replies are delivered, because it may close connections.
     func followAccounts() {
         guard self.hasServed else { return }
-        self.publishAccounts()
-        self.renewLease()
-        self.followKeys()
-        self.confirmAccounts()
+        let steps = self.access.steps(self.core.accounts, self.core.register, now: Clock.monotonic)
+        for step in steps { self.perform(step) }
     }
 
-    func publishAccounts() {
-        let latest = self.core.accounts.table
-        // The catalog goes back for a moment while its state is rebuilt.
-        let isNewer = self.accounts.table.map { $0.generation < latest.generation } ?? true
-        if isNewer { self.accounts.table = latest }
-        if isNewer || self.accounts.publishedLeaseEnd != self.accounts.leaseEnd {
-            self.accounts.publishedLeaseEnd = self.accounts.leaseEnd
-            self.authenticator.publish(self.accounts.table ?? latest, leaseEnd: self.accounts.leaseEnd)
-        }
-        let isCurrent = self.authenticator.isCurrent
-        if isNewer || isCurrent != self.accounts.wasCurrent { self.tellServices(.accountsChanged) }
-        self.accounts.wasCurrent = isCurrent
-    }
-
-    private func renewLease() {
-        let began = monotonicNow()
-        guard self.accounts.table?.accounts.isEmpty == false, !self.accounts.isRenewing,
-            began >= self.accounts.renewalDue
-        else { return }
-        self.accounts.isRenewing = true
-        self.catchUp { isCurrent in
-            self.accounts.isRenewing = false
-            guard isCurrent else { return }
-            let generation = self.core.accounts.table.generation
-            // Not while replies are delivered, because it may close connections.
-            self.loop.assumeIsolated().execute {
-                guard !self.services.isEmpty, self.core.accounts.table.generation >= generation else { return }
-                self.accounts.leaseEnd = began + Authenticator.lease
-                self.accounts.renewalDue = began + Self.renewalInterval
-                self.publishAccounts()
+    private func perform(_ step: AccessFollower.Step) {
+        switch step {
+        case .publish(let table, let leaseEnd): self.authenticator.publish(table, leaseEnd: leaseEnd.nanoseconds)
+        case .reviewLogins: self.tellServices(.accountsChanged)
+        case .readCatalog:
+            self.catchUp { isCurrent in
+                self.access.catalogRead(isCurrent ? self.core.accounts.table : nil)
+                guard isCurrent else { return }
+                self.loop.assumeIsolated().execute { if !self.services.isEmpty { self.followAccounts() } }
             }
+        case .useKeys(let ring):
+            self.nodes.keyRing = ring
+            self.peerKeys.replace(with: ring.accepted)
+            self.logger.notice(ring.isRotating ? "the cluster key is being rotated" : "the cluster key was replaced")
+        case .saveKeys(let ring):
+            var nodes = self.nodes
+            nodes.keyRing = ring
+            self.snapshots.perform { [directory, inbox, nodes] in
+                do {
+                    try directory.keep(nodes)
+                    inbox.keysSaved(failure: nil)
+                } catch { inbox.keysSaved(failure: "\(error)") }
+            }
+        case .confirm(let confirmation):
+            self.change(accounts: .confirm(confirmation)) { _ in self.access.confirmationEnded() }
         }
     }
 
-    private func confirmAccounts() {
-        guard self.accounts.wasCurrent, !self.accounts.isConfirming, let table = self.accounts.table else { return }
-        let node = self.identity.node
-        let own = AccountRecords.Confirmation(
-            node: node, generation: table.generation, keyVersion: self.accounts.savedKeyVersion)
-        guard own != self.core.accounts.confirmation(of: node), table.generation > 0,
-            self.core.register.nodes.contains(where: { $0.member.node == node })
-        else { return }
-        self.accounts.isConfirming = true
-        self.change(accounts: .confirm(own)) { _ in self.accounts.isConfirming = false }
-    }
-
-    // MARK: The cluster's key
-
-    private func followKeys() {
-        let keys = self.core.accounts.keys
-        if keys.succeeds(self.nodes.keyRing) {
-            self.nodes.keyRing = keys
-            self.peerKeys.replace(with: keys.accepted)
-            self.logger.notice(keys.isRotating ? "the cluster key is being rotated" : "the cluster key was replaced")
-        }
-        guard self.nodes.keyVersion > self.accounts.savedKeyVersion, !self.accounts.isSavingKeys else { return }
-        self.accounts.isSavingKeys = true
-        let (directory, nodes) = (self.directory, self.nodes)
-        self.snapshots.perform { [inbox] in
-            do {
-                try directory.keep(nodes)
-                inbox.keysSaved(nodes.keyVersion, failure: nil)
-            } catch { inbox.keysSaved(nodes.keyVersion, failure: "\(error)") }
-        }
-    }
-
-    func keysSaved(_ version: UInt64, failure: String?) {
-        defer { self.accounts.isKeySaveFailing = failure != nil }
-        guard let failure else { return (self.accounts.savedKeyVersion, self.accounts.isSavingKeys) = (version, false) }
-        if !self.accounts.isKeySaveFailing {
+    func keysSaved(failure: String?) {
+        if let failure, !self.access.keys.isFailing {
             self.logger.error("cannot save the new cluster key: the rotation waits", metadata: ["reason": "\(failure)"])
         }
-        self.loop.assumeIsolated().scheduleTask(in: .seconds(1)) { self.accounts.isSavingKeys = false }
+        self.access.keysSaved(isDurable: failure == nil, now: Clock.monotonic)
     }
 
     // MARK: The audit log
@@ -136,7 +79,7 @@ extension Runtime {
 
     func record(_ event: AuditEvent) {
         self.log(event)
-        self.accounts.audit.append(event, limit: Self.maxPendingAuditEvents)
+        self.audit.log.append(event, limit: Self.maxPendingAuditEvents)
     }
 
     /// Once a second, so a flood of wrong passwords costs one small entry a second.
@@ -144,20 +87,18 @@ extension Runtime {
         for var event in self.authenticator.takeEvents() {
             event.node = self.identity.node.rawValue
             if event.outcome != .denied { self.log(event) }
-            self.accounts.audit.append(event, limit: Self.maxPendingAuditEvents)
+            self.audit.log.append(event, limit: Self.maxPendingAuditEvents)
         }
-        let events = self.accounts.audit.events
-        guard !events.isEmpty, !self.accounts.isRecording, self.hasServed, self.core.hasAgreed(on: .users) else {
-            return
-        }
-        (self.accounts.audit, self.accounts.isRecording) = (AuditLog(), true)
+        let events = self.audit.log.events
+        guard !events.isEmpty, !self.audit.isRecording, self.hasServed, self.core.hasAgreed(on: .users) else { return }
+        self.audit = AuditBacklog(isRecording: true)
         self.write(CatalogCommand.accounts(.record(events)).encoded(), to: .system) { answer in
-            self.accounts.isRecording = false
+            self.audit.isRecording = false
             if case .reply = answer { return }
             // After an unknown outcome an event may appear twice, which is better than not at all.
-            let later = self.accounts.audit.events
-            self.accounts.audit = AuditLog(events: events)
-            for event in later { self.accounts.audit.append(event, limit: Self.maxPendingAuditEvents) }
+            let later = self.audit.log.events
+            self.audit.log = AuditLog(events: events)
+            for event in later { self.audit.log.append(event, limit: Self.maxPendingAuditEvents) }
         }
     }
 

@@ -10,6 +10,7 @@ extension Runtime {
         case .suspected(let node, _): for server in self.servers { server.misses(node) }
         case .catalogChanged: for server in self.servers { server.spacesChanged() }
         case .contentsDue: self.contents?.spacesChanged()
+        case .contentsApplied: self.contents?.entriesApplied()
         case .outageChanged: self.followOutage()
         case .groupOpened(let group):
             self.requireServices()

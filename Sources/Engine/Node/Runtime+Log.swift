@@ -250,7 +250,8 @@ extension Runtime {
         case .logWhole(let group):
             self.logger.notice("log repaired", metadata: self.about(group))
         // Routine, or reported by what the node does about them.
-        case .stateReplaced, .catalogChanged, .contentsDue, .outageChanged, .superseded, .removed, .left,
+        case .stateReplaced, .catalogChanged, .contentsDue, .contentsApplied, .outageChanged, .superseded, .removed,
+            .left,
             .stateTooLarge,
             .programTooOld:
             break

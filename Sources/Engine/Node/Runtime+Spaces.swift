@@ -1,6 +1,5 @@
 import Catalog
 import Formats
-import NIOCore
 import NodeCore
 import Replication
 
@@ -83,40 +82,36 @@ extension Runtime: SpaceDirectory {
     }
 
     /// Answers once a read of the new space has succeeded here.
-    func create(
-        _ wish: SpaceTable.Wish, since: NIODeadline = .now(), _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void
-    ) {
+    func create(_ wish: SpaceTable.Wish, _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void) {
         guard self.serves(wish.kind) else {
             return answer(.failure(SpaceRefusal(.refused, "this version has no spaces of kind \(wish.kind) yet")))
         }
         // In a cluster's first moments. Made now, the space would be on every node for good, or ignore the zones.
-        if self.core.isVersionAboutToRise || self.core.awaitsZones, .now() - since < .seconds(2) {
-            self.loop.assumeIsolated().scheduleTask(in: .milliseconds(10)) { self.create(wish, since: since, answer) }
-            return
-        }
+        let isSettled = { !self.core.isVersionAboutToRise && !self.core.awaitsZones }
+        self.when(isSettled, atMost: .seconds(2)) { _ in self.createNow(wish, answer) }
+    }
+
+    private func createNow(_ wish: SpaceTable.Wish, _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void) {
         var wish = wish
         do { try self.core.place(&wish) } catch { return answer(.failure(error)) }
         self.change(.create(wish)) { outcome in
             guard case .success(let space) = outcome else { return answer(outcome) }
-            self.awaitLeaders(of: self.core.parts(of: space)[...], until: .now() + .seconds(5)) { areLed in
+            self.awaitLeaders(of: self.core.parts(of: space)[...], until: Clock.now + .seconds(5)) { areLed in
                 let late = SpaceRefusal(.notInTime, "the space '\(space.name)' was created, but has no leader yet")
                 answer(areLed ? outcome : .failure(late))
             }
         }
     }
 
-    private func awaitLeaders(of parts: ArraySlice<Space>, until end: NIODeadline, _ answer: @escaping (Bool) -> Void) {
+    private func awaitLeaders(of parts: ArraySlice<Space>, until end: Instant, _ answer: @escaping (Bool) -> Void) {
         guard let part = parts.first else { return answer(true) }
         // The turn that applied its creation has opened the group. Any reply of it shows that somebody leads, and that a majority
         // says so.
         self.read([], in: part.group.id) { reply in
             if case .reply = reply { return self.awaitLeaders(of: parts.dropFirst(), until: end, answer) }
             // A database cannot be read without a copy, but its leader announces itself.
-            guard part.rules.hasLocalSessions, part.placement != nil, .now() < end else { return answer(false) }
-            guard self.core.status(of: part).leader == nil else { return answer(true) }
-            self.loop.assumeIsolated().scheduleTask(in: .milliseconds(20)) {
-                self.awaitLeaders(of: parts, until: end, answer)
-            }
+            guard part.rules.hasLocalSessions, part.placement != nil else { return answer(false) }
+            self.when({ self.core.status(of: part).leader != nil }, atMost: end - Clock.now, answer)
         }
     }
 

@@ -63,9 +63,11 @@ final class Runtime {
     var outage = Outage()
     var metrics = NodeMetrics()
     var monitoring = Monitoring()
-    var accounts = AccountFollowing()
+    var access: AccessFollower
+    var audit = AuditBacklog()
     let peerKeys: PeerKeys
 
+    private var waiters = Waiters()
     private var isTurnScheduled = false
     private var isAnotherTurnScheduled = false
     private var hasBegun = false
@@ -96,6 +98,7 @@ final class Runtime {
         self.identity = parts.identity
         self.nodes = parts.nodes
         self.peerKeys = parts.local.keys
+        self.access = AccessFollower(node: parts.identity.node, keys: parts.nodes.keyRing)
         self.journal = parts.journal
         self.snapshots = parts.snapshots
         self.heartbeats = parts.heartbeats
@@ -181,6 +184,7 @@ final class Runtime {
     func close() {
         self.configuration.monitor?.publish(nil)
         self.authenticator.withdraw()
+        self.waiters = Waiters()
         self.detachServices()
         self.transport.stop()
     }
@@ -237,13 +241,23 @@ final class Runtime {
         self.armDeadline()
         if !self.hasServed, self.core.mayServe {
             self.hasServed = true
-            self.publishAccounts()
+            self.followAccounts()
             self.tellServices(.beganServing)
             self.publish()
             self.onReady?()
         }
+        if !self.waiters.isEmpty, !self.isEnded {
+            for resume in self.waiters.takeDue(now: Clock.monotonic) { resume() }
+        }
         if self.core.isStopped { return self.end(.stopped) }
         if wantsTurn { self.scheduleAnotherTurn(after: ended - began) }
+    }
+
+    /// Each tick is followed by a turn, so a wait outlasts its limit by at most a tick.
+    func when(_ isMet: @escaping () -> Bool, atMost limit: Nanoseconds, _ body: @escaping (Bool) -> Void) {
+        guard !self.isEnded else { return }
+        if isMet() { return body(true) }
+        self.waiters.add(isMet, until: Clock.monotonic + limit, body)
     }
 
     // MARK: Time

@@ -164,6 +164,8 @@ package protocol ContentStore: ScrubbedFiles {
     var filesMissingAtStart: Int { get }
     /// The core wants the store to compare what it holds with what the spaces name.
     func spacesChanged()
+    /// One of its spaces has applied entries, or has a state again.
+    func entriesApplied()
     /// Counts the pieces that no reachable node has, or answers nil if that is unknown. Answers on any thread.
     func countLost(_ answer: @escaping @Sendable (Int?) -> Void)
     func close()

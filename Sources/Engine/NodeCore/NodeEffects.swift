@@ -207,6 +207,8 @@ package enum NodeEvent: Sendable {
     case catalogChanged
     /// `NodeCore.contentsView` has changed.
     case contentsDue
+    /// A space with contents outside the log has applied entries. At most once a tick.
+    case contentsApplied
 }
 
 package enum SuspicionCause: UInt8, Sendable {

@@ -48,6 +48,8 @@ package protocol SpaceDirectory: AnyObject {
     func appliedState(of group: GroupID) -> (any StateMachine)?
     func contentsChanged(_ progress: ContentsProgress, of group: GroupID)
     func probedChunkPort(of node: NodeID, isOpen: Bool)
+    /// Calls `body` with whether the condition was met in time: at once, or at the end of a turn. Never after the node's end.
+    func when(_ isMet: @escaping () -> Bool, atMost limit: Nanoseconds, _ body: @escaping (Bool) -> Void)
 }
 
 extension SpaceDirectory {
@@ -56,6 +58,11 @@ extension SpaceDirectory {
     package func appliedState(of group: GroupID) -> (any StateMachine)? { nil }
     package func contentsChanged(_ progress: ContentsProgress, of group: GroupID) {}
     package func probedChunkPort(of node: NodeID, isOpen: Bool) {}
+
+    /// A directory without turns has nothing to wait for.
+    package func when(_ isMet: @escaping () -> Bool, atMost limit: Nanoseconds, _ body: @escaping (Bool) -> Void) {
+        body(isMet())
+    }
 }
 
 /// Why a space is not made or dropped: one sentence, for whoever asked.

@@ -19,6 +19,12 @@ final class Alarm: Sendable {
         }
     }
 
+    /// Sleeps until it has rung, and takes the ring.
+    func wait(atMost limit: Duration) async {
+        await self.sleep(for: limit)
+        _ = self.take()
+    }
+
     func sleep(for duration: Duration) async {
         let sleep = Task<Void, Never> { try? await Task.sleep(for: duration) }
         let hasRung = self.state.withLock { state in

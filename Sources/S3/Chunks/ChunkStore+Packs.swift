@@ -5,18 +5,23 @@ import Synchronization
 
 /// Moves small contents from the state into packs, and reads them from there.
 extension ChunkStore {
+    /// The least time between two looks for work, unless this node is packing.
     private static let packingInterval = Duration.milliseconds(200)
 
     /// Until it is cancelled. Spaces take turns, an entry at a time.
     func keepPacking() async {
         var turns: [GroupID: PackingTurn] = [:]
         var active: Set<GroupID> = []
+        var isWorkLeft = false
         while !Task.isCancelled, let client = try? self.client() {
             if active.isEmpty { try? await Task.sleep(for: Self.packingInterval) }
+            // Work that is left is retried by time: its packer may have failed, or may be a node that has gone.
+            if !isWorkLeft { await self.packingAlarm.wait(atMost: Self.idleInterval) }
             let work = (try? await client.inspect(self.withState { Array($0.spaces.keys) }) { $0.nextToPack() }) ?? [:]
             turns = turns.filter { work[$0.key] != nil }
             active.formIntersection(work.keys)
-            guard !work.isEmpty, let view = try? await client.view() else { continue }
+            isWorkLeft = !work.isEmpty
+            guard isWorkLeft, let view = try? await client.view() else { continue }
             for (group, next) in work {
                 let now = Instant(nanoseconds: NIODeadline.now().uptimeNanoseconds)
                 let isDue = turns[group, default: PackingTurn()].isDue(

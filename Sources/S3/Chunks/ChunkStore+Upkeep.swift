@@ -22,10 +22,21 @@ extension ChunkStore {
     private static let copiesAtOnce = 4
     /// Chunks of a dropped space can still arrive from a slow writer, or be found by the scan of the disk.
     private static let sweepInterval = Duration.seconds(8)
+    /// The least time between two looks at the placements.
+    private static let placementInterval = Duration.milliseconds(500)
+    /// The longest wait for an entry.
+    static let idleInterval = Duration.seconds(60)
 
     package func spacesChanged() {
         // Waking a task may start a thread, which must not happen on the core loop.
         self.chunkLoop.execute { self.alarm.ring() }
+    }
+
+    package func entriesApplied() {
+        self.chunkLoop.execute {
+            self.packingAlarm.ring()
+            self.placementAlarm.ring()
+        }
     }
 
     /// Runs one task for each space, until it is cancelled.
@@ -45,7 +56,10 @@ extension ChunkStore {
             for space in spaces {
                 self.upkeep(of: space.group).name.withLock { $0 = space.name }
                 if hasChanged { self.upkeep(of: space.group).alarm.ring() }
-                if tasks[space.group] == nil { tasks[space.group] = Task { await self.keepUp(space) } }
+                guard tasks[space.group] == nil else { continue }
+                tasks[space.group] = Task { await self.keepUp(space) }
+                // It may have applied entries before this store knew of it.
+                self.entriesApplied()
             }
             for group in Set(self.disk.groups + tasks.keys).subtracting(spaces.map(\.group)) {
                 guard (try? await self.client().isDropped(group)) ?? false else { continue }
@@ -72,7 +86,8 @@ extension ChunkStore {
     /// Wakes the reconcilers of spaces in which another node has begun a move.
     private func watchPlacements() async {
         var seen: [GroupID: UInt64] = [:]
-        while (try? await Task.sleep(for: .milliseconds(500))) != nil {
+        while (try? await Task.sleep(for: Self.placementInterval)) != nil {
+            await self.placementAlarm.wait(atMost: Self.idleInterval)
             let groups = self.withState { Array($0.spaces.keys) }
             let versions = (try? await self.client().inspect(groups) { $0.placementVersion }) ?? [:]
             for (group, version) in versions where seen[group] != version {

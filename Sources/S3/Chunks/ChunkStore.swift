@@ -58,6 +58,9 @@ package final class ChunkStore: SpaceServer, Sendable {
     let rot: @Sendable (ChunkRot) -> Void
     /// Rings when the spaces or the view have changed.
     let alarm = Alarm()
+    /// These ring when a space has applied entries.
+    let packingAlarm = Alarm()
+    let placementAlarm = Alarm()
     private let state = Mutex(State())
 
     struct State {

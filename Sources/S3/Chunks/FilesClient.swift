@@ -129,28 +129,30 @@ package struct FilesClient: Sendable {
     package func send(_ command: FilesCommand, to group: GroupID) async throws -> FilesReply {
         let bytes = command.encoded
         if case .pack = command { return try await self.settle(bytes, isWrite: true, group) }
-        return try await self.settle(bytes, isWrite: true, group, pauses: bytes.count >= 1024 ? Self.maxPauses : 0)
+        return try await self.settle(bytes, isWrite: true, group, awaitsPacking: bytes.count >= 1024)
     }
 
-    /// Contents must not enter memory faster than they are packed. Where nothing can be packed, they enter after these pauses.
-    private static let maxPauses = 50
-    private static let pause = TimeAmount.milliseconds(10)
+    /// Contents must not enter memory faster than they are packed. Where nothing can be packed, they enter after this long.
+    private static let packingPatience = Nanoseconds.milliseconds(500)
 
     /// On the core loop.
-    private func write(_ bytes: [UInt8], to group: GroupID, pauses: Int, _ answer: @escaping (SpaceAnswer) -> Void) {
+    private func writeWhenPacked(_ bytes: [UInt8], to group: GroupID, _ answer: @escaping (SpaceAnswer) -> Void) {
         let (gateway, spaces) = self.node.value
-        guard pauses > 0, (spaces.appliedState(of: group) as? FilesMachine)?.isPackingBehind == true,
-            spaces.contentsView.agreedVersion >= Feature.packs.version
-        else { return gateway.write(bytes, to: group, answer) }
-        self.loop.assumeIsolated().scheduleTask(in: Self.pause) {
-            self.write(bytes, to: group, pauses: pauses - 1, answer)
+        let isBehind = { (spaces.appliedState(of: group) as? FilesMachine)?.isPackingBehind == true }
+        guard isBehind(), spaces.contentsView.agreedVersion >= Feature.packs.version else {
+            return gateway.write(bytes, to: group, answer)
         }
+        spaces.when({ !isBehind() }, atMost: Self.packingPatience) { _ in gateway.write(bytes, to: group, answer) }
     }
 
-    private func settle(_ bytes: [UInt8], isWrite: Bool, _ group: GroupID, pauses: Int = 0) async throws -> FilesReply {
+    private func settle(
+        _ bytes: [UInt8], isWrite: Bool, _ group: GroupID, awaitsPacking: Bool = false
+    ) async throws -> FilesReply {
         let answer: SpaceAnswer = try await self.onCore { node, answer in
-            if isWrite {
-                self.write(bytes, to: group, pauses: pauses, answer)
+            if awaitsPacking {
+                self.writeWhenPacked(bytes, to: group, answer)
+            } else if isWrite {
+                node.gateway.write(bytes, to: group, answer)
             } else {
                 node.gateway.read(bytes, in: group, answer)
             }

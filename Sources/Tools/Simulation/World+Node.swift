@@ -508,7 +508,7 @@ extension World {
         case .catalogChanged: self.followStrategy(at: node)
         case .contentsDue: self.files?.processes[node.index]?.wake()
         case .groupOpened(let group): try self.checkOpened(group, node)
-        case .groupClosed: break
+        case .groupClosed, .contentsApplied: break
         case .movingCopy: if self.phase == .faults { self.counts.copiesBalanced += 1 }
         case .movingLeader: if self.phase == .faults { self.counts.leadersBalanced += 1 }
         case .copyDeleted: self.counts.copiesDeleted += 1

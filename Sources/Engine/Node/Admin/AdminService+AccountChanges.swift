@@ -1,6 +1,5 @@
 import Accounts
 import AdminAPI
-import Authentication
 import Catalog
 import NIOCore
 import NodeCore
@@ -33,7 +32,7 @@ extension AdminService {
         }
     }
 
-    /// Answers when no node serves by the accounts of before. See `Authenticator` for the lease.
+    /// Answers when no node serves by the accounts of before. See `AccessLease`.
     func changeAccounts(
         _ audit: PendingAudit, _ completion: @escaping AdminCompletion, attempts: Int = 16,
         _ plan: @escaping (AccountTable) throws(AccountRefusal) -> UserPlan
@@ -51,29 +50,15 @@ extension AdminService {
                 if let refusal { return completion(.failure(AdminError(refusal))) }
                 audit.isInCatalog = true
                 self.node.log(audit.event)
-                // A little longer, because clocks run at different rates.
-                let lease = TimeAmount.nanoseconds(Int64(Authenticator.lease + Authenticator.lease / 20))
-                self.wait(atMost: lease, until: { self.nodes(where: { $0.generation <= generation }).isEmpty }) { _ in
-                    completion(.success(planned.response))
-                }
+                let revocation = Revocation(replacing: generation, under: self.node.access.lease)
+                let isConfirmed = { revocation.isConfirmed(in: self.core.accounts, by: self.core.register) }
+                self.node.when(isConfirmed, atMost: revocation.patience) { _ in completion(.success(planned.response)) }
             }
         }
     }
 
-    /// The nodes whose confirmation is like this.
-    func nodes(where predicate: (AccountRecords.Confirmation) -> Bool) -> [NodeID] {
-        self.core.register.nodes.map(\.member.node).filter { predicate(self.core.accounts.confirmation(of: $0)) }
-    }
-
     /// Calls `body` with whether the condition came true in time. It is never called if the node ends first.
     func wait(atMost limit: TimeAmount, until isDone: @escaping () -> Bool, _ body: @escaping (Bool) -> Void) {
-        let (deadline, node) = (NIODeadline.now() + limit, self.node)
-        func look() {
-            guard !node.services.isEmpty else { return }
-            if isDone() { return body(true) }
-            guard .now() < deadline else { return body(false) }
-            node.loop.assumeIsolated().scheduleTask(in: .milliseconds(10)) { look() }
-        }
-        look()
+        self.node.when(isDone, atMost: Nanoseconds(clamping: limit.nanoseconds), body)
     }
 }

@@ -11,8 +11,7 @@ extension AdminService {
     /// The nodes carry a rotation on by themselves, also if this one dies. See `KeyRing`.
     func rotateKey(_ audit: PendingAudit, _ completion: @escaping AdminCompletion) {
         self.withAgreedAccounts(completion) { records in
-            let own = self.node.nodes.keyRing
-            let keys = records.keys.succeeds(own) ? records.keys : own
+            let old = self.node.access.keys.currentKey(by: records.keys)
             let away = self.core.register.nodes.map(\.member.node).filter { !self.core.isUp($0) }
             guard away.isEmpty else {
                 let reason = "every node has to save the new key: start or remove node \(Self.list(away)) first"
@@ -20,8 +19,7 @@ extension AdminService {
             }
             var random = SystemRandomNumberGenerator()
             let new = Secret.bytes(32, using: &random)
-            self.node.change(accounts: .rotateKey(old: keys.key, new: new, masterKey: self.node.masterKey, audit.event))
-            {
+            self.node.change(accounts: .rotateKey(old: old, new: new, masterKey: self.node.masterKey, audit.event)) {
                 if let refusal = $0 { return completion(.failure(AdminError(refusal))) }
                 audit.isInCatalog = true
                 self.node.log(audit.event)
@@ -31,7 +29,12 @@ extension AdminService {
     }
 
     private func awaitRotation(_ completion: @escaping AdminCompletion) {
-        let behind = { self.nodes { $0.keyVersion < self.core.accounts.keys.version } }
+        let behind = {
+            let records = self.core.accounts
+            return self.core.register.nodes.map(\.node).filter {
+                records.confirmation(of: $0).keyVersion < records.keys.version
+            }
+        }
         self.wait(atMost: .seconds(10), until: { !self.core.accounts.keys.isRotating && behind().isEmpty }) { isDone in
             guard isDone else {
                 let reason =

@@ -31,9 +31,9 @@ extension AdminService {
 
     func listAudit(_ completion: @escaping AdminCompletion) {
         self.node.flushAudit()
-        self.wait(atMost: .seconds(2), until: { !self.node.accounts.isRecording }) { _ in
+        self.wait(atMost: .seconds(2), until: { !self.node.audit.isRecording }) { _ in
             self.withCurrentAccounts(completion) { records in
-                let events = (records.audit.events + self.node.accounts.audit.events).sorted { $0.time < $1.time }
+                let events = (records.audit.events + self.node.audit.log.events).sorted { $0.time < $1.time }
                 let rows = events.map {
                     AuditList.Event(
                         time_ms: $0.time, node: Int($0.node), user: $0.user, address: $0.address, action: $0.action,

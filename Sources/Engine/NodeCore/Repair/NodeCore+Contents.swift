@@ -38,6 +38,8 @@ struct ContentsRecovery {
     var questions: [Question] = []
     var inquiries: [NodeID: Inquiry] = [:]
     var tickedAt: Instant?
+    /// How far each of `groups` had applied when the shell was last told; nil where it had no state to show.
+    var applied: [LogIndex?] = []
     /// Of the view that the shell was last woken for.
     var announced: (round: UInt64, voters: LogIndex, reachable: Int, version: UInt16) = (0, 0, 0, 0)
 }
@@ -138,6 +140,15 @@ extension NodeCore {
 
     // MARK: Rounds
 
+    private func announceAppliedContents() {
+        let applied = self.contents.groups.lazy.map {
+            self.appliedState(of: $0) == nil ? nil : self.groups[$0]?.appliedIndex
+        }
+        guard !applied.elementsEqual(self.contents.applied) else { return }
+        self.contents.applied = Array(applied)
+        self.effects.events.append(.contentsApplied)
+    }
+
     func superviseContents() {
         self.followFilesSpaces()
         let pause = self.now - (self.contents.tickedAt ?? self.now)
@@ -155,6 +166,7 @@ extension NodeCore {
         }
         guard !self.contents.groups.isEmpty else { return }
         self.inquireAboutContents()
+        self.announceAppliedContents()
         let current = (
             self.contents.round, self.system.replica.committedMembershipIndex, self.contents.inquiries.count,
             self.agreedVersion
