@@ -168,6 +168,8 @@ import Testing
         case .readsWithoutCopy: [.linearizability]
         case .dropsUnknownShards:
             [.leaderCompleteness, .committedEntriesStay, .noAcknowledgedWriteLost, .oneLeaderATerm, .liveness]
+        case .leasesFromTheAnswer: [.revocationsHold]
+        case .confirmsUnsavedKeys: [.nodesShareAKey]
         case .evictsLocally: [.equalStates]
         case .evictsChangedKeys: [.evictionsFollowPolicy]
         case .evictsByAmounts, .outrunsEviction: [.cachesStayNearLimit]

@@ -91,6 +91,12 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case balanced
     /// No shard serves a slot of another.
     case oneShardASlot
+    /// After a change of users has returned, no node accepts the old right.
+    case revocationsHold
+    /// Any two running nodes accept each other's key.
+    case nodesShareAKey
+    /// An allowed change of nodes leaves a majority up, and a new space goes to enough nodes, first to those that are up.
+    case plansAreSound
     /// The run comes to an end.
     case terminates
 }
@@ -201,4 +207,7 @@ package struct SimulationReport: Sendable {
     package var objects = 0
     package var evictedKeys = 0
     package var answeredWithoutCopy = 0
+    /// Changes of users that returned, and rotations of the key that ended.
+    package var revocations = 0
+    package var keyRotations = 0
 }

@@ -22,7 +22,7 @@ extension World {
         // A third of the first nodes have the program of before, until they are started again. It has no primary-backup for databases.
         node.version =
             isFirst && self.schedule.model[.audited] == 0 && self.placed == nil && self.founders.contains(node.member)
-                && (self.evicting == nil || self.options.seed % 5 == 0)
+                && self.access == nil && (self.evicting == nil || self.options.seed % 5 == 0)
                 && !(self.database != nil && self.mayLoseTails) && (self.files == nil || self.options.seed % 5 == 0)
                 && (self.options.seed &+ UInt64(node.index)) % 3 == 0
             ? CatalogMachine.firstVersion : WireCodec.highestVersion
@@ -196,6 +196,7 @@ extension World {
         self.clients.nodeEnded(node.index)
         self.endDatabase(at: node)
         self.endFiles(at: node)
+        self.endAccess(at: node)
         node.life += 1
         node.power = .down
         node.isPaused = false
@@ -273,6 +274,7 @@ extension World {
         try self.carryOut(node)
         node.lastTurn = self.now
         try self.checkInvariants(node)
+        try self.endAccessTurn(at: node)
         self.armDeadline(node)
         if let (restoration, run) = node.restores { return self.restore(node, by: restoration, after: run) }
         if let anew = node.beginsAnew { return try self.beginAnew(node, after: anew.after, isLost: anew.isLost) }
@@ -306,6 +308,7 @@ extension World {
         let isFull = if case .full = node.disk.condition { true } else { false }
         node.core!.checkedFreeSpace(isExhausted: isFull)
         node.core!.tick()
+        self.followAccounts(at: node)
         self.scheduleTurn(node)
         self.after(Self.tickInterval, .tick(node.index, life: node.life))
     }
@@ -347,6 +350,7 @@ extension World {
             if try self.takeForShards(reply, bytes, node) || reply.outcome == .admitted { continue }
             if try self.takePlaced(reply, bytes, node) || self.takeForDatabase(reply, bytes, node) { continue }
             if try self.takeForFiles(reply, bytes, node) || self.takeForEvicting(reply, bytes, node) { continue }
+            if self.takeForAccess(reply, bytes, node) { continue }
             if case .notice = reply.outcome {
                 try self.noticed(bytes, node)
                 continue

@@ -80,6 +80,7 @@ package final class World {
     let database: DatabaseLoad?
     let files: FilesLoad?
     let evicting: EvictingLoad?
+    let access: AccessLoad?
     var tails = Tails()
     var ambush: Ambush?
     var isAuditing = false
@@ -155,6 +156,7 @@ package final class World {
         self.database = [.database, .moving].contains(options.workload) ? DatabaseLoad() : nil
         self.files = options.workload == .files ? FilesLoad() : nil
         self.evicting = options.workload == .evicting ? EvictingLoad(seed: options.seed) : nil
+        self.access = options.workload == .access ? AccessLoad(seed: options.seed) : nil
         var random = Random(seed: options.seed ^ options.noise &* 0x9e37_79b9_7f4a_7c15)
         self.schedule = FaultSchedule(options)
         self.requestTimeout = .milliseconds(300) + random.below(.milliseconds(1800))
@@ -205,6 +207,8 @@ package final class World {
         defer { for node in self.nodes { self.endDatabase(at: node) } }
         self.beginFiles()
         defer { for node in self.nodes { self.endFiles(at: node) } }
+        self.beginAccess()
+        defer { for node in self.nodes { self.endAccess(at: node) } }
         self.beginNodeChanges()
         for fault in self.schedule.faults { self.queue.add(.fault(fault), at: fault.time) }
         self.queue.add(.heal, at: self.options.faultTime)
@@ -257,6 +261,8 @@ package final class World {
         report.transactions = self.database?.history.count ?? 0
         report.objects = self.files?.objects.count { $0.state != .sent } ?? 0
         report.evictedKeys = self.evicting?.evictedKeys ?? 0
+        report.revocations = self.access?.revocations ?? 0
+        report.keyRotations = self.access?.rotations ?? 0
         report.disksRestored = self.counts.disksRestored
         report.copiesDeleted = self.counts.copiesDeleted
         report.copiesBalanced = self.counts.copiesBalanced

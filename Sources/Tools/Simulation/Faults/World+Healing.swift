@@ -79,6 +79,7 @@ extension World {
             ("copies where they belong", self.arePlacementsSettled), ("a balance at rest", self.isBalanceAtRest),
             ("a database that serves", self.isDatabaseServed),
             ("files that serve, with all chunks", self.areFilesSettled),
+            ("confirmed users and keys", self.isAccessSettled),
             ("a complete ledger", self.isLedgerComplete),
             ("the quarantine on all nodes", self.isQuarantineCopied),
             ("right states", self.present.allSatisfy { !self.isWrong($0) && $0.core?.isReady ?? false }),

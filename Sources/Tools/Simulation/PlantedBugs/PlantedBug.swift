@@ -78,6 +78,8 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case dropsUnknownShards = "drops-unknown-shards"
     case servesByCatalog = "serves-by-catalog"
     case readsWithoutCopy = "reads-without-copy"
+    case leasesFromTheAnswer = "leases-from-the-answer"
+    case confirmsUnsavedKeys = "confirms-unsaved-keys"
 
     var concernsSpaces: Bool { self == .forgetsDrops || self == .retiresByInference }
 
@@ -163,6 +165,8 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .dropsUnknownShards: "A node that starts with an old catalog deletes the shards that this lacks."
         case .servesByCatalog: "A shard serves whatever a node's map sends to it."
         case .readsWithoutCopy: "A node that has given up its copy of a database takes its last pages for current."
+        case .leasesFromTheAnswer: "A node's lease on users counts from its read's answer, not from when it asked."
+        case .confirmsUnsavedKeys: "A node confirms a step of a key rotation before it has saved it."
         case .sealsHalves: "An entry is made in the middle of a transaction."
         case .takesSilenceForNo: "A commit whose answer is lost counts as one that never was."
         case .breaksInvariant: "After a restart an invariant of the code itself breaks: the process dies of it."
@@ -194,6 +198,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         if self == .balancesForEver { return .zoned }
         if self == .dropsUnknownShards || self == .servesByCatalog { return .sharded }
         if self == .readsWithoutCopy { return .moving }
+        if self == .leasesFromTheAnswer || self == .confirmsUnsavedKeys { return .access }
         if self == .followsOneClock { return .locks }
         if self == .confirmsByApplied { return .writes }
         if [.keepsConnections, .answersBeforePredecessors, .sealsHalves, .takesSilenceForNo, .namesUnsyncedPages]

@@ -3,7 +3,7 @@ import Replication
 /// What clients ask, and how often.
 package enum Workload: String, Sendable, CaseIterable {
     case mixed, reads, writes, hot, pipelined, quiet, locks, applications, placed, database, files, evicting, zoned
-    case sharded, moving
+    case sharded, moving, access
 
     package var explanation: String {
         switch self {
@@ -22,6 +22,7 @@ package enum Workload: String, Sendable, CaseIterable {
         case .database: "beside `quiet`: transactions of SQL at every node, on threads whose order is drawn"
         case .files: "beside `quiet`: objects of chunks at every node, and mounts that retry at other nodes"
         case .evicting: "beside `quiet`: a cache that is always full, under changing policies and quotas"
+        case .access: "beside `quiet`: users change and the cluster's key is rotated, through every node"
         case .quiet: "a tenth of the requests: most of the time nothing is asked"
         }
     }
@@ -34,7 +35,7 @@ package enum Workload: String, Sendable, CaseIterable {
         case .reads: 10
         case .writes: 90
         case .mixed, .hot, .pipelined, .quiet, .locks, .applications, .placed, .zoned, .sharded, .moving, .database,
-            .files, .evicting:
+            .files, .evicting, .access:
             60
         }
     }
@@ -45,7 +46,7 @@ package enum Workload: String, Sendable, CaseIterable {
         case .hot: 2...3
         case .locks: 5...5
         case .mixed, .reads, .writes, .pipelined, .quiet, .applications, .placed, .zoned, .sharded, .moving, .database,
-            .files, .evicting:
+            .files, .evicting, .access:
             0...Clients.keys.count - 1
         }
     }
@@ -60,7 +61,7 @@ package enum Workload: String, Sendable, CaseIterable {
     /// what they ask together stays the same.
     func meanPause(nodes: Int) -> Nanoseconds {
         let pause: Nanoseconds =
-            [.quiet, .placed, .zoned, .sharded, .moving, .database, .files, .evicting].contains(self)
+            [.quiet, .placed, .zoned, .sharded, .moving, .database, .files, .evicting, .access].contains(self)
             ? .milliseconds(600) : .milliseconds(60)
         return nodes > 3 ? pause * 2 : pause
     }
