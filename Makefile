@@ -5,7 +5,7 @@ PREFIX := /usr/local
 LAST_RELEASE := 41717ba
 PYTHON := .build/python/bin/python
 HARNESS := PYTHONPATH=Benchmarks $(PYTHON) -B
-SWIFT_FILES := Package.swift Sources Tests tools/simulator/Package.swift tools/simulator/Seeds
+SWIFT_FILES := Package.swift Sources Tests
 # Exclusive access is checked in the tests, which are built for debugging; checking it here costs 6 % and finds nothing new.
 # Swift's runtime is linked in: the program runs where no toolchain is.
 # More jobs than processors: else the longest chain of modules, which begins with NIO, is taken up last, and ends alone.
@@ -244,7 +244,8 @@ manual: $(NEEDS_DEBUG) $(PYTHON)
 # Optimised, as these are thousands of runs; invariants, overflows and exclusive access are checked all the same.
 simulation:
 	@tools/setup.sh build
-	tools/swift-test.sh --package-path tools/simulator -c release -debug-info-format none $(if $(ONLY),--filter '$(ONLY)')
+	ONLY_SIMULATOR=1 tools/swift-test.sh --scratch-path .build/simulator -c release -debug-info-format none \
+		$(if $(ONLY),--filter '$(ONLY)')
 
 # Some two minutes.
 differential: test-build
@@ -344,4 +345,4 @@ format:
 	@swift format --in-place --parallel --recursive $(SWIFT_FILES)
 
 clean:
-	rm -rf .build tools/simulator/.build
+	rm -rf .build

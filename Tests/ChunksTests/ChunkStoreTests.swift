@@ -194,7 +194,7 @@ private final class Stores: Sendable {
         defer { stores.end() }
         try await stores.loop.submit {
             stores.space.value.names = ["photos"]
-            stores.space.value.version = Pack.version
+            stores.space.value.version = Feature.packs.version
             for node in 1...3 { stores[node].spacesChanged() }
         }.get()
         func hasWork() async throws -> Bool {
