@@ -21,7 +21,7 @@ COLOR = re.compile(r"\x1b\[[0-9;]*m")
 SWIFT_TIME = re.compile(r". Test (?!run with )(?P<test>.+) (?:passed|failed) after (?P<seconds>[\d.]+) seconds")
 PYTEST_TIME = re.compile(r"(?P<seconds>[\d.]+)s (?:setup|call|teardown) +(?P<test>.+)")
 # Swift Testing prints an issue's details on the lines below it.
-FAILURE = re.compile(r"^✘ .* recorded an issue.*(?:\n↳.*)*|^(?:FAILED|ERROR) .*|^.*Fatal error.*", re.MULTILINE)
+FAILURE = re.compile(r"^✘ .* recorded an issue.*(?:\n[↳ ].*)*|^(?:FAILED|ERROR) .*|^.*Fatal error.*", re.MULTILINE)
 
 
 @dataclass
