@@ -6,18 +6,19 @@ import Testing
 @Suite struct AmbushTests {
     @Test(arguments: Strategy.allCases) func changesThatAreCutShort(strategy: Strategy) throws {
         var ambushes = 0
-        for seed in UInt64(0)..<40 {
+        let sweep = Sweep(0..<40)
+        for seed in sweep {
             var options = SimulationOptions(seed: seed)
             options.strategy = strategy
             options.faults = .ambushes
             if seed % 8 == 7 { options.nodes = 5 }
             ambushes += try World.run(options).ambushes
         }
-        #expect(ambushes > 20, "the faults are there")
+        #expect(ambushes > sweep.share(of: 20), "the faults are there")
     }
 
     @Test(arguments: Strategy.allCases) func aMajorityDoesWithoutWhoStaysAway(strategy: Strategy) throws {
-        for seed in 0..<12 {
+        for seed in Sweep(0..<12) {
             let token = "\(seed)+nodes=\(seed % 4 == 3 ? 5 : 3)+strategy=\(strategy.name)+faults=outages+ticks=500"
             _ = try World.run(SimulationOptions(token: token))
         }

@@ -126,7 +126,7 @@ import Testing
     @Test(arguments: Strategy.allCases, ["default", "nodes"])
     func balancingEndsWhateverInterruptsIt(strategy: Strategy, faults: String) throws {
         var moves = 0
-        for seed in 1...3 {
+        for seed in Sweep(1...3) {
             let token = "\(seed)+nodes=5+workload=zoned+strategy=\(strategy.name)+faults=\(faults)"
             let report = try World.run(SimulationOptions(token: token))
             moves += report.copiesBalanced + report.leadersBalanced
@@ -137,7 +137,8 @@ import Testing
     @Test(arguments: Strategy.allCases, ["sharded", "moving"])
     func shardsAndDatabasesMoveAmongFaults(strategy: Strategy, workload: String) throws {
         var deleted = 0
-        for (seed, faults) in zip(1..., ["default", "nodes", "default"]) {
+        for seed in Sweep(1...3) {
+            let faults = seed == 2 ? "nodes" : "default"
             let token = "\(seed)+nodes=5+workload=\(workload)+strategy=\(strategy.name)+faults=\(faults)"
             deleted += try World.run(SimulationOptions(token: token)).copiesDeleted
         }

@@ -13,7 +13,9 @@ struct CampaignTests {
                 seen.insert("\(kind) \(options.strategy) \(fault)")
             }
         }
-        let left: Set<FaultKind> = [.tornSector, .deletedChunks, .disksInTurn, .drain, .audited]
+        let left: Set<FaultKind> = [
+            .tornSector, .deletedChunks, .disksInTurn, .drain, .audited, .rotAfterLag, .sharedTail, .pauseAtRestore,
+        ]
         #expect(seen.count == 3 * Strategy.allCases.count * (FaultKind.allCases.count - left.count))
     }
 
@@ -27,11 +29,11 @@ struct CampaignTests {
     }
 
     @Test func drawnRunsHold() throws {
-        for seed in UInt64(0)..<60 { _ = try World.run(SimulationOptions(seed: seed).drawing()) }
+        for seed in Sweep(0..<60) { _ = try World.run(SimulationOptions(seed: seed).drawing()) }
     }
 
     @Test(arguments: Strategy.allCases) func slowAndBrokenLinksStopNoMajority(strategy: Strategy) throws {
-        for seed in 0..<4 {
+        for seed in Sweep(0..<4) {
             _ = try World.run(SimulationOptions(token: "\(seed)+strategy=\(strategy.name)+faults=links+ticks=750"))
         }
     }
@@ -60,13 +62,14 @@ struct CampaignTests {
         "774400503+nodes=5+strategy=primary-backup+ticks=400+workload=files+faults=nodes",
         "992801872+workload=database+faults=rot,death-after-rot",
         "281220633+workload=files+faults=states",
+        "14+faults=disks", "35+faults=disks", "22+faults=nodes", "30+faults=nodes",
         "76+faults=none,power-cut=40,total-power-cut=5,slow-disk=10,journal-rot=30,death-after-rot,every=60",
     ]) func runsThatOnceFailed(token: String) throws {
         _ = try World.run(SimulationOptions(token: token))
     }
 
     @Test func applicationsBearLostWrites() throws {
-        for seed in 0..<10 {
+        for seed in Sweep(0..<10) {
             _ = try World.run(
                 SimulationOptions(token: "\(seed)+workload=applications+faults=tails+strategy=primary-backup"))
         }

@@ -78,7 +78,7 @@ import Testing
                 RottenSegment(
                     file: 1, generation: 1, extent: [],
                     places: [JournalRot(block: 3, sequence: 9, ranges: [], text: "bad")])), on: follower)
-        cluster.run(.seconds(100))
+        cluster.idle(.seconds(100))
         #expect(self.checkpoints(cluster, on: leader) == 3)
         #expect(cluster.cores[leader]!.namedSnapshotsVersion > version)
     }
@@ -140,14 +140,14 @@ import Testing
         self.write(5, to: cluster)
         #expect(cluster.run(.seconds(70)) { self.checkpoints(cluster, on: sick) == 1 })
         #expect(cluster.run(.seconds(3)) { self.checkpoints(cluster, on: sick) == 2 }, "soon the first time")
-        cluster.run(.seconds(1000))
+        cluster.idle(.seconds(1000))
         let tried = self.checkpoints(cluster, on: leader)
         #expect((16...24).contains(tried), "more and more seldom, and once a minute at last: \(tried)")
         #expect(cluster.disks[sick]!.groups[.default]?.snapshot == nil)
         cluster.failsSnapshots = []
         #expect(cluster.run(.seconds(61)) { cluster.disks[sick]!.groups[.default]?.snapshot != nil })
         let done = self.checkpoints(cluster, on: leader)
-        cluster.run(.seconds(1000))
+        cluster.idle(.seconds(1000))
         #expect(self.checkpoints(cluster, on: leader) == done, "nothing is new")
     }
 
@@ -160,7 +160,7 @@ import Testing
         self.write(5, to: cluster)
         #expect(cluster.run(.seconds(70)) { self.checkpoints(cluster, on: sick) == 1 })
         cluster.cores[sick]!.journalFailed(.full, canPromise: true)
-        cluster.run(.seconds(600))
+        cluster.idle(.seconds(600))
         #expect(self.checkpoints(cluster, on: leader) == 1)
         cluster.failsSnapshots = []
         cluster.cores[sick]!.journalRecovered()

@@ -17,17 +17,17 @@ import Testing
         #expect(report.incidents == 0)
     }
 
-    /// 50 seeds each.
     @Test(arguments: 0..<10) func threeNodesUnderFaults(chunk: Int) throws {
         var restarts = 0
         var snapshots = 0
-        for seed in UInt64(chunk) * 50..<UInt64(chunk + 1) * 50 {
+        let sweep = Sweep(chunk: chunk, of: 50)
+        for seed in sweep {
             let report = try World.run(SimulationOptions(seed: seed))
             restarts += report.restarts
             snapshots += report.snapshotsInstalled
         }
-        #expect(restarts > 50, "the faults are there")
-        #expect(snapshots > 10, "snapshots are sent or read back")
+        #expect(restarts > sweep.share(of: 50), "the faults are there")
+        #expect(snapshots > sweep.share(of: 10), "snapshots are sent or read back")
     }
 
     @Test(arguments: [9671, 401_237] as [UInt64]) func seedsInWhichAnyFileRots(seed: UInt64) throws {
@@ -36,7 +36,7 @@ import Testing
         _ = try World.run(options)
     }
 
-    @Test(arguments: UInt64(0)..<12) func fiveNodesUnderFaults(seed: UInt64) throws {
+    @Test(arguments: Array(Sweep(0..<12))) func fiveNodesUnderFaults(seed: UInt64) throws {
         var options = SimulationOptions(seed: seed)
         options.nodes = 5
         _ = try World.run(options)
@@ -44,34 +44,37 @@ import Testing
 
     @Test(arguments: [3, 5]) func changesOfWhoVotes(nodes: Int) throws {
         var changes = 0
-        for seed in UInt64(0)..<(nodes == 3 ? 40 : 10) {
+        let sweep = Sweep(0..<(nodes == 3 ? 40 : 10))
+        for seed in sweep {
             var options = SimulationOptions(seed: seed)
             options.nodes = nodes
             options.faults[.membershipChange] = 20
             changes += try World.run(options).votingChanges
         }
-        #expect(changes > (nodes == 3 ? 20 : 5), "the faults are there")
+        #expect(changes > sweep.share(of: nodes == 3 ? 20 : 5), "the faults are there")
     }
 
     @Test(arguments: [3, 5]) func nodesThatComeAndGo(nodes: Int) throws {
         var changes = 0
-        for seed in UInt64(0)..<(nodes == 3 ? 30 : 24) {
+        let sweep = Sweep(0..<(nodes == 3 ? 30 : 24))
+        for seed in sweep {
             var options = SimulationOptions(seed: seed)
             options.nodes = nodes
             options.faults = .nodes
             options.ticks = 400
             changes += try World.run(options).nodeChanges
         }
-        #expect(changes > (nodes == 3 ? 30 : 8), "the changes are there")
+        #expect(changes > sweep.share(of: nodes == 3 ? 30 : 8), "the changes are there")
     }
 
-    /// 50 seeds each: what is at rest rots, on all nodes.
+    /// What is at rest rots, on all nodes.
     @Test(arguments: 0..<6) func rotAtRest(chunk: Int) throws {
         var rots = 0
         var holes = 0
         var lost = 0
         var files = 0
-        for seed in UInt64(chunk) * 50..<UInt64(chunk + 1) * 50 {
+        let sweep = Sweep(chunk: chunk, of: 50)
+        for seed in sweep {
             var options = SimulationOptions(seed: seed)
             options.faults = .rot
             // By chance alone a start meets a hole so seldom that 50 runs may have none.
@@ -83,8 +86,10 @@ import Testing
             lost += report.disksLost
             files += min(report.filesRotten, report.readErrors)
         }
-        #expect(rots > 50 && holes > 0 && lost > 0, "the faults are there: \(rots) rots, \(holes) holes, \(lost) lost")
-        #expect(files > 20, "and \(files) of files")
+        #expect(rots > sweep.share(of: 50), "the faults are there")
+        // These are too rare to show in every share.
+        if Sweep.isWhole { #expect(holes > 0 && lost > 0, "\(holes) holes, \(lost) disks lost") }
+        #expect(files > sweep.share(of: 20), "and \(files) of files")
     }
 
     @Test(arguments: [1, 2, 4]) func otherSizesUnderFaults(nodes: Int) throws {
@@ -145,6 +150,14 @@ import Testing
         #expect(again?.detail == failure.detail)
     }
 
+    /// Otherwise a search could take a false alarm for its bug.
+    @Test(.enabled(if: Sweep.isWhole), arguments: PlantedBug.allCases)
+    func correctCodeBearsThePlantedBugsFaults(bug: PlantedBug) throws {
+        var options = Self.options(bug, seed: 1)
+        options.bug = nil
+        _ = try World.run(options)
+    }
+
     private static func failure(of options: SimulationOptions) -> SimulationFailure? {
         do {
             _ = try World.run(options)
@@ -164,6 +177,7 @@ import Testing
     private static func invariants(of bug: PlantedBug) -> [SimulationInvariant] {
         switch bug {
         case .balancesForEver: [.balanced]
+        case .countsPlacedCopies: [.majorityHasIt]
         case .servesByCatalog: [.oneShardASlot]
         case .readsWithoutCopy: [.linearizability]
         case .dropsUnknownShards:
@@ -218,12 +232,13 @@ import Testing
         case .retiresByInference: [.liveness, .requestsAnswered, .runsGrow]
         // Also after the healing: it goes on carrying nothing.
         case .keepsDeadConnections: [.majorityServes, .liveness, .requestsAnswered]
-        case .hearsNoDoubt, .missesNoStranger, .fixesTimeouts, .keepsMutePrimaries: [.majorityServes]
+        case .hearsNoDoubt: [.majorityServes, .cutOffNodesRefuse]
+        case .missesNoStranger, .fixesTimeouts, .keepsMutePrimaries: [.majorityServes]
         case .showsRetriedWrites: [.lostWritesListed]
         case .missesOwnAbsence: [.faultsRecorded]
         case .keepsClients: [.cutOffNodesRefuse]
         case .missesNoSegment, .restoresAnyLog:
-            [.durableStateSurvives, .leaderCompleteness, .committedEntriesStay, .noAcknowledgedWriteLost]
+            [.durableStateSurvives, .leaderCompleteness, .committedEntriesStay, .noAcknowledgedWriteLost, .logMatching]
         case .deliversGivenUp: [.givenUpStaysSo]
         case .letsTwinsIn: [.numbersAreKept, .runsGrow]
         case .followsOneClock: [.keysEndInTime]

@@ -199,10 +199,17 @@ final class CoreCluster {
     /// Steps of 10 ms until `isDone`, at most so long.
     @discardableResult
     func run(_ length: Nanoseconds, until isDone: () -> Bool = { false }) -> Bool {
+        self.run(length, step: .milliseconds(10), until: isDone)
+    }
+
+    /// For minutes in which little happens: steps as long as failure detection allows.
+    func idle(_ length: Nanoseconds) { _ = self.run(length, step: .milliseconds(50)) { false } }
+
+    private func run(_ length: Nanoseconds, step: Nanoseconds, until isDone: () -> Bool) -> Bool {
         let end = self.now + length
         while self.now < end {
             if isDone() { return true }
-            self.now = self.now + .milliseconds(10)
+            self.now = self.now + step
             self.connect()
             for node in self.cores.keys.sorted() {
                 guard let core = self.cores[node] else { continue }

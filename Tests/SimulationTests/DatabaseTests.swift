@@ -7,19 +7,21 @@ import Testing
     @Test(arguments: Strategy.allCases, ["default", "full-logs", "nodes", "strategies", "rot"])
     func transactionsAreSerializableAmongFaults(strategy: Strategy, faults: String) throws {
         var transactions = 0
-        for seed in 1...12 {
+        let sweep = Sweep(1...12)
+        for seed in sweep {
             let token =
                 "\(seed)+nodes=\(3 + seed / 10 * 2)+workload=database+strategy=\(strategy.name)+faults=\(faults)"
             transactions += try World.run(SimulationOptions(token: token)).transactions
         }
-        #expect(transactions > 12 * 20)
+        #expect(transactions > sweep.share(of: 12 * 20))
     }
 
     @Test func whatIsCutOffIsKeptAsRows() throws {
-        let reports = try (1...20).map {
+        let sweep = Sweep(1...20)
+        let reports = try sweep.map {
             try World.run(SimulationOptions(token: "\($0)+workload=database+strategy=primary-backup+faults=tails"))
         }
-        #expect(reports.reduce(0) { $0 + $1.entriesLost } > 20, "the faults are there")
+        #expect(reports.reduce(0) { $0 + $1.entriesLost } > sweep.share(of: 20), "the faults are there")
     }
 
     @Test func theOrderOfThreadsFollowsFromTheSeed() throws {

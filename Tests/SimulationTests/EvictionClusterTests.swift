@@ -103,9 +103,10 @@ import Testing
     }
 
     @Test(arguments: Strategy.allCases) func evictingRunsHold(strategy: Strategy) throws {
-        let reports = try (0..<10).map {
+        let sweep = Sweep(0..<10)
+        let reports = try sweep.map {
             try World.run(SimulationOptions(token: "\($0)+workload=evicting+strategy=\(strategy.name)"))
         }
-        #expect(reports.reduce(0) { $0 + $1.evictedKeys } > 500)
+        #expect(reports.reduce(0) { $0 + $1.evictedKeys } > sweep.share(of: 500))
     }
 }

@@ -7,15 +7,16 @@ import Testing
     @Test(arguments: Strategy.allCases, ["default", "disks", "nodes"])
     func objectsAndMountsSurviveFaults(strategy: Strategy, faults: String) throws {
         var objects = 0
-        for seed in 1...10 {
+        let sweep = Sweep(1...10)
+        for seed in sweep {
             let token = "\(seed)+nodes=\(3 + seed / 9 * 2)+workload=files+strategy=\(strategy.name)+faults=\(faults)"
             objects += try World.run(SimulationOptions(token: token)).objects
         }
-        #expect(objects > 10 * 5)
+        #expect(objects > sweep.share(of: 10 * 5))
     }
 
     @Test func everyDiskIsReplacedInTurn() throws {
-        for seed in 1...4 {
+        for seed in Sweep(1...4) {
             let report = try World.run(
                 SimulationOptions(token: "\(seed)+workload=files+ticks=500+faults=disks-in-turn,every=5000"))
             #expect(report.disksLost >= 3 && report.objects > 20)

@@ -103,7 +103,7 @@ import Testing
             #expect(cluster.replies[8]!.last!.hasPrefix("$4096"))
         }
         // Nothing piles up meanwhile.
-        cluster.run(.seconds(600))
+        cluster.idle(.seconds(600))
         #expect(self.isBounded(cluster))
         cluster.failsSnapshots = []
         #expect(
@@ -150,13 +150,14 @@ import Testing
     /// Random clusters whose snapshots fail.
     @Test func randomClustersKeepWithinTheLimit() throws {
         var closed = 0
-        for seed in UInt64(0)..<60 {
+        let sweep = Sweep(0..<60)
+        for seed in sweep {
             var options = SimulationOptions(seed: seed)
             options.faults = .fullLogs
             options.workload = .writes
             options.nodes = seed % 6 == 0 ? 5 : 3
             closed += try World.run(options).logsClosed
         }
-        #expect(closed > 60, "\(closed)")
+        #expect(closed > sweep.share(of: 60), "\(closed)")
     }
 }

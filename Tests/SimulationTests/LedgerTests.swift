@@ -116,7 +116,7 @@ import Testing
     @Test(arguments: [Strategy.consensus, .inSync, .primaryBackup]) func eachFaultIsRecordedOnce(strategy: Strategy)
         throws
     {
-        for seed in UInt64(0)..<12 {
+        for seed in Sweep(0..<12) {
             var options = try SimulationOptions(
                 token: "\(seed + 100 * UInt64(strategy.rawValue))+faults=audited+ticks=1700")
             (options.strategy, options.nodes, options.connectionsPerNode) = (strategy, seed % 4 == 0 ? 5 : 3, 1)

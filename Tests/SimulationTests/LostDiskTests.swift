@@ -345,8 +345,7 @@ import Testing
         ]
         for seed in UInt64(0)..<200 {
             var options = SimulationOptions(seed: seed)
-            options.bug = .emptyDiskVotes
-            options.faults = PlantedBug.emptyDiskVotes.faults
+            options.plant(.emptyDiskVotes)
             do { _ = try World.run(options) } catch { if isDamage.contains(error.invariant) { return } }
         }
         Issue.record("not found within 200 seeds")
@@ -355,14 +354,15 @@ import Testing
     /// Disks lost one after the other, on every node, under load: nothing else is lost, and all come back as voters.
     @Test(arguments: 0..<4) func disksLostOneAfterTheOther(chunk: Int) throws {
         var (lost, promotions) = (0, 0)
-        for seed in UInt64(chunk) * 15..<UInt64(chunk + 1) * 15 {
+        let sweep = Sweep(chunk: chunk, of: 15)
+        for seed in sweep {
             var options = SimulationOptions(seed: seed)
             options.faults = .disks
             let report = try World.run(options)
             lost += report.disksLost
             promotions += report.promotions
         }
-        #expect(lost > 5 && promotions > 10, "the faults are there")
+        #expect(lost > sweep.share(of: 5) && promotions > sweep.share(of: 10), "the faults are there")
     }
 
     /// Runs that found a bug once.

@@ -7,7 +7,7 @@ import Testing
 /// Clusters whose primary acknowledges what others may lack. A write that is lost is kept by somebody, and no crash costs more
 /// than `max-lag`: `World+Tails` checks that in each run.
 @Suite struct PrimaryBackupTests {
-    private func run(_ seeds: Range<UInt64>, _ faults: FaultModel) throws -> (cut: Int, lost: Int, told: Int) {
+    private func run(_ seeds: Sweep, _ faults: FaultModel) throws -> (cut: Int, lost: Int, told: Int) {
         var sum = (cut: 0, lost: 0, told: 0)
         for seed in seeds {
             var options = SimulationOptions(seed: seed)
@@ -20,8 +20,9 @@ import Testing
     }
 
     @Test(arguments: 0..<4) func primariesThatDieWithWhatNobodyElseHas(chunk: Int) throws {
-        let sum = try self.run(UInt64(chunk) * 20..<UInt64(chunk + 1) * 20, .tails)
-        #expect(sum.cut > 10 && sum.lost > 10, "the faults are there: \(sum)")
+        let sweep = Sweep(chunk: chunk, of: 20)
+        let sum = try self.run(sweep, .tails)
+        #expect(min(sum.cut, sum.lost) > sweep.share(of: 10), "the faults are there: \(sum)")
     }
 
     /// 1. A backup's write is in the primary's log alone, unanswered. The backup is asked to stop, and the primary dies.
@@ -123,6 +124,6 @@ import Testing
     }
 
     @Test(arguments: 0..<4) func allFaults(chunk: Int) throws {
-        _ = try self.run(UInt64(chunk) * 20..<UInt64(chunk + 1) * 20, FaultModel())
+        _ = try self.run(Sweep(chunk: chunk, of: 20), FaultModel())
     }
 }

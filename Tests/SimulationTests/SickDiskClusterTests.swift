@@ -20,14 +20,15 @@ import Testing
     func theClusterServesAllTheWhile(kind: FaultKind) throws {
         var sick = 0
         var (acknowledged, refused, open) = (0, 0, 0)
-        for seed in UInt64(0)..<12 {
+        let sweep = Sweep(0..<12)
+        for seed in sweep {
             let report = try World.run(Self.options(seed, [kind], every: .milliseconds(1200)))
             sick += report.sickDisks
             acknowledged += report.acknowledged
             refused += report.refused
             open += report.open
         }
-        #expect(sick >= 12)
+        #expect(sick >= sweep.share(of: 12))
         #expect(open * 20 < acknowledged, "\(open) open, \(acknowledged) acknowledged")
         // While two disks are sick writes are refused at once, and their clients, who do not wait, send the next.
         #expect(refused * 2 < acknowledged, "\(refused) refused, \(acknowledged) acknowledged")
@@ -58,17 +59,18 @@ import Testing
     /// Who may answer reads is there all the while (`World+FullDisks`).
     @Test func allDisksFullAtOnce() throws {
         var sick = 0
-        for seed in UInt64(0)..<12 {
+        let sweep = Sweep(0..<12)
+        for seed in sweep {
             sick += try World.run(
                 Self.options(seed, [.fullDisks, .transfer, .connectionDrop], every: .milliseconds(600))
             ).sickDisks
         }
-        #expect(sick >= 12)
+        #expect(sick >= sweep.share(of: 12))
     }
 
     @Test func everyKindAtOnceWithPowerCuts() throws {
         var promises = 0
-        for seed in UInt64(0)..<40 {
+        for seed in Sweep(0..<40) {
             var options = Self.options(
                 seed,
                 [

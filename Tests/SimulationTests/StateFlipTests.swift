@@ -7,14 +7,15 @@ import Testing
     /// Each is found and set right, and no wrong state spreads: what is not flipped is compared after every turn.
     @Test(arguments: 0..<4) func wrongStatesAreFoundAndMadeAnew(chunk: Int) throws {
         var (flipped, diverged) = (0, 0)
-        for seed in UInt64(chunk) * 25..<UInt64(chunk + 1) * 25 {
+        let sweep = Sweep(chunk: chunk, of: 25)
+        for seed in sweep {
             var options = SimulationOptions(seed: seed)
             options.faults = .states
             let report = try World.run(options)
             flipped += report.statesFlipped
             diverged += report.statesDiverged
         }
-        #expect(flipped > 20 && diverged > 10, "the faults are there, and show")
+        #expect(flipped > sweep.share(of: 20) && diverged > sweep.share(of: 10), "the faults are there, and show")
     }
 
     /// Seeds that failed by the bound of the fault. A state went wrong in the turn in which another had taken its place
@@ -34,7 +35,8 @@ import Testing
     /// With nothing else going wrong every wrong state is found at the next checkpoint, and no snapshot counts unconfirmed.
     @Test func nothingElseGoesWrong() throws {
         var (flipped, diverged) = (0, 0)
-        for seed in UInt64(0)..<20 {
+        let sweep = Sweep(0..<20)
+        for seed in sweep {
             var options = SimulationOptions(seed: seed)
             options.faults = .none
             options.faults[.stateFlip] = 1
@@ -45,6 +47,7 @@ import Testing
             #expect(report.snapshotsUnconfirmed == 0, "seed \(seed)")
         }
         #expect(
-            flipped > 20 && diverged > flipped / 2, "\(diverged) of \(flipped); some go wrong twice before they show")
+            flipped > sweep.share(of: 20) && diverged > flipped / 2,
+            "\(diverged) of \(flipped); some go wrong twice before they show")
     }
 }

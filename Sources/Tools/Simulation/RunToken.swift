@@ -28,21 +28,23 @@ extension SimulationOptions {
         self.init(seed: seed)
         // What a bug brings along is what the rest changes.
         for part in parts where part.hasPrefix("planted=") { try self.setBug(String(part.dropFirst("planted=".count))) }
-        for part in parts {
-            let pair = part.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            guard pair.count == 2 else { throw UnreadableOption("'\(part)' in '\(token)' is no NAME=VALUE.") }
-            let value = String(pair[1])
-            switch pair[0] {
-            case "nodes": try self.setNodes(value)
-            case "strategy": try self.setStrategy(value)
-            case "ticks": try self.setTicks(value)
-            case "workload": try self.setWorkload(value)
-            case "planted": break
-            case "faults": self.faults = try FaultModel(parsing: value)
-            case "keep": try self.setKeptFaults(value)
-            case "noise": self.noise = try Self.number(value, "noise", 0...UInt64.max)
-            default: throw UnreadableOption("'\(pair[0])' in '\(token)' is not known.")
-            }
+        for part in parts { try self.set(part, of: token) }
+    }
+
+    private mutating func set(_ part: Substring, of token: String) throws(UnreadableOption) {
+        let pair = part.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+        guard pair.count == 2 else { throw UnreadableOption("'\(part)' in '\(token)' is no NAME=VALUE.") }
+        let value = String(pair[1])
+        switch pair[0] {
+        case "nodes": try self.setNodes(value)
+        case "strategy": try self.setStrategy(value)
+        case "ticks": try self.setTicks(value)
+        case "workload": try self.setWorkload(value)
+        case "planted": break
+        case "faults": self.faults = try FaultModel(parsing: value)
+        case "keep": try self.setKeptFaults(value)
+        case "noise": self.noise = try Self.number(value, "noise", 0...UInt64.max)
+        default: throw UnreadableOption("'\(pair[0])' in '\(token)' is not known.")
         }
     }
 
@@ -84,10 +86,9 @@ extension SimulationOptions {
 
     package mutating func plant(_ bug: PlantedBug) {
         self.bug = bug
-        self.strategy = bug.strategy
-        self.workload = bug.workload
-        self.faults = bug.faults
-        self.ticks = bug.ticks
+        for part in bug.conditions {
+            do { try self.set(part[...], of: bug.rawValue) } catch { fatalError(error.description) }
+        }
     }
 
     private mutating func setKeptFaults(_ text: String) throws(UnreadableOption) {

@@ -55,8 +55,7 @@ final class SimulatedNode {
     var register: NodeRegister?
     /// What the journal may hold at the next start.
     var expected = [DurableState()]
-    /// What `expected` was before its last start, whatever had rotted since.
-    var durableBeforeStart: [DurableState] = []
+    var acknowledgements = Acknowledgements()
     var lastRun: Run = 0
     /// The last run whose number may be on the disk: a start may have died between the two copies of it.
     var begunRun: Run = 0
@@ -89,6 +88,8 @@ final class SimulatedNode {
     var isStopping = false
     /// What its primary says to the others is held back.
     var heldLog: [(to: NodeID, message: PeerMessage)]?
+    /// Except from this node.
+    var heldLogReaches: NodeID?
     /// By their first sequence, the blocks that it forwarded: for a planted bug.
     var forwarded: [UInt64: [UInt8]] = [:]
     /// Under which it began to forward: for another one.
@@ -100,6 +101,8 @@ final class SimulatedNode {
     /// Up to this index of each group commits were checked in this life.
     var checkedCommit: [LogIndex] = [0, 0]
     var checkedMajority: [LogIndex] = [0, 0]
+    /// Of each group that it leads, as of its last turn.
+    var lastVoters: [[MemberID]] = []
     var wasLeader = [false, false]
     var checkedApplied: [LogIndex] = [0, 0]
 

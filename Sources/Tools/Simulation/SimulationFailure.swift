@@ -10,7 +10,7 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case replacedLeadersAreSilent
     /// A primary is not passed over when all nodes have been well for a while.
     case healthyPrimariesStay
-    /// What a leader commits by votes is on a majority's disks then, with all that stands before it.
+    /// What a leader commits is then on the disks of a majority, or of all of an in-sync set, with all before it.
     case majorityHasIt
     /// An entry once committed on a node stands at its index for ever, on every node.
     case committedEntriesStay

@@ -285,7 +285,8 @@ extension World {
         let message = self.options.bug == nil ? message : self.forwardedAsBugged(message, from: node)
         let peer = Int(id.rawValue) - 1
         guard node.peers[peer].link != nil else { return }
-        if node.heldLog != nil, case .replica(let said) = message, said.group == self.loadedGroup,
+        if node.heldLog != nil, id != node.heldLogReaches, case .replica(let said) = message,
+            said.group == self.loadedGroup,
             case .append = said.body
         {
             node.heldLog!.append((id, message))

@@ -19,13 +19,7 @@ extension World {
         let isFirst = node.life == 0
         if !isFirst { self.counts.restarts += 1 }
         invariant(isFirst || self.options.bug != .breaksInvariant, "planted, at \(self.now) ns")
-        // A third of the first nodes have the program of before, until they are started again. It has no primary-backup for databases.
-        node.version =
-            isFirst && self.schedule.model[.audited] == 0 && self.placed == nil && self.founders.contains(node.member)
-                && self.access == nil && (self.evicting == nil || self.options.seed % 5 == 0)
-                && !(self.database != nil && self.mayLoseTails) && (self.files == nil || self.options.seed % 5 == 0)
-                && (self.options.seed &+ UInt64(node.index)) % 3 == 0
-            ? CatalogMachine.firstVersion : WireCodec.highestVersion
+        node.version = isFirst && self.hasOldProgram(node) ? CatalogMachine.firstVersion : WireCodec.highestVersion
         let wasOff = node.power == .off
         guard var identity = try self.identity(of: node) else { return }
         node.life += 1
@@ -58,7 +52,7 @@ extension World {
         if let reason = found.lost { return try self.journalIsLost(node, reason) }
         guard let journal = opened else { return self.diesAtStart(node) }
         self.noteGoneSnapshots(node, found, expected: journal.durable)
-        (node.durableBeforeStart, node.expected) = (node.expected, [journal.durable])
+        node.expected = [journal.durable]
         node.journal = journal
         node.snapshots = SimulatedSnapshots(disk: node.disk, hashKey: HashKey(self.cluster), bug: self.options.bug)
         node.isRetryArmed = false
@@ -69,7 +63,8 @@ extension World {
         node.wakeAt = nil
         node.lastTurn = self.now
         node.checkedCommit = ClusterInvariants.groups.map { _ in 0 }
-        node.checkedMajority = [0, 0]
+        node.checkedMajority = node.checkedCommit
+        node.lastVoters = ClusterInvariants.groups.map { _ in [] }
         node.checkedApplied = node.checkedCommit
         node.wasLeader = ClusterInvariants.groups.map { _ in false }
         node.peers = self.nodes.map { _ in SimulatedNode.Peer() }
@@ -149,6 +144,20 @@ extension World {
         }
     }
 
+    /// A third of the first nodes have the previous program, until they are started again.
+    private func hasOldProgram(_ node: SimulatedNode) -> Bool {
+        // It holds back newer features, and with them most planted bugs.
+        if let bug = self.options.bug, bug != .overlooksOldPrograms { return false }
+        guard self.access == nil else { return false }
+        guard self.schedule.model[.audited] == 0, self.placed == nil, self.founders.contains(node.member) else {
+            return false
+        }
+        // It has no primary-backup for databases.
+        if self.database != nil, self.mayLoseTails { return false }
+        if self.evicting != nil || self.files != nil, self.options.seed % 5 != 0 { return false }
+        return (self.options.seed &+ UInt64(node.index)) % 3 == 0
+    }
+
     private func drawDeath() -> StartDeath {
         switch self.random.below(8) {
         case 0, 1: .betweenIdentities
@@ -203,8 +212,10 @@ extension World {
         node.deferred.removeAll()
         node.lastAgreedVersion = node.core?.agreedVersion
         node.core = nil
+        node.acknowledgements.processEnded()
         node.wrongStates = [:]
         node.heldLog = nil
+        node.heldLogReaches = nil
         node.forwarded = [:]
         node.firstStream = nil
     }
@@ -324,6 +335,7 @@ extension World {
         }
         try self.invariants.note(records: core.effects.records, node: node)
         self.noteWritten(core.effects.records)
+        self.noteAcknowledgements(of: core, node)
         if core.effects.journalTicket > 0 {
             var records: [JournalRecord] = []
             swap(&records, &core.effects.records)

@@ -53,7 +53,7 @@ extension World {
                 found.append(.file(file, reason: reason))
             }
         }
-        for name in node.core!.keptTails {
+        for name in node.core!.keptTails where self.options.bug != .losesTails {
             let bytes = node.disk.file("quarantine/" + name)?.bytes ?? []
             if (try? Quarantine.decode(bytes)) == nil { found.append(.tail(name: name, reason: "it is gone or bad")) }
         }

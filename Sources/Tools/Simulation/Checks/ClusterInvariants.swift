@@ -28,6 +28,11 @@ struct ClusterInvariants {
 
     var leaderCount: Int { self.leaders.count }
 
+    /// Of the entry that a term's leader has made at an index, if it has.
+    func hash(at index: LogIndex, of group: GroupID, in term: Term) -> Hash128? {
+        self.entries[Place(group: group, index: index, term: term)]
+    }
+
     /// Log matching, by what goes to the journal: every entry of a log passes here before it counts.
     mutating func note(records: [JournalRecord], node: SimulatedNode) throws {
         for record in records {

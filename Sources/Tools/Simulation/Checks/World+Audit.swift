@@ -28,7 +28,8 @@ extension World {
         else { return }
         self.isAuditing = true
         let before = self.nodes[0].core!.faults()
-        let fault = AuditedFault.allCases[Int(draw.below(UInt64(AuditedFault.allCases.count)))]
+        let choices = self.options.bug == .missesOwnAbsence ? [.killAll] : AuditedFault.allCases
+        let fault = choices[Int(draw.below(UInt64(choices.count)))]
         let expected = self.inject(fault, for: .seconds(4) + draw.below(.seconds(2)), &draw)
         self.after(Self.auditDelay) { world in
             world.isAuditing = false

@@ -9,7 +9,8 @@ extension World {
     private var copiesQuarantine: Bool { self.present[0].core?.agreedVersion ?? 0 >= Feature.recovery.version }
 
     var isQuarantineCopied: Bool {
-        !self.copiesQuarantine || self.present.allSatisfy { $0.core?.lackingTails.isEmpty ?? false }
+        guard self.options.bug != .losesTails else { return true }
+        return !self.copiesQuarantine || self.present.allSatisfy { $0.core?.lackingTails.isEmpty ?? false }
     }
 
     /// Appends carry tokens that are used once, so the final values tell which of them took effect.

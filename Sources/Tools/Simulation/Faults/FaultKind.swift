@@ -72,6 +72,10 @@ package enum FaultKind: String, Sendable, CaseIterable {
     case quarantineRot = "quarantine-rot"
     /// See `World+Audit`.
     case audited
+    // See `World+Laggards`.
+    case rotAfterLag = "rot-after-lag"
+    case sharedTail = "shared-tail"
+    case pauseAtRestore = "pause-at-restore"
 }
 
 /// How a kind of fault comes into a run.
@@ -249,6 +253,16 @@ extension FaultKind {
                 weight: 1,
                 explanation: "one fault at a time, which the ledger must record correctly; needs 1,000 ticks",
                 inject: World.injectAudited, isOptional: true)
+        case .rotAfterLag:
+            FaultDefinition(
+                weight: 4, explanation: "entries that one follower lacks rot on another, and the leader dies",
+                inject: World.injectRotAfterLag, isOptional: true)
+        case .sharedTail:
+            FaultDefinition(
+                weight: 4, explanation: "a leader's log reaches one follower only, then both lose power",
+                inject: World.injectSharedTail, isOptional: true)
+        case .pauseAtRestore:
+            .standing(1000, "when restored disks rejoin, the nodes with newer ones stand still", isOptional: true)
         case .deathAtElection:
             .standing(150, "during a candidacy some node is killed and comes back at once")
         case .deathAtStart:

@@ -81,18 +81,6 @@ package struct FaultModel: Sendable, Equatable {
         return model
     }
 
-    /// Elections in which a voter has holes, and another lags behind.
-    static var holes: FaultModel {
-        var model = FaultModel.none
-        (model.isSwarm, model.meanInterval) = (false, .milliseconds(60))
-        model[.journalRot] = 30
-        model[.deathAfterRot] = 1000
-        model[.powerCut] = 40
-        model[.totalPowerCut] = 5
-        model[.slowDisk] = 10
-        return model
-    }
-
     /// All disks become full at once, and nothing else goes wrong.
     static var fullDisks: FaultModel {
         var model = FaultModel.none
@@ -170,13 +158,6 @@ package struct FaultModel: Sendable, Equatable {
         return model
     }
 
-    /// What is on a disk and in memory stays as it was written.
-    package static var withoutRot: FaultModel {
-        var model = FaultModel()
-        for kind in [FaultKind.stateFlip, .snapshotRot, .fileRot, .journalRot, .readErrors] { model[kind] = 0 }
-        return model
-    }
-
     /// Second processes come under living nodes' numbers, while connections are made anew.
     package static var twins: FaultModel {
         var model = FaultModel.none
@@ -199,20 +180,6 @@ package struct FaultModel: Sendable, Equatable {
         model[.processCrash] = 2
         model[.powerCut] = 1
         model[.pause] = 2
-        return model
-    }
-
-    static var audited: FaultModel {
-        var model = FaultModel.none
-        model[.audited] = FaultKind.audited.definition.weight
-        return model
-    }
-
-    /// Nothing but what `networks` has of streams, one after the other: a majority has the time to find a way around it.
-    static var streamCuts: FaultModel {
-        var model = FaultModel.none
-        model.meanInterval = .seconds(6)
-        model[.streamCut] = FaultKind.streamCut.definition.weight
         return model
     }
 
@@ -257,20 +224,6 @@ package struct FaultModel: Sendable, Equatable {
         var model = FaultModel()
         model.meanInterval = .milliseconds(120)
         model[.strategyChange] = 50
-        return model
-    }
-
-    /// The usual faults, ten a second.
-    static var frequent: FaultModel {
-        var model = FaultModel()
-        model.meanInterval = .milliseconds(100)
-        return model
-    }
-
-    /// `disks` without old copies.
-    static var wipes: FaultModel {
-        var model = FaultModel.disks
-        model[.oldCopy] = 0
         return model
     }
 

@@ -45,6 +45,10 @@ extension World {
 
     func rotJournal(_ draw: inout Random, _ kind: JournalDamage) {
         let node = self.anyNode(&draw)
+        self.rotJournal(of: node, kind, &draw)
+    }
+
+    func rotJournal(of node: SimulatedNode, _ kind: JournalDamage, _ draw: inout Random) {
         var places = Random(seed: draw.next())
         guard node.lastRun > 0, let target = self.segment(of: node, &places) else { return }
         let isAlone = self.isMinorityDamaged(with: node)

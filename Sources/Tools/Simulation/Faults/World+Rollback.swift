@@ -95,6 +95,7 @@ extension World {
         self.leave(node, isTold: true)
         if node.disk.condition == .well {
             self.counts.disksRestored += 1
+            self.considerPauseAtRestore()
             node.disk.replace(Restoration.fileName, with: restoration.file)
             node.identity.supersede(runsThrough: run) { self.random.next() | 1 }
             self.write(node.identity, node)

@@ -1,5 +1,3 @@
-package import Replication
-
 /// Mistakes made on purpose, to see that the checks find them. Each breaks a promise that the core rests on. They exist in
 /// the simulated shell alone: no real node can be told to make them.
 package enum PlantedBug: String, Sendable, CaseIterable {
@@ -30,6 +28,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case followsOneClock = "follows-one-clock"
     case newcomerOverstates = "newcomer-overstates"
     case countsByBirth = "counts-by-birth"
+    case countsPlacedCopies = "counts-placed-copies"
     case promotesHoles = "promotes-holes"
     case shrinksInSilence = "shrinks-in-silence"
     case forgetsAdmissions = "forgets-admissions"
@@ -114,6 +113,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
             "The state's time is the latest that any leader's clock has shown, and waits for it there."
         case .newcomerOverstates: "A newcomer votes before it has the log: it says that it has all of it."
         case .countsByBirth: "A majority is counted by the nodes of the cluster's birth."
+        case .countsPlacedCopies: "In a placed space or a shard, one replica's acknowledgement counts for all."
         case .promotesHoles: "A learner is made a voter by the length of its log, though it has holes."
         case .shrinksInSilence: "A primary goes on when one other copy has a write; the catalog counts them all."
         case .forgetsAdmissions:
@@ -173,42 +173,6 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         }
     }
 
-    /// Of the space that clients use.
-    package var strategy: Strategy {
-        switch self {
-        case .shrinksInSilence, .forgetsAdmissions, .missesNoStranger, .keepsMutePrimaries: .inSync
-        case .fixesTimeouts, .showsRetriedWrites: .primaryBackup
-        case .keepsTails, .keepsStreams, .losesTails, .agreesTooSoon: .primaryBackup
-        case .appointsByLength, .decidesLate, .confirmsByApplied: .primaryBackup
-        default: .consensus
-        }
-    }
-
-    /// What clients ask.
-    var workload: Workload {
-        if [.countsWithoutChunks, .trustsDeletedChunks, .namesOneCopy, .retriesWithoutSession].contains(self) {
-            return .files
-        }
-        if [.evictsLocally, .evictsChangedKeys, .evictsByAmounts, .outrunsEviction, .evictsUnwatched].contains(self) {
-            return .evicting
-        }
-        if [.namesUnsyncedPacks, .countsWithoutPacks, .freesPacksEarly, .dropsUnconfirmedCopies].contains(self) {
-            return .files
-        }
-        if self == .balancesForEver { return .zoned }
-        if self == .dropsUnknownShards || self == .servesByCatalog { return .sharded }
-        if self == .readsWithoutCopy { return .moving }
-        if self == .leasesFromTheAnswer || self == .confirmsUnsavedKeys { return .access }
-        if self == .followsOneClock { return .locks }
-        if self == .confirmsByApplied { return .writes }
-        if [.keepsConnections, .answersBeforePredecessors, .sealsHalves, .takesSilenceForNo, .namesUnsyncedPages]
-            .contains(self)
-        {
-            return .database
-        }
-        return self.isOfMachine || self == .publishesAtOnce ? .applications : .mixed
-    }
-
     /// The state machine makes it.
     var isOfMachine: Bool {
         switch self {
@@ -216,46 +180,6 @@ package enum PlantedBug: String, Sendable, CaseIterable {
             .scriptsEndByTheClock:
             true
         default: false
-        }
-    }
-
-    /// For how long faults come.
-    var ticks: UInt64 {
-        switch self.faults {
-        // What has to be long against every patience needs time.
-        case .networks, .links, .audited: 1000
-        case .clocks: 600
-        case .streamCuts, .outages: 500
-        case .nodes: 400
-        default: SimulationOptions(seed: 0).ticks
-        }
-    }
-
-    /// The faults under which it shows: those of a run that names none.
-    package var faults: FaultModel {
-        switch self {
-        case .losesHardState: .elections
-        case .emptyDiskVotes: .wipes
-        case .namesOneCopy: .disks
-        case .dropsUnconfirmedCopies: .nodes
-        case .forgetsAdmissions: .frequent
-        case .takesTheLeadersWord: .states
-        case .cutsAtBadChecksum, .needsBothCopies, .blindScrubber: .rot
-        case .deniesHoles: .holes
-        case .keepsAllOfTheLog: .fullLogs
-        case .keepsDeadConnections, .deliversGivenUp: .networks
-        case .hearsNoDoubt, .keepsClients, .keepsMutePrimaries: .streamCuts
-        case .fixesTimeouts: .links
-        case .missesOwnAbsence: .audited
-        case .missesNoSegment: .deletions
-        case .restoresAnyLog: .rollbacks
-        case .missesNoStranger: .outages
-        case .letsTwinsIn: .twins
-        case .appointsByLength, .decidesLate, .confirmsByApplied, .ignoresSeals: .ambushes
-        case .followsOneClock: .clocks
-        case .newcomerOverstates, .countsByBirth, .promotesHoles: .nodes
-        case .keepsTails, .keepsStreams, .losesTails, .agreesTooSoon, .showsRetriedWrites: .tails
-        default: self.workload == .applications ? .withoutRot : FaultModel()
         }
     }
 }

@@ -135,7 +135,8 @@ extension World {
             else { continue }
             if process.keepsCopy { process.isEnding = true }
             // Now and then late: the core alone has to keep them from reading old pages.
-            if !core.answersFromCopy(group), draw.chance(1, in: 4) {
+            let readsOn = self.options.bug == .readsWithoutCopy && self.phase == .faults
+            if !core.answersFromCopy(group), !readsOn, draw.chance(1, in: 4) {
                 process.isEnding = true
                 process.database.finish(.moved)
             }

@@ -1,0 +1,75 @@
+extension PlantedBug {
+    /// The options under which fresh seeds expose it, as they follow the seed in a run's word. A run ends at its first
+    /// violation, so many ticks cost little.
+    var conditions: [String] {
+        switch self {
+        // Disks and journals.
+        case .losesHardState: ["faults=elections"]
+        case .emptyDiskVotes: ["faults=disks,no-old-copy"]
+        case .needsBothCopies, .blindScrubber: ["faults=rot"]
+        case .cutsAtBadChecksum: ["faults=journal-rot,death-after-rot,every=60"]
+        case .deniesHoles: ["faults=rot-after-lag,every=600", "ticks=1000"]
+        case .missesNoSegment: ["faults=deletions"]
+        case .restoresAnyLog: ["faults=rollback,pause-at-restore,every=100", "ticks=600"]
+        case .keepsAllOfTheLog: ["faults=full-logs"]
+        case .forgetsDrops: ["workload=quiet", "faults=process-crash,every=150", "ticks=600"]
+        case .takesTheLeadersWord: ["faults=states"]
+
+        // Networks and clocks. What has to outlast every timeout needs time.
+        case .keepsDeadConnections: ["workload=quiet", "faults=dead-connection,every=2500", "ticks=1000"]
+        case .deliversGivenUp: ["faults=networks", "ticks=1000"]
+        case .hearsNoDoubt, .keepsClients: ["workload=quiet", "faults=stream-cut,every=4000", "ticks=4000"]
+        case .fixesTimeouts: ["strategy=primary-backup", "faults=links", "ticks=1000"]
+        case .missesOwnAbsence: ["workload=quiet", "faults=audited", "ticks=1000"]
+        case .letsTwinsIn: ["faults=twins"]
+        case .followsOneClock: ["workload=locks", "faults=clocks", "ticks=600"]
+
+        // Members.
+        case .newcomerOverstates, .countsByBirth: ["faults=nodes", "ticks=400"]
+        case .promotesHoles: ["faults=membership-change=10,read-only-disk=10,full-disk=5,every=100"]
+
+        // Primaries.
+        case .shrinksInSilence: ["strategy=in-sync"]
+        case .forgetsAdmissions: ["strategy=in-sync", "faults=process-crash,slow-disk,every=200", "ticks=400"]
+        case .missesNoStranger: ["strategy=in-sync", "workload=quiet", "faults=outages", "ticks=6000"]
+        case .keepsMutePrimaries: ["strategy=in-sync", "workload=quiet", "faults=stream-cut,every=4000", "ticks=4000"]
+        case .keepsTails, .keepsStreams, .losesTails: ["strategy=primary-backup", "faults=tails"]
+        case .agreesTooSoon: ["strategy=primary-backup", "nodes=5", "faults=shared-tail,every=500"]
+        case .showsRetriedWrites: ["strategy=primary-backup", "workload=writes", "faults=held-log,every=300"]
+        case .appointsByLength: ["strategy=primary-backup", "faults=ambushes", "ticks=600"]
+        case .decidesLate: ["strategy=primary-backup", "workload=quiet", "faults=ambushes", "ticks=4000"]
+        case .confirmsByApplied:
+            ["strategy=primary-backup", "workload=writes", "faults=ambush,every=100", "ticks=2000"]
+        case .ignoresSeals: ["faults=ambush,every=100", "ticks=400"]
+
+        // Placement.
+        case .countsPlacedCopies: ["workload=placed", "nodes=5"]
+        case .balancesForEver: ["workload=zoned"]
+        case .servesByCatalog, .dropsUnknownShards: ["workload=sharded"]
+        case .readsWithoutCopy: ["workload=moving", "nodes=4", "faults=none", "ticks=300"]
+
+        // Caches.
+        case .snapshotsGoOn, .chanceByPlace, .handsOutBesideTheLog, .popsWithoutReply, .publishesAtOnce,
+            .scriptsKnowTheirNode, .scriptsEndByTheClock:
+            ["workload=applications", "faults=no-state-flip,no-snapshot-rot,no-file-rot,no-journal-rot,no-read-errors"]
+        case .evictsLocally, .evictsChangedKeys, .evictsByAmounts, .outrunsEviction: ["workload=evicting"]
+        case .evictsUnwatched: ["workload=evicting", "faults=none", "ticks=300"]
+
+        // Databases.
+        case .answersBeforePredecessors, .sealsHalves, .takesSilenceForNo, .namesUnsyncedPages: ["workload=database"]
+        case .keepsConnections: ["workload=database", "faults=held-log,transfer,connection-drop,every=150"]
+
+        // Files.
+        case .countsWithoutChunks, .namesUnsyncedPacks, .freesPacksEarly, .retriesWithoutSession: ["workload=files"]
+        case .trustsDeletedChunks: ["workload=files", "faults=deleted-chunks,every=1000"]
+        case .namesOneCopy: ["workload=files", "faults=full-disk=10,slow-disk,deleted-chunks=20,every=40", "ticks=400"]
+        case .countsWithoutPacks: ["workload=files", "faults=disks-in-turn,slow-link,slow-disk,every=300", "ticks=400"]
+        case .dropsUnconfirmedCopies: ["workload=files", "faults=nodes", "ticks=400"]
+
+        // Users and keys.
+        case .leasesFromTheAnswer, .confirmsUnsavedKeys: ["workload=access"]
+
+        default: []
+        }
+    }
+}

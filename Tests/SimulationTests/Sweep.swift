@@ -1,0 +1,25 @@
+import Glibc
+
+/// The seeds of a broad search. With `SIMULATION_SEEDS=all` a test runs them all, and otherwise every seventh.
+struct Sweep: Sequence {
+    static let isWhole = getenv("SIMULATION_SEEDS").map { String(cString: $0) } == "all"
+    /// Prime to the numbers by which tests and workloads divide a seed to choose their options.
+    private static let step = 7
+
+    private let seeds: [UInt64]
+    private let wholeCount: Int
+
+    /// The last seed is always among them: some tests give it a larger cluster.
+    init(_ whole: some RangeExpression<Int>) {
+        let range = whole.relative(to: 0..<Int.max)
+        self.seeds = range.filter { Self.isWhole || (range.last! - $0) % Self.step == 0 }.map(UInt64.init)
+        self.wholeCount = range.count
+    }
+
+    init(chunk: Int, of count: Int) { self.init(chunk * count..<(chunk + 1) * count) }
+
+    func makeIterator() -> IndexingIterator<[UInt64]> { self.seeds.makeIterator() }
+
+    /// What is expected of the seeds that run, where `amount` is expected of them all.
+    func share(of amount: Int) -> Int { amount * self.seeds.count / self.wholeCount }
+}
