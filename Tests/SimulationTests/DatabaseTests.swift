@@ -17,11 +17,10 @@ import Testing
     }
 
     @Test func whatIsCutOffIsKeptAsRows() throws {
-        let sweep = Sweep(1...20)
-        let reports = try sweep.map {
+        let reports = try (1...20).map {
             try World.run(SimulationOptions(token: "\($0)+workload=database+strategy=primary-backup+faults=tails"))
         }
-        #expect(reports.reduce(0) { $0 + $1.entriesLost } > sweep.share(of: 20), "the faults are there")
+        #expect(reports.reduce(0) { $0 + $1.entriesLost } > 20, "the faults are there")
     }
 
     @Test func theOrderOfThreadsFollowsFromTheSeed() throws {

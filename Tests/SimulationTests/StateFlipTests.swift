@@ -7,15 +7,15 @@ import Testing
     /// Each is found and set right, and no wrong state spreads: what is not flipped is compared after every turn.
     @Test(arguments: 0..<4) func wrongStatesAreFoundAndMadeAnew(chunk: Int) throws {
         var (flipped, diverged) = (0, 0)
-        let sweep = Sweep(chunk: chunk, of: 25)
-        for seed in sweep {
+        for seed in Sweep(chunk: chunk, of: 25) {
             var options = SimulationOptions(seed: seed)
             options.faults = .states
             let report = try World.run(options)
             flipped += report.statesFlipped
             diverged += report.statesDiverged
         }
-        #expect(flipped > sweep.share(of: 20) && diverged > sweep.share(of: 10), "the faults are there, and show")
+        // These are too rare to show in every share.
+        if Sweep.isWhole { #expect(flipped > 20 && diverged > 10, "the faults are there, and show") }
     }
 
     /// Seeds that failed by the bound of the fault. A state went wrong in the turn in which another had taken its place

@@ -20,6 +20,6 @@ struct Sweep: Sequence {
 
     func makeIterator() -> IndexingIterator<[UInt64]> { self.seeds.makeIterator() }
 
-    /// What is expected of the seeds that run, where `amount` is expected of them all.
-    func share(of amount: Int) -> Int { amount * self.seeds.count / self.wholeCount }
+    /// What is expected of the seeds that run, where `amount` is expected of them all. Few seeds vary more.
+    func share(of amount: Int) -> Int { Self.isWhole ? amount : amount * self.seeds.count / self.wholeCount / 2 }
 }

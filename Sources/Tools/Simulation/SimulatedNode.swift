@@ -102,7 +102,7 @@ final class SimulatedNode {
     var checkedCommit: [LogIndex] = [0, 0]
     var checkedMajority: [LogIndex] = [0, 0]
     /// Of each group that it leads, as of its last turn.
-    var lastVoters: [[MemberID]] = []
+    var lastMembers: [LedMembers] = []
     var wasLeader = [false, false]
     var checkedApplied: [LogIndex] = [0, 0]
 

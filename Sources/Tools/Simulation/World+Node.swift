@@ -64,7 +64,7 @@ extension World {
         node.lastTurn = self.now
         node.checkedCommit = ClusterInvariants.groups.map { _ in 0 }
         node.checkedMajority = node.checkedCommit
-        node.lastVoters = ClusterInvariants.groups.map { _ in [] }
+        node.lastMembers = ClusterInvariants.groups.map { _ in LedMembers() }
         node.checkedApplied = node.checkedCommit
         node.wasLeader = ClusterInvariants.groups.map { _ in false }
         node.peers = self.nodes.map { _ in SimulatedNode.Peer() }
@@ -148,10 +148,10 @@ extension World {
     private func hasOldProgram(_ node: SimulatedNode) -> Bool {
         // It holds back newer features, and with them most planted bugs.
         if let bug = self.options.bug, bug != .overlooksOldPrograms { return false }
-        guard self.access == nil else { return false }
         guard self.schedule.model[.audited] == 0, self.placed == nil, self.founders.contains(node.member) else {
             return false
         }
+        guard self.access == nil else { return false }
         // It has no primary-backup for databases.
         if self.database != nil, self.mayLoseTails { return false }
         if self.evicting != nil || self.files != nil, self.options.seed % 5 != 0 { return false }

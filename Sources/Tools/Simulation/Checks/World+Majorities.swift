@@ -1,3 +1,4 @@
+import Catalog
 import Formats
 import NodeCore
 import Replication
@@ -33,14 +34,23 @@ struct Acknowledgements {
     }
 }
 
+/// Who counted for a leader at the end of a turn, and by which version of the catalog's record.
+struct LedMembers {
+    var voters: [MemberID] = []
+    var recordVersion: UInt64?
+}
+
 /// A majority has what is committed, or all of an in-sync set. This is checked at the commit: a mistake in the counting shows at once, whereas its
 /// consequences need the right nodes to die in the right order.
 extension World {
     func checkMajorities(of core: NodeCore, _ node: SimulatedNode) throws {
         for (at, group) in ClusterInvariants.groups.enumerated() where node.wasLeader[at] {
             guard let view = core.inspect(group) else { continue }
-            let lastVoters = node.lastVoters[at]
-            node.lastVoters[at] = view.voters
+            let last = node.lastMembers[at]
+            let members = LedMembers(voters: view.voters, recordVersion: core.record(of: group)?.version)
+            node.lastMembers[at] = members
+            // A turn may dismiss a replica from the in-sync set, commit without it, and ask it in again.
+            let lastVoters = last.recordVersion == members.recordVersion ? last.voters : []
             guard view.hasCommittedInTerm, view.commit > node.checkedMajority[at] else { continue }
             node.checkedMajority[at] = view.commit
             guard view.isElected || !self.mayLoseTails, let hash = core.entryHash(group, at: view.commit) else {

@@ -46,7 +46,10 @@ extension PlantedBug {
         case .countsPlacedCopies: ["workload=placed", "nodes=5"]
         case .balancesForEver: ["workload=zoned"]
         case .servesByCatalog, .dropsUnknownShards: ["workload=sharded"]
-        case .readsWithoutCopy: ["workload=moving", "nodes=4", "faults=none", "ticks=300"]
+        case .readsWithoutCopy: ["workload=moving"]
+
+        // Access.
+        case .leasesFromTheAnswer, .confirmsUnsavedKeys: ["workload=access"]
 
         // Caches.
         case .snapshotsGoOn, .chanceByPlace, .handsOutBesideTheLog, .popsWithoutReply, .publishesAtOnce,
@@ -65,9 +68,6 @@ extension PlantedBug {
         case .namesOneCopy: ["workload=files", "faults=full-disk=10,slow-disk,deleted-chunks=20,every=40", "ticks=400"]
         case .countsWithoutPacks: ["workload=files", "faults=disks-in-turn,slow-link,slow-disk,every=300", "ticks=400"]
         case .dropsUnconfirmedCopies: ["workload=files", "faults=nodes", "ticks=400"]
-
-        // Users and keys.
-        case .leasesFromTheAnswer, .confirmsUnsavedKeys: ["workload=access"]
 
         default: []
         }
