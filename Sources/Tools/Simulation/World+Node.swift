@@ -121,7 +121,8 @@ extension World {
         var detector = FailureDetector.Options()
         detector.sickAfter = self.sickAfter
         var groups = Dictionary(uniqueKeysWithValues: found.groups.map { ($0.group, $0) })
-        if self.options.bug == .dropsUnknownShards, groups[.system]?.snapshot == nil {
+        let catalogIndex = groups[.system]?.snapshot?.index ?? 0
+        if self.options.bug == .dropsUnknownShards, catalogIndex <= self.placed?.lastIndexWithout ?? 0 {
             for shard in PlacedLoad.groups.dropFirst() { groups[shard] = nil }
         }
         node.core = NodeCore(

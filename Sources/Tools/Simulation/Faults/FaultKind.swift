@@ -76,6 +76,7 @@ package enum FaultKind: String, Sendable, CaseIterable {
     case rotAfterLag = "rot-after-lag"
     case sharedTail = "shared-tail"
     case pauseAtRestore = "pause-at-restore"
+    case cutAtSeal = "cut-at-seal"
 }
 
 /// How a kind of fault comes into a run.
@@ -261,6 +262,10 @@ extension FaultKind {
             FaultDefinition(
                 weight: 4, explanation: "a leader's log reaches one follower only, then both lose power",
                 inject: World.injectSharedTail, isOptional: true)
+        case .cutAtSeal:
+            FaultDefinition(
+                weight: 4, explanation: "a leader is cut off when it has sealed its log for a change of strategy",
+                inject: World.injectCutAtSeal, isOptional: true)
         case .pauseAtRestore:
             .standing(1000, "when restored disks rejoin, the nodes with newer ones stand still", isOptional: true)
         case .deathAtElection:

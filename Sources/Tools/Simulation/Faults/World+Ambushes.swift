@@ -1,3 +1,4 @@
+import Catalog
 import Formats
 import NodeCore
 import Replication
@@ -48,6 +49,21 @@ extension World {
     private func cutOffWhoSeals(_ draw: inout Random) {
         let length = Self.length(&draw) + .milliseconds(200)
         self.injectStrategyChange(&draw)
+        self.isolateWhoSeals(for: length)
+    }
+
+    /// Only that ambush, again and again: `default` goes back to `consensus` after each change.
+    func injectCutAtSeal(_ draw: inout Random) {
+        guard self.now >= self.ambush?.until ?? 0, self.present.allSatisfy({ $0.isRunning && !$0.isPaused }),
+            let leader = self.present.first(where: { $0.servedTerm != nil }), let space = leader.core?.spaces.first,
+            let view = leader.core?.inspect(.default)
+        else { return }
+        guard view.isElected else { return self.wish(.consensus, for: space, at: leader) }
+        self.wish(.inSync, for: space, at: leader)
+        self.isolateWhoSeals(for: .milliseconds(400) + draw.below(.milliseconds(400)))
+    }
+
+    private func isolateWhoSeals(for length: Nanoseconds) {
         self.lieInWait { world, node in
             guard node.core!.hasSealedForAll(.default) else { return false }
             world.isolate(node, for: length)

@@ -16,6 +16,11 @@ extension World {
             next.fateOfTail == .replaced || self.mayLoseTails
         else { return }
         let space = core.spaces[Int(place % UInt64(core.spaces.count))]
+        self.wish(next, for: space, at: node)
+    }
+
+    func wish(_ next: Strategy, for space: Space, at node: SimulatedNode) {
+        guard let core = node.core else { return }
         let command = CatalogCommand.alter(SpaceTable.Change(name: space.name, strategy: next)).encoded()
         self.note(.strategyWish, node, space.group.id.rawValue, UInt64(next.rawValue))
         self.begin(node)

@@ -40,12 +40,13 @@ extension PlantedBug {
         case .decidesLate: ["strategy=primary-backup", "workload=quiet", "faults=ambushes", "ticks=4000"]
         case .confirmsByApplied:
             ["strategy=primary-backup", "workload=writes", "faults=ambush,every=100", "ticks=2000"]
-        case .ignoresSeals: ["faults=ambush,every=100", "ticks=400"]
+        case .ignoresSeals: ["faults=cut-at-seal,every=100", "ticks=600"]
 
         // Placement.
         case .countsPlacedCopies: ["workload=placed", "nodes=5"]
         case .balancesForEver: ["workload=zoned"]
-        case .servesByCatalog, .dropsUnknownShards: ["workload=sharded"]
+        case .servesByCatalog: ["workload=sharded"]
+        case .dropsUnknownShards: ["workload=sharded", "faults=total-power-cut,process-crash,every=600"]
         case .readsWithoutCopy: ["workload=moving"]
 
         // Access.

@@ -37,6 +37,8 @@ struct PlacedLoad {
 
     var random: Random
     var lastNumber: UInt32 = 0
+    /// The catalog lacks a space at this index of its log, and at all before.
+    var lastIndexWithout: LogIndex = 0
     var spaces: [GroupID: Space] = [:]
     var connections: [ClientID: Connection] = [:]
     /// By node, in the workload `sharded`.
@@ -115,6 +117,8 @@ extension World {
             if self.isZoned { wish.members = Array(wish.members.prefix(Int(copies))) }
             if self.isSharded { wish.shards = UInt16(PlacedLoad.groups.count) }
             command = .create(wish)
+            let applied = core.inspect(.system)?.applied ?? 0
+            if applied > self.placed!.lastIndexWithout { self.placed!.lastIndexWithout = applied }
         }
         // The catalog says what became of it.
         command.encoded().withUnsafeBytes {
