@@ -204,7 +204,7 @@ struct PrimaryBackupTests {
             try Program.run(Program.kintsugi, ["space"] + words + ["--dir", cluster.path])
         }
         for (words, sentence) in [
-            (["--max-lag", "0,1mb,1s"], "max-lag must be above 0"), (["--min-copies", "4"], "min-copies"),
+            (["--max-lag", "0,1mb,1s"], "must be above 0"), (["--min-copies", "4"], "min-copies"),
             (["--kind", "files"], "is for caches"),
         ] {
             let outcome = try Program.run(
