@@ -177,10 +177,11 @@ TIMING_SUITES := ForgetfulDisk|InSync|Incident|LongScript|Mount|Network|PartialF
 MEMBERSHIP_SUITES := ChunkRecovery|LostDisk|NodeCommand|PageRot|PlacementCommand|Quarantine|Twin
 process-suites = ^KintsugiCommandTests\.($(1))Tests/
 SERVER_MODULES := ^(DatabaseTests|RedisServerTests|S3ServerTests)\.
+MODEL_MODULES := ^(FormatsTests|LinearizabilityTests|ReplicationTests)\.
 NOT_UNITS := ^KintsugiCommandTests\.|^SimulationTests\.(?!CounterTests)
 QUICK_PYTEST = $(PYTEST) --durations 0 -m 'not long'
 
-UNIT_STAGES := units servers
+UNIT_STAGES := models units servers
 SWIFT_STAGES := timing membership commands $(UNIT_STAGES)
 PYTHON_STAGES := backups scripts postgres manual
 TEST_STAGES := $(SWIFT_STAGES) $(PYTHON_STAGES)
@@ -202,9 +203,11 @@ stage-postgres: COMMAND = $(QUICK_PYTEST) Tests/Postgres Tests/Console
 stage-scripts: BLOCK = 6
 stage-scripts: COMMAND = $(QUICK_PYTEST) Tests --ignore Tests/Backups --ignore Tests/Postgres --ignore Tests/Console
 stage-units: BLOCK = 7
-stage-units: COMMAND = $(SWIFT_TEST) --skip '$(NOT_UNITS)|$(SERVER_MODULES)'
+stage-units: COMMAND = $(SWIFT_TEST) --skip '$(NOT_UNITS)|$(SERVER_MODULES)|$(MODEL_MODULES)'
 stage-servers: BLOCK = 8
 stage-servers: COMMAND = $(SWIFT_TEST) --filter '$(SERVER_MODULES)'
+stage-models: BLOCK = 9
+stage-models: COMMAND = $(SWIFT_TEST) --filter '$(MODEL_MODULES)'
 
 # The Python stages start as soon as the program is built. They run a copy, which building the tests cannot replace.
 PROGRAM_COPY = $(LOGS)/kintsugi
