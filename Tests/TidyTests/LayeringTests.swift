@@ -89,7 +89,7 @@ import Testing
     @Test func theManifestDeclaresEveryImport() throws {
         let manifest = try String(contentsOfFile: Self.sources + "/../Package.swift", encoding: .utf8)
         var declared: [String: Set<String>] = [:]
-        for match in manifest.matches(of: /(?:layer\(|executableTarget\(name:)\s*"(\w+)",([^\]]*)/) {
+        for match in manifest.matches(of: /(?:layer\(|executableTarget\(name:)\s*"(\w+)",[\s\w:]*\[([^\]]*)/) {
             declared[String(match.1)] = Set(match.2.split(separator: "\"").map(String.init))
         }
         for target in Self.layerOfTarget.keys {

@@ -46,7 +46,7 @@ extension PlantedBug {
         case .countsPlacedCopies: ["workload=placed", "nodes=5"]
         case .balancesForEver: ["workload=zoned"]
         case .servesByCatalog: ["workload=sharded"]
-        case .dropsUnknownShards: ["workload=sharded", "faults=total-power-cut,process-crash,every=600"]
+        case .dropsUnknownShards: ["workload=sharded", "faults=death-at-election=600", "ticks=50"]
         case .readsWithoutCopy: ["workload=moving"]
 
         // Access.
