@@ -1,6 +1,7 @@
 """Tries every right against every protocol and administrative command."""
 
 import json
+import os
 import socket
 import subprocess
 
@@ -104,7 +105,10 @@ def check_mount(cluster, right, user, scratch):
         run("fusermount3", "-uz", str(folder))
     written = cluster.s3(cluster.ask("files", "env"), f"photos/{right}")
     assert written == ("404" if right in ["none", "read"] else "200"), right
-    # Backups read a bucket's settings, which hold its keys, through the mounts' protocol.
+
+
+def check_settings(cluster, right, user, scratch):
+    """Backups read a bucket's settings, which hold its keys, through the mounts' protocol."""
     request = scratch / "request"
     request.write_bytes(bytes([1, 5, 0, 0, 0, 6, 0, 0, 0, 0]))
     assert (cluster.s3(user, "photos?mount=", "--data-binary", f"@{request}") == "200") == (right == "root"), right
@@ -152,11 +156,17 @@ def users(first):
     return users
 
 
+@pytest.mark.skipif(not os.access("/dev/fuse", os.R_OK | os.W_OK), reason="this user cannot open /dev/fuse")
+def test_every_right_against_a_mount(first, users, tmp_path_factory):
+    for right, user in users.items():
+        check_mount(first, right, user, tmp_path_factory.mktemp(right))
+
+
 def test_every_right_against_every_protocol_and_administrative_command(first, second, users, tmp_path_factory):
     master = first.ask("files", "env")
     for right, user in users.items():
         check_right(first, right, user)
-        check_mount(first, right, user, tmp_path_factory.mktemp(right))
+        check_settings(first, right, user, tmp_path_factory.mktemp(right))
     check_rules(first)
 
     # The administrator has rotated the key. A restarted node needs the new one.
