@@ -8,7 +8,7 @@ extension PlantedBug {
         case .emptyDiskVotes: ["faults=disks,no-old-copy"]
         case .needsBothCopies, .blindScrubber: ["faults=rot"]
         case .cutsAtBadChecksum: ["faults=journal-rot,death-after-rot,every=60"]
-        case .deniesHoles: ["faults=rot-after-lag,every=600", "ticks=1000"]
+        case .deniesHoles: ["faults=rot-after-lag,every=200", "ticks=3000"]
         case .missesNoSegment: ["faults=deletions"]
         case .restoresAnyLog: ["faults=rollback,pause-at-restore,every=100", "ticks=600"]
         case .keepsAllOfTheLog: ["faults=full-logs"]
@@ -47,7 +47,7 @@ extension PlantedBug {
         case .balancesForEver: ["workload=zoned"]
         case .servesByCatalog: ["workload=sharded"]
         case .dropsUnknownShards: ["workload=sharded", "faults=death-at-election=600", "ticks=50"]
-        case .readsWithoutCopy: ["workload=moving"]
+        case .readsWithoutCopy: ["workload=moving", "nodes=5", "faults=none", "ticks=400"]
 
         // Access.
         case .leasesFromTheAnswer, .confirmsUnsavedKeys: ["workload=access"]
