@@ -42,7 +42,7 @@ help:
 	@echo "make build        build the optimized binary, $(BUILD)/kintsugi"
 	@echo "make install      install the binary in PREFIX/bin (/usr/local); it runs without Swift"
 	@echo
-	@echo "Every target that starts nodes takes BINARY=PATH, and then runs that program."
+	@echo "Targets that start nodes run the program in BINARY=PATH, except drill-broken and example."
 	@echo
 	@echo "Parts of make test"
 	@echo "  units           the unit tests"
