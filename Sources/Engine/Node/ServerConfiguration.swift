@@ -70,6 +70,9 @@ package struct ServerConfiguration: Sendable {
     /// Of the program, for the log.
     package var version: String
 
+    /// What the log and its checkpoints can take of the disk. See `DiskRoom`.
+    package var wantedDiskMargin: Int { 4 * self.segmentBytes + self.maxMemory }
+
     package init(
         node: UInt32, directory: String, seed: ClusterSeed?,
         redisAdvertised: (host: String, port: Int), peerHost: String, peerPort: Int,

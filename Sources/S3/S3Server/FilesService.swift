@@ -47,7 +47,7 @@ package struct FilesService: Service {
         let (configuration, identity) = (context.configuration, context.directory.identity)
         let disk = try ChunkDisk(
             directory: context.directory.chunksPath, key: HashKey(identity.cluster),
-            spared: 4 * configuration.segmentBytes + configuration.maxMemory,
+            spared: configuration.wantedDiskMargin,
             list: SegmentList(path: context.directory.chunkListPath, of: identity.member),
             oldestSync: context.oldestSync)
         var options = ChunkStoreOptions(

@@ -1,0 +1,45 @@
+/// A node's account of its disk: how much each use may still take. Whatever stores data, or plans to, asks this.
+///
+/// The last part of the disk is a *margin*. Uses stop at different depths in it, so that whatever frees room can still run when
+/// whatever takes room has stopped.
+package struct DiskRoom: Equatable, Sendable {
+    package enum Use: CaseIterable, Sendable {
+        /// New contents of buckets, and new copies of spaces. They leave the whole margin.
+        case contents
+        /// Growth of a database, which goes on for a while beside a full bucket.
+        case tables
+        /// Rewriting live data in order to free more than it takes.
+        case compaction
+        /// The log, its checkpoints, and repairs.
+        case log
+    }
+
+    /// Some file systems claim to have no end.
+    private static let largestDisk = 1 << 50
+
+    package let free: Int
+    package let total: Int
+    package let margin: Int
+
+    /// - Parameter wantedMargin: what the log and its checkpoints can take. A small disk gives them an eighth of itself.
+    package init(free: Int, total: Int, wantedMargin: Int) {
+        self.free = min(max(0, free), Self.largestDisk)
+        self.total = min(max(0, total), Self.largestDisk)
+        self.margin = min(wantedMargin, self.total / 8)
+    }
+
+    /// For a disk that does not tell its size.
+    package static let unlimited = DiskRoom(free: .max, total: .max, wantedMargin: 0)
+
+    /// Bytes that must stay free after this use.
+    package func floor(for use: Use) -> Int {
+        switch use {
+        case .contents: self.margin
+        case .tables: self.margin / 4 * 3
+        case .compaction: self.margin / 2
+        case .log: 0
+        }
+    }
+
+    package func available(for use: Use) -> Int { max(0, self.free - self.floor(for: use)) }
+}
