@@ -61,7 +61,7 @@ help:
 	@echo "  alter           change a space's strategy 100 times under load, and count lost writes"
 	@echo "  eviction        write ten times max-memory to an evicting cache, through leader kills (MIB=128)"
 	@echo "  zones           grow a cluster under load from 3 to 9 nodes, kill a zone, and shrink it to 5"
-	@echo "  soak            run all protocols under mixed faults, for 20 minutes under each strategy (needs root)"
+	@echo "  soak            meet every kind with every fault, and check the verdict (STRATEGY, MINUTES; needs root)"
 	@echo "  apps            run Celery, RQ and others while nodes are killed (SECONDS=600: ten minutes each)"
 	@echo "  clients         kill the node of each Sentinel, Cluster, SQL and S3 client 10 times (FAULT=silent, cut-off)"
 	@echo "  upgrade         test a rolling upgrade under load (FROM=commit or binary)"
@@ -325,10 +325,11 @@ bench: $(NEEDS_FAST)
 bars: $(NEEDS_FAST)
 	@Benchmarks/bars.py --program '$(abspath $(FAST_PROGRAM))'
 
-# 20 minutes for each strategy. Needs root, for network namespaces and mounts.
+# Every pair of a kind and a fault, and then MINUTES more, for each strategy. Needs root, for namespaces and mounts.
 soak: setup $(NEEDS_FAST) $(PYTHON)
-	for strategy in consensus in-sync primary-backup; do \
-		$(PYTHON) -B tools/soak/soak.py --kintsugi '$(FAST_PROGRAM)' --strategy $$strategy || exit; \
+	for strategy in $(or $(STRATEGY),consensus in-sync primary-backup); do \
+		$(HARNESS) tools/soak/soak.py --kintsugi '$(FAST_PROGRAM)' --strategy $$strategy \
+			--all-pairs --minutes $(or $(MINUTES),0) || exit; \
 	done
 
 zones: $(NEEDS_FAST) $(PYTHON)

@@ -22,9 +22,9 @@ class Failure(Exception):
     pass
 
 
-def eventually(what: str, find: Callable[[], Found]) -> Found:
+def eventually(what: str, find: Callable[[], Found], seconds: float = TIMEOUT) -> Found:
     """Returns the first true result."""
-    deadline = time.monotonic() + TIMEOUT
+    deadline = time.monotonic() + seconds
     while not (found := find()):
         if time.monotonic() > deadline:
             raise Failure(f"timed out waiting for {what}")
@@ -65,6 +65,9 @@ class Cluster:
     def address(self, node: int, protocol: str) -> str:
         return f"{HOST}:{self.port(node, protocol)}"
 
+    def data(self, node: int) -> Path:
+        return self.folder / str(node)
+
     def pid(self, node: int) -> int:
         return self._processes[node].pid
 
@@ -98,6 +101,10 @@ class Cluster:
     def _target(self) -> list[str]:
         return ["--connect", self.address(min(self._processes), "redis"), *self._login]
 
+    def _launcher(self, node: int) -> list[str]:
+        """The words that come before the node's command line."""
+        return []
+
     def start(self, *nodes: int, waits: bool = True) -> None:
         """Returns when all running nodes are up, if it waits."""
         seed = self.folder / "cluster.seed"
@@ -107,7 +114,15 @@ class Cluster:
             seed.write_text(self.run("init", "--peers", peers))
         for node in nodes:
             ticket = self.folder / f"{node}.join"
-            words = [str(self.binary.absolute()), "serve", "--dir", str(node), "--node", str(node)]
+            words = [
+                *self._launcher(node),
+                str(self.binary.absolute()),
+                "serve",
+                "--dir",
+                str(node),
+                "--node",
+                str(node),
+            ]
             words += ["--seed", ticket.name if ticket.exists() else seed.name]
             words += ["--redis-listen", self.address(node, "redis"), "--request-timeout", self.request_timeout]
             words += self.flags
@@ -120,14 +135,14 @@ class Cluster:
                     words, cwd=self.folder, env=ENVIRONMENT, stdout=log, stderr=log
                 )
         if waits:
-            eventually("the nodes to be up", self._is_up)
+            eventually("the nodes to be up", self.is_up)
 
     def admit(self, node: int, *options: str) -> None:
         """Lets a new node join when it starts."""
         ticket = self.folder / f"{node}.join"
         self.ask("node", "add", f"{node}={self.address(node, 'peer')}", "--out", str(ticket), *options)
 
-    def _is_up(self) -> bool:
+    def is_up(self) -> bool:
         for node, process in self._processes.items():
             if process.poll() is not None:
                 raise Failure(f"node {node} exited with {process.returncode}")

@@ -1,14 +1,44 @@
-"""Small disks that can be filled or frozen, and damage to a copy of stock PostgreSQL. The disks need root."""
+"""Small disks that can be full, frozen, slow or without power, and damage to a copy of stock PostgreSQL.
+
+The disks need root.
+"""
 
 import contextlib
+import fcntl
 import os
 import signal
+import struct
 import subprocess
-from collections.abc import Iterator
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from threading import Event
 from typing import Self
 
+from harness.nodes import eventually
+
 SEGMENT_BYTES = 4 << 20
+EXT4_IOC_SHUTDOWN = 0x8004587D
+EXT4_GOING_FLAGS_NOLOGFLUSH = 2
+
+
+@contextlib.contextmanager
+def _repeating(step: Callable[[], None], pause: float) -> Iterator[None]:
+    is_over = Event()
+
+    def repeat() -> None:
+        while not is_over.wait(pause):
+            step()
+
+    with ThreadPoolExecutor() as pool:
+        steps = pool.submit(repeat)
+        try:
+            yield
+        finally:
+            is_over.set()
+        steps.result()
 
 
 class Disk:
@@ -24,7 +54,7 @@ class Disk:
         with self.image.open("w") as image:
             image.truncate(self.megabytes << 20)
         subprocess.run(["mkfs.ext4", "-q", "-m", "0", "-b", "4096", self.image], check=True)
-        subprocess.run(["mount", "-o", "loop", self.image, self.path], check=True)
+        self._mount()
         (self.path / "lost+found").rmdir()
         self.path.chmod(0o700)
         return self
@@ -32,6 +62,41 @@ class Disk:
     def __exit__(self, *_: object) -> None:
         subprocess.run(["umount", "--lazy", self.path], check=True)
         self.image.unlink()
+
+    def _mount(self) -> None:
+        subprocess.run(["mount", "-o", "loop", self.image, self.path], check=True)
+
+    def _unmount(self) -> None:
+        def is_unmounted() -> bool:
+            return subprocess.run(["umount", self.path], capture_output=True, check=False).returncode == 0
+
+        eventually(f"the last user of {self.path} to end", is_unmounted)
+
+    def cut_power(self) -> None:
+        """Loses what was not synced. The disk's users must have been killed."""
+        root = os.open(self.path, os.O_RDONLY)
+        try:
+            fcntl.ioctl(root, EXT4_IOC_SHUTDOWN, struct.pack("I", EXT4_GOING_FLAGS_NOLOGFLUSH))
+        finally:
+            os.close(root)
+        self._unmount()
+        self._mount()
+
+    @contextlib.contextmanager
+    def forgetful(self) -> Iterator[None]:
+        """Loses all that is written in the block, even if it was synced. The block must kill the disk's users."""
+        earlier = self.path.with_suffix(".earlier.img")
+        # Deleted files would be copied too.
+        subprocess.run(["fstrim", self.path], check=True)
+        try:
+            with self.frozen():
+                subprocess.run(["cp", self.image, earlier], check=True)
+            yield
+            self._unmount()
+            earlier.replace(self.image)
+            self._mount()
+        finally:
+            earlier.unlink(missing_ok=True)
 
     @property
     def free(self) -> int:
@@ -45,6 +110,28 @@ class Disk:
             yield
         finally:
             subprocess.run(["fsfreeze", "--unfreeze", self.path], check=True)
+
+    def slow(self, delay: float) -> contextlib.AbstractContextManager[None]:
+        """Writes get through only for a moment after each `delay` seconds."""
+
+        def hold_writes() -> None:
+            with self.frozen():
+                time.sleep(delay)
+
+        return _repeating(hold_writes, pause=0.05)
+
+    @contextlib.contextmanager
+    def kept_full(self) -> Iterator[None]:
+        """As by another program that goes on writing, and so takes whatever is freed."""
+        with tempfile.TemporaryFile(dir=self.path) as filler:
+
+            def take_the_rest() -> None:
+                with contextlib.suppress(OSError):
+                    os.posix_fallocate(filler.fileno(), os.fstat(filler.fileno()).st_size, max(1, self.free))
+
+            take_the_rest()
+            with _repeating(take_the_rest, pause=0.2):
+                yield
 
     @contextlib.contextmanager
     def filled(self, leaving: int = 0) -> Iterator[None]:
@@ -62,12 +149,15 @@ def postmaster(copy: Path) -> int:
     return int((copy / "data/postmaster.pid").read_text().split()[0])
 
 
+def children(pid: int) -> list[int]:
+    return [int(child) for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
+
+
 def replayer(copy: Path) -> int:
-    server = postmaster(copy)
-    for child in Path(f"/proc/{server}/task/{server}/children").read_text().split():
+    for child in children(postmaster(copy)):
         with contextlib.suppress(OSError):
             if ": startup" in Path(f"/proc/{child}/cmdline").read_text():
-                return int(child)
+                return child
     raise LookupError(f"the server in {copy} does not replay")
 
 

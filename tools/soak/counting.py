@@ -15,9 +15,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from cluster import Stuck
-
-HOST = "127.0.0.1"
+from harness.nodes import HOST, Failure
 
 
 class Counting(threading.Thread, ABC):
@@ -38,8 +36,8 @@ class Counting(threading.Thread, ABC):
             began = time.monotonic()
             try:
                 if not self.write(self.ports[self.count % len(self.ports)]):
-                    raise Stuck("a wrong count")
-            except (Stuck, redis.RedisError, psycopg.Error, BotoCoreError, ClientError) as error:
+                    raise Failure("a wrong count")
+            except (Failure, redis.RedisError, psycopg.Error, BotoCoreError, ClientError) as error:
                 self.problem = f"{type(self).__name__} got {error!r} after {self.count}"
                 return
             self.count += 1
@@ -112,4 +110,4 @@ class CountingObjects(Counting):
     def check(self) -> None:
         for number in range(self.count):
             if not self.is_intact(number, self.ports[0]):
-                raise Stuck(f"object {number} is damaged")
+                raise Failure(f"object {number} is damaged")

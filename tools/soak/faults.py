@@ -1,90 +1,208 @@
-"""Faults and operator commands. Each hits one node for some seconds, and is over when it returns."""
+"""Faults. Each hits one node, or all, for the length of a `with` block."""
 
+import contextlib
 import shutil
-import signal
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from random import Random
 
-from cluster import NODES, Cluster, address
+from harness.network import RoutedCluster, host
+from harness.nodes import NODES, eventually
+from harness.sickness import Disk, children, postmaster, stopped
 
-Fault = Callable[[Cluster, int, float], None]
+BACKUP_DISK_MEGABYTES = 4000
 
 
-def packets(*matches: str) -> Fault:
+@dataclass(frozen=True)
+class Scene:
+    cluster: RoutedCluster
+    fault: "Fault"
+    node: int
+    random: Random
+    # The seed no longer admits an empty disk.
+    is_key_rotated: bool
+    # For commands that must not help the cluster to recover. It is closed once the cluster is healthy.
+    afterwards: ExitStack
+
+    @property
+    def neighbor(self) -> int:
+        return self.node % len(NODES) + 1
+
+    @property
+    def data(self) -> Path:
+        return self.cluster.data(self.node)
+
+    @property
+    def disk(self) -> Disk:
+        return self.cluster.disks[self.node]
+
+
+Injection = Callable[[Scene], AbstractContextManager[None]]
+
+
+@dataclass(frozen=True)
+class Fault:
+    inject: Injection
+    # It lasts until the cluster must have noticed an outage.
+    is_long: bool = False
+    # The node loses synced bytes.
+    destroys: bool = False
+    # No other command runs beside it.
+    is_command: bool = False
+
+
+def packets(*matches: str) -> Injection:
     """In a match, {node} stands for the node's address and {other} for that of the next node."""
 
-    def fault(cluster: Cluster, node: int, seconds: float) -> None:
-        cluster.drop(*(match.format(node=address(node), other=address(node % len(NODES) + 1)) for match in matches))
-        time.sleep(seconds)
-        cluster.drop()
+    @contextmanager
+    def inject(scene: Scene) -> Iterator[None]:
+        scene.cluster.drop(*(match.format(node=host(scene.node), other=host(scene.neighbor)) for match in matches))
+        try:
+            yield
+        finally:
+            scene.cluster.drop()
 
-    return fault
-
-
-def downtime(how: signal.Signals, damage: Callable[[Cluster, int], None] | None = None) -> Fault:
-    def fault(cluster: Cluster, node: int, seconds: float) -> None:
-        cluster.stop(node, how)
-        if damage:
-            damage(cluster, node)
-        time.sleep(seconds)
-        cluster.start(node)
-
-    return fault
+    return inject
 
 
-def freeze(cluster: Cluster, node: int, seconds: float) -> None:
-    cluster.processes[node].send_signal(signal.SIGSTOP)
-    time.sleep(seconds)
-    cluster.processes[node].send_signal(signal.SIGCONT)
+def downtime(end: Callable[[Scene], None]) -> Injection:
+    @contextmanager
+    def inject(scene: Scene) -> Iterator[None]:
+        end(scene)
+        yield
+        scene.cluster.start(*(node for node in NODES if node not in scene.cluster.running), waits=False)
+
+    return inject
 
 
-def kill_all(cluster: Cluster, _node: int, _seconds: float) -> None:
-    for node in NODES:
-        cluster.stop(node, signal.SIGKILL)
-    for node in NODES:
-        cluster.start(node)
+def empty_disk(scene: Scene) -> None:
+    scene.cluster.stop(scene.node)
+    for path in scene.data.iterdir():
+        (shutil.rmtree if path.is_dir() else Path.unlink)(path)
 
 
-def empty_disk(cluster: Cluster, node: int) -> None:
-    shutil.rmtree(cluster.data(node))
+def readmission(end: Callable[[Scene], None]) -> Injection:
+    """A downtime after which the disk may lack the cluster's key."""
+
+    @contextmanager
+    def inject(scene: Scene) -> Iterator[None]:
+        with downtime(end)(scene):
+            yield
+            if scene.is_key_rotated:
+                (scene.cluster.folder / f"{scene.node}.join").unlink(missing_ok=True)
+                scene.cluster.admit(scene.node)
+
+    return inject
 
 
-def delete_newest_segment(cluster: Cluster, node: int) -> None:
-    segments = [path for path in (cluster.data(node) / "journal").iterdir() if not path.name.startswith("head")]
-    max(segments, key=lambda path: path.stat().st_mtime).unlink()
+def delete_newest_segment(scene: Scene) -> None:
+    scene.cluster.stop(scene.node)
+    max((scene.data / "journal").glob("*.segment"), key=lambda path: path.stat().st_mtime).unlink()
 
 
-def delete_chunks(cluster: Cluster, node: int, _seconds: float) -> None:
-    for path in list(cluster.data(node).glob("chunks/**/*")):
+def cut_power(scene: Scene) -> None:
+    scene.cluster.power_off(scene.node)
+    scene.disk.cut_power()
+
+
+def lose_last_bytes(scene: Scene) -> None:
+    """As a drive does that confirms what is only in its cache."""
+    with scene.disk.forgetful():
+        time.sleep(scene.random.uniform(2, 5))
+        scene.cluster.power_off(scene.node)
+
+
+@contextmanager
+def delete_chunks(scene: Scene) -> Iterator[None]:
+    for path in list(scene.data.glob("chunks/**/*")):
         if path.is_file():
             path.unlink(missing_ok=True)
-    cluster.insist("files", "repair", "files")
+    yield
+    scene.cluster.insist("files", "repair", "files")
 
 
-def drain(cluster: Cluster, node: int, seconds: float) -> None:
-    cluster.insist("node", "drain", node, "--force")
-    time.sleep(seconds)
-    cluster.insist("node", "drain", node, "--undo")
+@contextmanager
+def drain(scene: Scene) -> Iterator[None]:
+    scene.cluster.insist("node", "drain", scene.node, "--force")
+    yield
+    scene.cluster.insist("node", "drain", scene.node, "--undo")
 
 
-def scrub(cluster: Cluster, node: int, _seconds: float) -> None:
-    cluster.insist("scrub", "--now", "--node", node)
+@contextmanager
+def scrub(scene: Scene) -> Iterator[None]:
+    scene.cluster.insist("scrub", "--now", "--node", scene.node)
+    yield
 
 
-FAULTS: dict[str, Fault] = {
-    "cut-off": packets("ip saddr {node}", "ip daddr {node}"),
-    "deaf": packets("ip daddr {node}"),
-    "mute": packets("ip saddr {node}"),
-    "no-tcp": packets("ip saddr {node} meta l4proto tcp", "ip daddr {node} meta l4proto tcp"),
-    "no-large-packets": packets("ip saddr {node} meta length > 600"),
-    "broken-link": packets("ip saddr {node} ip daddr {other}", "ip saddr {other} ip daddr {node}"),
-    "freeze": freeze,
-    "kill": downtime(signal.SIGKILL),
-    "kill-all": kill_all,
-    "restart": downtime(signal.SIGTERM),
-    "new-disk": downtime(signal.SIGTERM, empty_disk),
-    "deleted-segment": downtime(signal.SIGTERM, delete_newest_segment),
-    "deleted-chunks": delete_chunks,
-    "drain": drain,
-    "scrub": scrub,
+@contextmanager
+def fill_all_disks(scene: Scene) -> Iterator[None]:
+    with ExitStack() as stack:
+        for disk in scene.cluster.disks.values():
+            stack.enter_context(disk.kept_full())
+        yield
+
+
+def postgres_server(scene: Scene) -> int:
+    """Of the oldest space: a restore makes others."""
+    return postmaster(min((scene.data / "postgres").glob("[0-9]*"), key=lambda path: int(path.name)))
+
+
+@contextmanager
+def hang_postgres_workers(scene: Scene) -> Iterator[None]:
+    with ExitStack() as stack:
+        for child in children(postgres_server(scene)):
+            with contextlib.suppress(ProcessLookupError):
+                stack.enter_context(stopped(child))
+        yield
+
+
+@contextmanager
+def hang_backup_target(scene: Scene) -> Iterator[None]:
+    """A share that stops answering under a schedule."""
+    cluster = scene.cluster
+    share = Disk(cluster.folder / "share", BACKUP_DISK_MEGABYTES)
+    scene.afterwards.callback(share.path.rmdir)
+    scene.afterwards.enter_context(share)
+    scene.afterwards.callback(cluster.insist, "backup", "unschedule")
+    cluster.insist("backup", "schedule", share.path, "--every", "20s")
+    eventually("the backup to begin", lambda: any(path.is_file() for path in share.path.rglob("*")))
+    with share.frozen():
+        yield
+    scene.afterwards.callback(eventually, "a good backup", lambda: has_good_backup(cluster, share.path), 300)
+
+
+def has_good_backup(cluster: RoutedCluster, target: Path) -> bool:
+    time.sleep(2)
+    return '"complete"' in cluster.run("backup", "list", str(target), "--json")
+
+
+FAULTS = {
+    "cut-off": Fault(packets("ip saddr {node}", "ip daddr {node}")),
+    "deaf": Fault(packets("ip daddr {node}")),
+    "mute": Fault(packets("ip saddr {node}")),
+    "no-tcp": Fault(packets("ip saddr {node} meta l4proto tcp", "ip daddr {node} meta l4proto tcp")),
+    "no-large-packets": Fault(packets("ip saddr {node} meta length > 600")),
+    "broken-link": Fault(packets("ip saddr {node} ip daddr {other}", "ip saddr {other} ip daddr {node}")),
+    "freeze": Fault(lambda scene: stopped(scene.cluster.pid(scene.node))),
+    "kill": Fault(downtime(lambda scene: scene.cluster.kill(scene.node))),
+    "kill-two": Fault(downtime(lambda scene: scene.cluster.kill(scene.node, scene.neighbor)), is_long=True),
+    "kill-all": Fault(downtime(lambda scene: scene.cluster.kill(*NODES))),
+    "restart": Fault(downtime(lambda scene: scene.cluster.stop(scene.node))),
+    "new-disk": Fault(readmission(empty_disk), destroys=True),
+    "deleted-segment": Fault(downtime(delete_newest_segment), destroys=True),
+    "deleted-chunks": Fault(delete_chunks),
+    "drain": Fault(drain, is_command=True),
+    "scrub": Fault(scrub, is_command=True),
+    "full-disk": Fault(lambda scene: scene.disk.kept_full(), is_long=True),
+    "all-disks-full": Fault(fill_all_disks, is_long=True),
+    "frozen-disk": Fault(lambda scene: scene.disk.frozen(), is_long=True),
+    "slow-disk": Fault(lambda scene: scene.disk.slow(scene.random.uniform(0.3, 3)), is_long=True),
+    "power-cut": Fault(downtime(cut_power)),
+    "lost-last-bytes": Fault(readmission(lose_last_bytes), destroys=True),
+    "hung-postmaster": Fault(lambda scene: stopped(postgres_server(scene)), is_long=True),
+    "hung-backends": Fault(hang_postgres_workers, is_long=True),
+    "hung-backup": Fault(hang_backup_target, is_long=True),
 }

@@ -22,8 +22,9 @@ from typing import Any
 
 import psycopg
 
-from cluster import NODES, PASSWORD, POSTGRES_PORT, Cluster, address, run, wait_until
-from harness.sickness import Disk, lose_wal, postmaster, replayer, stopped
+from harness.network import PASSWORD, RoutedCluster, host, isolate, port, run
+from harness.nodes import NODES, eventually
+from harness.sickness import lose_wal, postmaster, replayer, stopped
 
 # It has no type annotations.
 appends = importlib.import_module("appends")
@@ -52,7 +53,7 @@ NOT_COMMITTED = (
 
 
 def connect(node: int) -> psycopg.Connection[Any]:
-    url = f"postgresql://soak:{PASSWORD}@{address(node)}:{POSTGRES_PORT}/bank"
+    url = f"postgresql://soak:{PASSWORD}@{host(node)}:{port('postgres')}/bank"
     return psycopg.connect(url, autocommit=True, options="-c default_transaction_isolation=serializable")
 
 
@@ -114,7 +115,7 @@ class Workload:
 
     def await_commits(self) -> None:
         wanted = len(self.commit_times) + 10
-        wait_until("commits", lambda: len(self.commit_times) >= wanted)
+        eventually("commits", lambda: len(self.commit_times) >= wanted)
 
     def longest_gap(self, since: int) -> float:
         return max(later - earlier for earlier, later in itertools.pairwise(sorted(self.commit_times[since:])))
@@ -134,7 +135,7 @@ class Workload:
         return self.problems
 
 
-def await_primary(cluster: Cluster) -> int:
+def await_primary(cluster: RoutedCluster) -> int:
     """Once all copies serve."""
     states: dict[str, int] = {}
 
@@ -145,17 +146,17 @@ def await_primary(cluster: Cluster) -> int:
         states.update((copy["state"], copy["node"]) for copy in copies)
         return set(states) == {"primary", "standby"}
 
-    wait_until("all copies to serve", is_whole)
+    eventually("all copies to serve", is_whole)
     return states["primary"]
 
 
-def inject(cluster: Cluster, workload: Workload, fault: str, primary: int) -> None:
+def inject(cluster: RoutedCluster, workload: Workload, fault: str, primary: int) -> None:
     """Also heals the fault."""
     others = random.sample([node for node in NODES if node != primary], 2)
-    sent, received = f"ip saddr {address(primary)}", f"ip daddr {address(primary)}"
+    sent, received = f"ip saddr {host(primary)}", f"ip daddr {host(primary)}"
     cuts = {
         "isolate": [sent, received],
-        "cut": [f"{sent} ip daddr {address(others[0])}", f"{received} ip saddr {address(others[0])}"],
+        "cut": [f"{sent} ip daddr {host(others[0])}", f"{received} ip saddr {host(others[0])}"],
         "deafen": [received],
         "cut-votes": [f"{sent} th sport != {TUNNEL_PORT}", f"{received} th dport != {TUNNEL_PORT}"],
         "cut-wal": [f"{sent} th sport {TUNNEL_PORT}"],
@@ -165,29 +166,27 @@ def inject(cluster: Cluster, workload: Workload, fault: str, primary: int) -> No
         time.sleep(random.uniform(0.5, 4))
         cluster.drop()
     elif fault == "freeze":
-        cluster.processes[primary].send_signal(signal.SIGSTOP)
-        workload.await_commits()
-        cluster.processes[primary].send_signal(signal.SIGCONT)
+        with stopped(cluster.pid(primary)):
+            workload.await_commits()
     else:
         victims = [primary, *others][: {"kill-two": 2, "kill-all": 3}.get(fault, 1)]
         for node in victims:
-            cluster.stop(node, signal.SIGTERM if fault == "stop" else signal.SIGKILL)
+            (cluster.stop if fault == "stop" else cluster.kill)(node)
             # The next one dies during the failover.
             time.sleep(random.uniform(0, 0.3))
         if len(victims) == 1:
             workload.await_commits()
         for node in victims:
-            cluster.start(node)
+            cluster.start(node, waits=False)
     workload.await_commits()
 
 
 class Sickness:
     """Each method injects one fault, and heals it."""
 
-    def __init__(self, cluster: Cluster, workload: Workload, disks: dict[int, Disk], primary: int) -> None:
+    def __init__(self, cluster: RoutedCluster, workload: Workload, primary: int) -> None:
         self.cluster = cluster
         self.workload = workload
-        self.disks = disks
         self.primary = primary
         self.standby, self.third = random.sample([node for node in NODES if node != primary], 2)
 
@@ -195,33 +194,32 @@ class Sickness:
         return next((self.cluster.data(node) / "postgres").iterdir())
 
     def space(self) -> Any:
-        result = self.cluster.command("space", "list", "--json", at=self.third)
+        result = self.cluster.attempt("space", "list", "--json", at=self.third)
         return json.loads(result.stdout)["spaces"][-1] if result.returncode == 0 else {}
 
     def await_handover(self) -> None:
-        wait_until("another primary", lambda: self.space().get("leader") not in (self.primary, None))
+        eventually("another primary", lambda: self.space().get("leader") not in (self.primary, None))
         self.workload.await_commits()
 
     def expect_warning(self) -> None:
         def warns() -> bool:
-            return not self.cluster.command("status", at=self.third).stdout.startswith("Healthy")
+            return not self.cluster.attempt("status", at=self.third).stdout.startswith("Healthy")
 
-        wait_until("status to show the fault", warns, 15)
+        eventually("status to show the fault", warns, 15)
 
     def lose_tail(self) -> None:
         with connect(self.primary) as connection:
             end = connection.execute("select * from pg_walfile_name_offset(pg_current_wal_flush_lsn())").fetchall()[0]
         self.workload.await_commits()
         for node in NODES:
-            self.cluster.processes[node].send_signal(signal.SIGSTOP)
-        for node in NODES:
-            self.cluster.stop(node, signal.SIGKILL)
+            os.kill(self.cluster.pid(node), signal.SIGSTOP)
+        self.cluster.kill(*NODES)
         victim = self.copy(random.choice([self.primary, self.primary, self.standby]))
         # The lock is free when the server's last process has ended.
         run("flock", victim, "true")
         lose_wal(victim, *end)
         for node in random.sample(NODES, len(NODES)):
-            self.cluster.start(node)
+            self.cluster.start(node, waits=False)
 
     def hang_server(self) -> None:
         with stopped(postmaster(self.copy(self.primary))):
@@ -230,23 +228,23 @@ class Sickness:
     def hang_replay(self) -> None:
         with stopped(replayer(self.copy(self.standby))):
             self.workload.await_commits()
-            self.cluster.stop(self.primary, signal.SIGKILL)
+            self.cluster.kill(self.primary)
             self.workload.await_commits()
-        self.cluster.start(self.primary)
+        self.cluster.start(self.primary, waits=False)
 
     def hang_disk(self) -> None:
-        with self.disks[self.primary].frozen():
+        with self.cluster.disks[self.primary].frozen():
             self.await_handover()
             self.expect_warning()
 
     def fill_disk(self) -> None:
-        with self.disks[self.primary].filled():
+        with self.cluster.disks[self.primary].filled():
             self.await_handover()
             self.expect_warning()
 
     def fill_all(self) -> None:
         with contextlib.ExitStack() as stack:
-            for disk in self.disks.values():
+            for disk in self.cluster.disks.values():
                 stack.enter_context(disk.filled(leaving=30 << 20))
             self.expect_warning()
             with connect(self.third) as connection:
@@ -260,15 +258,15 @@ class Sickness:
                 with psycopg.connect(host=server, user="kintsugi_admin", dbname="bank") as superuser:
                     superuser.execute("checkpoint")
                 self.workload.await_commits()
-            self.cluster.stop(self.standby, signal.SIGKILL)
-            self.cluster.start(self.standby)
+            self.cluster.kill(self.standby)
+            self.cluster.start(self.standby, waits=False)
             await_primary(self.cluster)
-            self.cluster.stop(self.primary, signal.SIGKILL)
+            self.cluster.kill(self.primary)
         self.workload.await_commits()
-        self.cluster.start(self.primary)
+        self.cluster.start(self.primary, waits=False)
 
 
-def soak(cluster: Cluster, disks: dict[int, Disk], strategy: str, faults: list[str], rounds: int) -> list[str]:
+def soak(cluster: RoutedCluster, strategy: str, faults: list[str], rounds: int) -> list[str]:
     cluster.insist("space", "create", "bank", "--kind", "postgres", "--strategy", strategy)
     with connect(1) as connection:
         connection.execute(SCHEMA)
@@ -279,7 +277,7 @@ def soak(cluster: Cluster, disks: dict[int, Disk], strategy: str, faults: list[s
         workload.await_commits()
         since = len(workload.commit_times) - 1
         if fault in SICKNESSES:
-            getattr(Sickness(cluster, workload, disks, primary), fault.replace("-", "_"))()
+            getattr(Sickness(cluster, workload, primary), fault.replace("-", "_"))()
             workload.await_commits()
         else:
             inject(cluster, workload, fault, primary)
@@ -299,30 +297,19 @@ def soak(cluster: Cluster, disks: dict[int, Disk], strategy: str, faults: list[s
     return workload.judge(may_lose=strategy == "primary-backup" and is_admitted)
 
 
-def save_logs(directory: Path) -> None:
-    for log in directory.glob("node?/postgres/*/postgres.log"):
-        shutil.copy(log, directory / f"{log.relative_to(directory).parts[0]}-postgres.log")
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--kintsugi", type=Path, required=True)
     parser.add_argument("--strategy", default="consensus")
     parser.add_argument("--faults", nargs="+", choices=FAULTS, default=FAULTS)
     parser.add_argument("--rounds", type=int, default=100)
-    parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
-    if not options.inside:
-        os.execvp("unshare", ["unshare", "--net", "--mount", sys.executable, "-B", *sys.argv, "--inside"])
     directory = Path(tempfile.mkdtemp(prefix="kintsugi-postgres-"))
     print(f"{options.strategy}; a failure leaves the nodes' logs in {directory}", flush=True)
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    with contextlib.ExitStack() as stack:
-        disks = {node: stack.enter_context(Disk(directory / f"node{node}", DISK_MEGABYTES)) for node in NODES}
-        cluster = Cluster(options.kintsugi.absolute(), directory)
-        stack.callback(save_logs, directory)
-        stack.callback(cluster.close)
-        problems = soak(cluster, disks, options.strategy, options.faults, options.rounds)
+    isolate(directory)
+    with RoutedCluster(options.kintsugi, directory, DISK_MEGABYTES) as cluster:
+        cluster.start(*NODES)
+        problems = soak(cluster, options.strategy, options.faults, options.rounds)
     if problems:
         sys.exit("\n".join(problems[:20]))
     shutil.rmtree(directory, ignore_errors=True)

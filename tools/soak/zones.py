@@ -15,9 +15,8 @@ from collections import Counter
 from pathlib import Path
 from typing import Any
 
-from cluster import Stuck, wait_until
 from counting import Counting, CountingKeys, CountingObjects, CountingRows
-from harness.nodes import NODES, Cluster, Failure
+from harness.nodes import NODES, Cluster, Failure, eventually
 
 STRATEGIES = ("consensus", "in-sync")
 # Clients use these, which are never stopped.
@@ -50,25 +49,25 @@ def is_settled(cluster: Cluster) -> bool:
 
 def check_writers(writers: list[Counting]) -> None:
     before = {writer: writer.count for writer in writers}
-    wait_until("every space serves", lambda: all(each.problem or each.count > before[each] + 1 for each in writers))
+    eventually("every space to serve", lambda: all(each.problem or each.count > before[each] + 1 for each in writers))
     for writer in writers:
         if writer.problem:
-            raise Stuck(writer.problem)
+            raise Failure(writer.problem)
 
 
 def check_spread(spaces: list[Any], nodes: list[int]) -> None:
     copies = Counter(node for space in spaces for node in space["nodes"])
     for a, b in itertools.permutations(nodes, 2):
         if zone(a) == zone(b) and copies[a] > copies[b] + 1:
-            raise Stuck(f"replicas are uneven: {copies}")
+            raise Failure(f"replicas are uneven: {copies}")
     for space in spaces:
         if len({zone(node) for node in space["nodes"]}) < 3:
-            raise Stuck(f"{space['name']} is only on {space['nodes']}")
+            raise Failure(f"{space['name']} is only on {space['nodes']}")
 
 
 def settle(step: str, cluster: Cluster, writers: list[Counting], patience: int) -> None:
     began = time.monotonic()
-    wait_until(f"balancing ends ({step})", lambda: is_settled(cluster), 180 + 20 * patience)
+    eventually(f"balancing to end ({step})", lambda: is_settled(cluster), 180 + 20 * patience)
     seconds = time.monotonic() - began
     check_writers(writers)
     spaces = [part for space in cluster.ask("space", "list")["spaces"] for part in space.get("shards", [space])]
@@ -87,7 +86,7 @@ def settle(step: str, cluster: Cluster, writers: list[Counting], patience: int) 
 def soak(cluster: Cluster, options: argparse.Namespace) -> None:
     patience: int = options.balance_after
     start(cluster, patience, *NODES)
-    wait_until("node 1 serves", lambda: "ready node=" in cluster.log(1))
+    eventually("node 1 to serve", lambda: "ready node=" in cluster.log(1))
     for number in range(options.caches):
         cluster.ask("space", "create", f"cache{number}", "--strategy", STRATEGIES[number % len(STRATEGIES)])
     cluster.ask("space", "create", "sharded", "--shards", str(options.shards))
@@ -123,7 +122,7 @@ def soak(cluster: Cluster, options: argparse.Namespace) -> None:
     moves = count_logged(cluster, "balancing:")
     time.sleep(3 * patience)
     if count_logged(cluster, "balancing:") != moves:
-        raise Stuck("balancing began again")
+        raise Failure("balancing began again")
     check_writers(writers)
     objects.check()
     print(f"{sum(writer.count for writer in writers)} writes, each applied once")
@@ -145,7 +144,7 @@ def main() -> None:
             # As in production: a request that waits longer is an error, which fails the run.
             cluster.request_timeout = "5s"
             soak(cluster, options)
-    except (Stuck, Failure, subprocess.CalledProcessError) as error:
+    except (Failure, subprocess.CalledProcessError) as error:
         sys.exit(f"{error}; the logs are in {folder}")
     shutil.rmtree(folder)
 

@@ -1,0 +1,136 @@
+"""The soak's judging, on invented histories."""
+
+import math
+
+import pytest
+
+from judge import History, Loss, Sample, Span, Write, admitted_losses, doubled, judge_account, judge_loss
+
+OPEN = [{"state": "closed"}, {"state": "open"}]
+
+
+def writes(failing=range(0)):
+    """One each second."""
+    return [Write(second, second + 0.1, second not in failing) for second in range(100)]
+
+
+def sample(second, verdict, incidents=OPEN):
+    return Sample(second, second + 0.5, 1, f"{verdict}: the reason.\nnode  state" if verdict else "", incidents)
+
+
+def judge(mount, *samples, stalls=(), unwatched=()):
+    history = History({"cache": writes(), "mount": mount}, samples, stalls, unwatched, now=100)
+    return [finding.text for finding in judge_account(history)]
+
+
+OUTAGE = writes(failing=range(10, 60))
+ALARMS = [sample(second, "Unavailable") for second in (20, 23, 26)]
+
+
+def test_healthy_during_an_outage_is_a_finding():
+    assert judge(OUTAGE, sample(31, "Healthy"), sample(35, "Healthy")) == [
+        "Healthy, although the clients of mount had failed for 20 s"
+    ]
+
+
+@pytest.mark.parametrize("verdict", ["Degraded", "Unavailable", ""])
+def test_other_verdicts_are_true_of_an_outage(verdict):
+    assert not judge(OUTAGE, sample(31, verdict), sample(40, verdict))
+
+
+@pytest.mark.parametrize("second", [5, 29, 51, 70])
+def test_the_cluster_and_the_clients_have_time_to_notice(second):
+    assert not judge(OUTAGE, sample(second, "Healthy", []))
+
+
+def test_a_write_that_hangs_is_an_outage():
+    assert judge([*writes()[:10], Write(10, 100, False)], sample(40, "Healthy"))
+    assert judge([*writes()[:10], Write(10, 90, True)], sample(40, "Healthy"))
+
+
+def test_clients_that_did_not_try_have_not_failed():
+    assert not judge(writes()[:10], sample(40, "Healthy"))
+
+
+def test_one_client_that_is_served_ends_the_outage():
+    assert not judge([*OUTAGE, Write(30, 31, True)], sample(40, "Healthy"))
+
+
+def test_the_future_is_not_judged():
+    assert not judge(writes(failing=range(10, 100)), sample(95, "Healthy"))
+
+
+@pytest.mark.parametrize("incidents", [[], [{"state": "closed"}], [{"state": "repaired"}]])
+def test_an_outage_needs_an_open_incident(incidents):
+    assert judge(OUTAGE, sample(40, "Degraded", incidents)) == [
+        "no incident is open, although the clients of mount had failed for 20 s"
+    ]
+
+
+def test_a_ledger_that_cannot_be_read_is_not_empty():
+    assert not judge(OUTAGE, sample(40, "Unavailable", None))
+
+
+def test_a_stall_excuses_only_its_own_time():
+    assert not judge(OUTAGE, sample(40, "Healthy", []), stalls=[Span(22, 30)])
+    assert judge(OUTAGE, sample(40, "Healthy"), stalls=[Span(2, 15), Span(30, 32)])
+    assert not judge(writes(), *ALARMS, stalls=[Span(21, 24)])
+
+
+def test_unavailable_while_all_are_served_is_a_finding():
+    assert judge(writes(), *ALARMS) == ["Unavailable for 6 s, while all clients were served"]
+
+
+def test_a_false_alarm_that_follows_a_true_one_is_a_finding():
+    assert judge(writes(failing=range(10, 18)), sample(12, "Unavailable"), *ALARMS)
+
+
+def test_unavailable_may_be_true():
+    assert not judge(writes(failing=[24]), *ALARMS)
+    assert not judge([*writes(), Write(21, 25, True)], *ALARMS)
+    assert not judge(writes(), *ALARMS, unwatched=[Span(0, 50)])
+    assert not judge(writes(), ALARMS[0], sample(23, "Healthy"), ALARMS[2])
+
+
+def test_a_status_needs_a_verdict():
+    assert judge(writes(), sample(5, "Fine")) == ["the status begins with no verdict"]
+
+
+@pytest.mark.parametrize("status", ["Healthy: all is well", "Healthy.\n", "Healthy\nnode", "Healthy - all is well"])
+def test_the_verdict_is_the_first_word(status):
+    assert Sample(0, 1, 1, status, []).verdict == "Healthy"
+
+
+def ledger(*failovers):
+    groups = [{"group": group, "era": 0, "term": term, "writes_lost": lost} for group, term, lost in failovers]
+    return [{"groups": [group]} for group in groups]
+
+
+def test_only_new_failovers_admit_a_loss():
+    earlier = ledger(("cache", 1, 7))
+    later = earlier + ledger(("cache", 2, 1), ("cache", 3, 2), ("stock", 1, None), ("files", 1, 0))
+    assert admitted_losses(earlier, later) == {"cache": 3, "stock": math.inf, "files": 0}
+
+
+LOST = "cache lost 2 acknowledged writes: a b"
+
+
+@pytest.mark.parametrize(
+    ("quarantined", "admitted", "may_quarantine", "may_vanish", "expected"),
+    [
+        ("", 0, False, False, [LOST, "the ledger admits 0 lost writes of cache, but 2 are gone: a b"]),
+        ("", 2, False, False, [LOST]),
+        ("ab", 2, False, False, [LOST]),
+        ("ab", 0, True, False, []),
+        ("a", 2, True, False, ["cache lost 1 acknowledged writes: b"]),
+        ("", math.inf, True, True, []),
+        ("", 1, True, True, ["the ledger admits 1 lost writes of cache, but 2 are gone: a b"]),
+    ],
+)
+def test_a_loss_has_to_be_allowed_and_admitted(quarantined, admitted, may_quarantine, may_vanish, expected):
+    loss = Loss("cache", {"a", "b"}, set(quarantined), admitted, may_quarantine, may_vanish)
+    assert [finding.text for finding in judge_loss(loss)] == expected
+
+
+def test_doubled_items():
+    assert doubled(["a", "b", "a"]) == {"a"}

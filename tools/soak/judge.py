@@ -1,0 +1,189 @@
+"""Compares the cluster's account of itself with what its clients saw. Pure: times are seconds on any one clock."""
+
+import math
+import re
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import groupby
+from typing import Any
+
+VERDICTS = ("Healthy", "Degraded", "Unavailable")
+# After so long an outage, the cluster has to know.
+OUTAGE_SECONDS = 20
+# A client can take this long to notice that an outage is over.
+RECOVERY_SECONDS = 10
+# A shorter "Unavailable" may be true of an election, through which the clients' requests waited.
+FALSE_ALARM_SECONDS = 5
+# A client whose write took longer was not being served.
+SLOW_SECONDS = 3
+# Stalls that add up to less do not explain an outage.
+EXCUSING_STALL_SECONDS = 5
+
+
+@dataclass(frozen=True)
+class Span:
+    began: float
+    ended: float
+
+    def overlaps(self, other: "Span") -> bool:
+        return self.began <= other.ended and other.began <= self.ended
+
+
+@dataclass(frozen=True)
+class Write(Span):
+    """One that is still waiting is not acknowledged, and ends at the time of judging."""
+
+    is_acknowledged: bool
+
+
+@dataclass(frozen=True)
+class Sample(Span):
+    """What `kintsugi status`, and then `kintsugi incidents`, said at one node."""
+
+    node: int
+    # Empty if no node answered.
+    status: str
+    # None if no node answered.
+    incidents: Sequence[Any] | None
+
+    @property
+    def verdict(self) -> str:
+        return re.split(r"\W", self.status, maxsplit=1)[0]
+
+
+@dataclass(frozen=True)
+class Finding:
+    text: str
+    # The evidence, if it is not simply the latest.
+    sample: Sample | None = None
+
+
+@dataclass(frozen=True)
+class History:
+    # By kind, of the clients that move to another node after an error.
+    writes: Mapping[str, Sequence[Write]]
+    samples: Sequence[Sample]
+    # The machine was too busy to run the clients and the observer.
+    stalls: Sequence[Span]
+    # There was a space without clients, which may really have been unavailable.
+    unwatched: Sequence[Span]
+    now: float
+
+    def failing(self, sample: Sample) -> list[str]:
+        """The kinds whose clients failed from long before this sample until well after it."""
+        window = Span(sample.began - OUTAGE_SECONDS, sample.ended + RECOVERY_SECONDS)
+        stalled = sum(stall.ended - stall.began for stall in self.stalls if stall.overlaps(window))
+        if window.ended > self.now or stalled > EXCUSING_STALL_SECONDS:
+            return []
+        return [kind for kind, writes in self.writes.items() if _fail_throughout(writes, window)]
+
+    def are_all_served(self, window: Span) -> bool:
+        if any(span.overlaps(window) for span in (*self.stalls, *self.unwatched)):
+            return False
+        return all(_succeed_throughout(writes, window) for writes in self.writes.values())
+
+
+def _fail_throughout(writes: Sequence[Write], window: Span) -> bool:
+    last_served = max(
+        (write.ended for write in writes if write.is_acknowledged and write.ended <= window.ended), default=-math.inf
+    )
+    return any(last_served <= write.began <= window.began for write in writes)
+
+
+def _succeed_throughout(writes: Sequence[Write], window: Span) -> bool:
+    during = [write for write in writes if write.overlaps(window)]
+    return bool(during) and all(each.is_acknowledged and each.ended - each.began <= SLOW_SECONDS for each in during)
+
+
+def judge_account(history: History) -> list[Finding]:
+    """The first breach of each rule."""
+    rules = (_unknown_verdicts, _false_health, _unrecorded_outages, _false_alarms)
+    return [finding for rule in rules if (finding := next(rule(history), None))]
+
+
+def _unknown_verdicts(history: History) -> Iterator[Finding]:
+    for sample in history.samples:
+        if sample.status and sample.verdict not in VERDICTS:
+            yield Finding("the status begins with no verdict", sample)
+
+
+def _false_health(history: History) -> Iterator[Finding]:
+    for sample in history.samples:
+        if sample.verdict == "Healthy" and (kinds := history.failing(sample)):
+            yield Finding(f"Healthy, although the clients of {', '.join(kinds)} had failed for 20 s", sample)
+
+
+def _unrecorded_outages(history: History) -> Iterator[Finding]:
+    for sample in history.samples:
+        if sample.incidents is None or any(incident["state"] == "open" for incident in sample.incidents):
+            continue
+        if kinds := history.failing(sample):
+            yield Finding(
+                f"no incident is open, although the clients of {', '.join(kinds)} had failed for 20 s", sample
+            )
+
+
+def _false_alarms(history: History) -> Iterator[Finding]:
+    for verdict, group in groupby(history.samples, lambda sample: sample.verdict):
+        alarms = list(group) if verdict == "Unavailable" else []
+        for first in alarms:
+            last = next((each for each in alarms if each.began >= first.ended + FALSE_ALARM_SECONDS), None)
+            if last and history.are_all_served(Span(first.began, last.ended)):
+                yield Finding(f"Unavailable for {last.ended - first.began:.0f} s, while all clients were served", first)
+
+
+def admitted_losses(earlier: Sequence[Any], later: Sequence[Any]) -> Mapping[str, float]:
+    """By group, how many lost writes the ledger has come to allow for. A loss that it has not counted is infinite."""
+
+    def failovers(incidents: Sequence[Any]) -> dict[tuple[str, int, int], float]:
+        return {
+            (group["group"], group["era"], group["term"]): math.inf
+            if group["writes_lost"] is None
+            else group["writes_lost"]
+            for incident in incidents
+            for group in incident["groups"]
+        }
+
+    known = failovers(earlier)
+    losses: dict[str, float] = {}
+    for failover, count in failovers(later).items():
+        if failover not in known:
+            losses[failover[0]] = losses.get(failover[0], 0) + count
+    return losses
+
+
+@dataclass(frozen=True)
+class Loss:
+    """Acknowledged items of one space that have gone."""
+
+    space: str
+    items: Collection[str]
+    quarantined: Collection[str]
+    # By the ledger.
+    admitted: float
+    # The space's strategy may lose writes, if it keeps them in the quarantine.
+    may_quarantine: bool
+    # It may, and cannot show them.
+    may_vanish: bool
+
+
+def judge_loss(loss: Loss) -> list[Finding]:
+    vanished = [item for item in loss.items if item not in loss.quarantined]
+    forbidden = [] if loss.may_vanish else vanished if loss.may_quarantine else list(loss.items)
+    findings = []
+    if forbidden:
+        findings.append(Finding(f"{loss.space} lost {len(forbidden)} acknowledged writes: {_some(forbidden)}"))
+    # After all nodes were down, only the quarantine has the loss.
+    if len(vanished) > loss.admitted:
+        text = f"the ledger admits {loss.admitted:.0f} lost writes of {loss.space}, but {len(vanished)} are gone"
+        findings.append(Finding(f"{text}: {_some(vanished)}"))
+    return findings
+
+
+def doubled(items: Sequence[str]) -> set[str]:
+    return {item for item, count in Counter(items).items() if count > 1}
+
+
+def _some(items: Collection[str]) -> str:
+    return " ".join(sorted(items)[:5])
