@@ -18,6 +18,7 @@ DEBUG_BUILD ?= swift build $(DEBUG_FLAGS)
 # BINARY names a program to run instead of building one. Otherwise a target takes the debug build or the optimized one.
 DEBUG_PROGRAM := $(or $(BINARY),.build/debug/kintsugi)
 FAST_PROGRAM := $(or $(BINARY),$(BUILD)/kintsugi)
+$(if $(BINARY),$(if $(wildcard $(BINARY)),,$(error BINARY names no file: $(BINARY))))
 NEEDS_DEBUG := $(if $(BINARY),,debug-build)
 NEEDS_FAST := $(if $(BINARY),,build)
 
@@ -26,7 +27,7 @@ BASE_PORT ?= 20000
 LANES ?= 3
 WITH_PROGRAM := KINTSUGI='$(abspath $(DEBUG_PROGRAM))' BASE_PORT=$(BASE_PORT)
 SWIFT_TEST := .build/debug/kintsugiPackageTests.xctest --testing-library swift-testing --no-parallel
-PYTEST := $(PYTHON) -B -m pytest --quiet
+PYTEST := $(PYTHON) -B -m pytest --quiet -rfEs
 STAGES := $(PYTHON) tools/test/stages.py
 SUBMAKE := $(MAKE) --no-print-directory
 
@@ -35,7 +36,7 @@ SUBMAKE := $(MAKE) --no-print-directory
 .PHONY: apps clients drill drill-broken rot kills alter eviction soak postgres-soak zones upgrade bench bars
 
 help:
-	@echo "make check        lint, build incrementally and run the unit tests (ONLY=Suite, Tests/Folder or test_name)"
+	@echo "make check        lint, build incrementally and run the unit tests (ONLY=SwiftSuite, Tests/PythonFolder or test_name)"
 	@echo "make test         run everything that must pass before a change lands (LANES=$(LANES) stages at a time)"
 	@echo "make long         run the remaining tests, the fuzzers and the soaks; takes hours, and needs root"
 	@echo "make demo         inject faults into three local nodes under load (STAY=1 leaves them running)"
@@ -133,9 +134,11 @@ test-build: setup
 	$(DEBUG_BUILD) --build-tests
 
 # A Python test is selected by its path or its name, and a Swift test by a regular expression.
-ifneq ($(filter Tests/% test_%,$(ONLY)),)
+# A selection of which every test is skipped has not passed.
+PYTHON_PATHS := $(filter Tests/% ./Tests/%,$(ONLY))
+ifneq ($(PYTHON_PATHS)$(filter test_%,$(ONLY)),)
 check: lint setup $(NEEDS_DEBUG)
-	$(WITH_PROGRAM) $(PYTEST) $(if $(filter Tests/%,$(ONLY)),$(ONLY),Tests -k '$(ONLY)')
+	set -o pipefail; $(WITH_PROGRAM) $(PYTEST) $(or $(PYTHON_PATHS),Tests -k '$(ONLY)') | awk '{ print } END { exit !/ passed/ }'
 else ifneq ($(ONLY),)
 check: lint test-build
 	$(WITH_PROGRAM) $(SWIFT_TEST) --filter '$(ONLY)'
