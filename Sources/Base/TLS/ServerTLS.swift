@@ -78,7 +78,7 @@ package final class ServerTLS: Sendable {
     /// Why there is no certificate in service; nil: there is one.
     package var lack: TLSFailure? { self.state.withLock { $0.lack } }
 
-    /// Of the certificate in service.
+    /// Of the chain in service.
     package var expiry: Expiry? { self.context.validity.map(Expiry.init) }
 
     /// To be called every few seconds: takes up new files.

@@ -139,9 +139,16 @@ package final class TLSContext: @unchecked Sendable {
         }
     }
 
-    /// Of this side's certificate: seconds since 1970.
+    /// Of the certificate that ends first, among this side's own and those that it sends with it: seconds since 1970.
     package var validity: Range<Int>? {
-        guard let certificate = SSL_CTX_get0_certificate(self.pointer) else { return nil }
+        guard let own = SSL_CTX_get0_certificate(self.pointer) else { return nil }
+        var chain: OpaquePointer?
+        SSL_CTX_ctrl(self.pointer, SSL_CTRL_GET_CHAIN_CERTS, 0, &chain)
+        let authorities = (0..<max(0, OPENSSL_sk_num(chain))).compactMap { OpaquePointer(OPENSSL_sk_value(chain, $0)) }
+        return ([own] + authorities).compactMap(Self.validity).min { $0.upperBound < $1.upperBound }
+    }
+
+    private static func validity(of certificate: OpaquePointer) -> Range<Int>? {
         func seconds(_ time: UnsafePointer<ASN1_TIME>?) -> Int? {
             var parts = tm()
             return ASN1_TIME_to_tm(time, &parts) == 1 ? timegm(&parts) : nil
