@@ -94,7 +94,7 @@ struct EncryptionTests {
     func absence() throws {
         let cluster = try TestCluster(nodes: 1, options: ["--tls"])
         let file = cluster.path + "/tls/node.pem"
-        try cluster.kill(1, signal: "TERM")
+        try cluster.stop(1)
         try #require(rename(file, file + ".away") == 0)
         // The command waits until its clients are served.
         let outcome = try Program.run(

@@ -33,7 +33,7 @@ struct ForgetfulDiskTests {
         let cluster = try TestCluster()
         for node in 1...3 {
             #expect(try Program.redisCLI(cluster.port(node), "incr", "n") == "\(node)")
-            try cluster.kill(node, signal: "TERM")
+            try cluster.stop(node)
             _ = try self.shell("cp -a --sparse=always \(node) copy\(node)", in: cluster)
             try cluster.restart(node)
         }
@@ -74,7 +74,7 @@ struct ForgetfulDiskTests {
     @Test("a node whose newest segment is gone makes no majority with one that lags")
     func newestSegmentIsGone() throws {
         let cluster = try TestCluster()
-        try cluster.kill(2, signal: "TERM")
+        try cluster.stop(2)
         try cluster.restart(2)
         try cluster.kill(3)
         try until("the write") { try Program.redisCLI(cluster.port(1), "set", "k", "precious") == "OK" }

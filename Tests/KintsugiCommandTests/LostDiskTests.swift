@@ -81,7 +81,10 @@ struct LostDiskTests {
         }
         try fill("old", 1)
         for node in [1, 2] {
+            // A running node renames files under the copy.
+            try cluster.kill(node, signal: "STOP")
             try files.copyItem(atPath: "\(cluster.path)/\(node)", toPath: "\(cluster.path)/copy\(node)")
+            try cluster.kill(node, signal: "CONT")
         }
         try fill("new", 4)
         for node in [1, 2, 3] { try cluster.kill(node) }

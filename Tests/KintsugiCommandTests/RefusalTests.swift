@@ -109,7 +109,7 @@ struct RefusalTests {
         // Taken by a running process; waited for a while, then refused.
         Self.refused(try serve("--dir", own), 73, "in use by another process")
         #expect(try Program.redisCLI(cluster.port(1), "set", "a", "b") == "OK")
-        try cluster.kill(1, signal: "TERM")
+        try cluster.stop(1)
         Self.refused(try serve("--dir", own, "--seed", other), 73, "cluster")
         Self.refused(
             try Program.kintsugi("serve", "--node", "2", "--dir", own), 73, "belongs to node 1")

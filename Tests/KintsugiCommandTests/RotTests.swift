@@ -110,8 +110,7 @@ struct RotTests {
         let directory = "\(cluster.path)/\(node)"
         let running = try Program.kintsugi("doctor", directory)
         #expect(running.code == 73 && running.output.contains("a running node has this directory"))
-        try cluster.kill(node, signal: "TERM")
-        try until("the node to end") { try Program.kintsugi("doctor", directory).code != 73 }
+        try cluster.stop(node)
         let well = try Program.kintsugi("doctor", directory)
         #expect(well.code == 0 && well.output.contains("the node starts"), "\(well.output)")
         // Whoever reads that of the contents of files may delete them.

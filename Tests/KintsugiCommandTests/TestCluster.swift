@@ -74,6 +74,13 @@ final class TestCluster {
         try #require(outcome.code == 0, "\(outcome.errors)")
     }
 
+    /// Gracefully. Unlike `kill` with TERM, it returns only when the node has let go of its directory.
+    func stop(_ node: Int) throws {
+        let process = try #require(try LocalCluster.load(self.path).nodes.first { $0.id == node })
+        try self.kill(node, signal: "TERM")
+        try eventually("node \(node) to end") { !LocalCluster.isAlive(process) }
+    }
+
     func restart(_ node: Int) throws {
         let outcome = try Program.kintsugi(
             "cluster", "restart", "--node", "\(node)", "--dir", self.path, "--json", environment: self.environment)
