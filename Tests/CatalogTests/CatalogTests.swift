@@ -57,6 +57,26 @@ import Testing
         #expect(catalog.faults().count == 2)
     }
 
+    @Test func aRestartWithAFullDiskIsOneFaultThatLastsUntilThereIsRoom() {
+        let catalog = CatalogMachine(hashKey: Self.key)
+        func report(run: Run, from start: UInt64, seconds: UInt64?) {
+            let account = self.account(3, episode: run << 20, at: start * 1000) {
+                $0.repair = seconds.map { .seconds($0) }
+                $0.closed = $0.repair
+            }
+            let incident = Incident(
+                kind: .data, cause: .diskFull, node: NodeID(3), run: run, isPlanned: false, accounts: [account])
+            self.apply(incident, to: catalog)
+        }
+        report(run: 1, from: 1, seconds: 9)
+        report(run: 2, from: 11, seconds: nil)
+        #expect(catalog.faults().map(\.closed) == [nil])
+        report(run: 2, from: 11, seconds: 20)
+        #expect(catalog.faults().map(\.closed) == [.seconds(30)])
+        report(run: 3, from: 100, seconds: 1)
+        #expect(catalog.faults().count == 2)
+    }
+
     /// Nodes with the program of before read a snapshot as long as one of them may be there.
     @Test func theVersionOfEntriesGoesUpAlone() throws {
         let catalog = CatalogMachine(hashKey: Self.key)

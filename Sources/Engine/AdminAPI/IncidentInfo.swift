@@ -12,6 +12,8 @@ package struct IncidentInfo: Decodable, Equatable, Sendable {
         package var writes_lost_max: Int?
         /// An operator has accepted a loss that has no bound.
         package var loss_unknown: Bool?
+        /// What was lost is no longer recorded.
+        package var space_dropped: Bool?
     }
 
     /// 0 if only the node that was asked knows of it.

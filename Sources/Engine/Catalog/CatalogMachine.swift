@@ -456,9 +456,11 @@ package final class CatalogMachine: StateMachine, DigestedState {
     /// What a change of leader cost: writes that had been acknowledged, or may have been.
     private func loss(_ group: GroupID, _ term: Term) -> DiagnosedFault.Loss {
         let item = self.tails.item(of: group, term)
-        // Of a space that has another strategy by now, or is dropped, nothing more is to be found out.
         let record = self.records[group].flatMap { $0.strategy.fateOfTail == .quarantined ? $0 : nil }
-        guard record != nil || item != nil else { return .none }
+        guard record != nil || item != nil else {
+            // A change of strategy waits until all is accounted for, and a drop does not. In era 0 the group voted.
+            return term.era > 0 && self.spaces.hasDropped(group) ? .forgotten : .none
+        }
         var loss = DiagnosedFault.Loss(
             writes: item?.writes ?? 0, quarantine: item.flatMap { $0.writes > 0 && !$0.isDropped ? $0.number : nil })
         loss.max = loss.writes ?? 0

@@ -54,6 +54,11 @@ package struct DiagnosedFault: Sendable {
                 ?? disk).incident
             self.isUnfinished = disk.incident.closed == nil
             self.lacksMajority = self.isDiskLost && disk.number == 0
+        } else if records.count > 1, records.allSatisfy({ $0.cause == .diskFull }) {
+            self.timing = Incident(
+                kind: .data, cause: .diskFull, node: first.node, run: first.incident.run, isPlanned: false,
+                accounts: self.accounts)
+            self.isUnfinished = records.contains { $0.incident.closed == nil }
         } else if let shortest = unwitnessed.min(by: { $0.span.length < $1.span.length }) {
             self.cause = shortest.cause.text
             self.timing = shortest.incident
@@ -144,7 +149,8 @@ package struct DiagnosedFault: Sendable {
     private var lastReturn: Nanoseconds? {
         let first = self.timing.authority
         return self.accounts.filter { $0.observer == first.observer }.compactMap { account in
-            account.back.map { excess(saturating(account.detected.nanoseconds, $0), over: first.detected.nanoseconds) }
+            let end = self.timing.cause == .diskFull ? account.closed : account.back
+            return end.map { excess(saturating(account.detected.nanoseconds, $0), over: first.detected.nanoseconds) }
         }.max()
     }
 

@@ -139,7 +139,10 @@ struct LedgerRecord {
         case .allDown:
             return other.incident.kind == .node && other.cause != .diskLost && self.span.coincides(with: other.span)
         case .diskStuck: return isSameRun && overlaps && other.cause == .silent
-        case .diskFull: return isSameRun && overlaps && other.cause == .diskFull
+        case .diskFull:
+            // Each part of a node finds the disk full by itself, and so does its next run.
+            let isNextRun = self.node == other.node && other.incident.run == self.incident.run &+ 1
+            return other.cause == .diskFull && (isSameRun && overlaps || isNextRun)
         case .killed, .restarted, .stopped:
             // A run ends only once. But a new disk counts its runs from the start, so the number alone proves nothing.
             return isSameRun && [.killed, .restarted, .stopped].contains(other.cause)

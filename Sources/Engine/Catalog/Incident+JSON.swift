@@ -12,8 +12,11 @@ extension DiagnosedFault {
 
         /// Neither the number nor a bound will ever be known.
         var isUnknown = false
+        /// The space was dropped, and with it the record of what its former primaries had yet to report.
+        var isForgotten = false
 
         static var none: Loss { Loss(writes: 0) }
+        static var forgotten: Loss { Loss(isForgotten: true) }
         /// Programs that read only the bound must not take it for a small loss.
         static var unknown: Loss { Loss(max: UInt64(UInt32.max), isUnknown: true) }
     }
@@ -38,10 +41,11 @@ extension DiagnosedFault {
         let groups = changes.map { change in
             let loss = loss(change)
             let unknown = loss.isUnknown ? ",\"loss_unknown\":true" : ""
+            let dropped = loss.isForgotten ? ",\"space_dropped\":true" : ""
             return """
                 {"group":"\(name(change.group))","from":\(change.from),"to":\(change.to),"era":\(change.term.era),\
                 "term":\(change.term.numberInEra),"writes_lost":\(loss.writes.map { "\($0)" } ?? "null"),\
-                "writes_lost_max":\(loss.max)\(loss.walJSON)\(unknown),"quarantine":\(loss.quarantine.map { "\"q-\($0)\"" } ?? "null")}
+                "writes_lost_max":\(loss.max)\(loss.walJSON)\(unknown)\(dropped),"quarantine":\(loss.quarantine.map { "\"q-\($0)\"" } ?? "null")}
                 """
         }
         let recovery = self.outage.map { "[\(milliseconds($0)),\(milliseconds($0 &+ authority.window))]" } ?? "null"

@@ -78,6 +78,7 @@ const incidentLink = (incident, text) => incident.id ? html`<a href="#incidents/
 
 function writesLost({ cause, groups }) {
   if (cause === "rolled back" || groups.some((group) => group.loss_unknown)) return "unknown";
+  if (groups.some((group) => group.space_dropped)) return "not recorded";
   const most = number(sum(groups.map((group) => group.writes_lost ?? group.writes_lost_max)));
   return groups.some((group) => group.writes_lost == null) ? `≤ ${most}` : most;
 }

@@ -72,6 +72,9 @@ struct IncidentsCommand: ParsableCommand {
         var moves = failovers.prefix(Self.maxFailoversShown).map { "\($0.group): \($0.from) -> \($0.to)" }
         if failovers.count > moves.count { moves.append("\(failovers.count - moves.count) more") }
         guard !isUnknown else { return "  \(moves.joined(separator: ", ")); writes lost: unknown" }
+        guard !failovers.contains(where: { $0.space_dropped == true }) else {
+            return "  \(moves.joined(separator: ", ")); writes lost: not recorded, as a space was dropped"
+        }
         let most = failovers.reduce(0) { $0 &+ ($1.writes_lost ?? $1.writes_lost_max ?? 0) }
         let bound = failovers.contains { $0.writes_lost == nil } ? "up to " : ""
         return "  \(moves.joined(separator: ", ")); \(most == 0 ? "nothing lost" : "writes lost: \(bound)\(most)")"
