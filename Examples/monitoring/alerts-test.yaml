@@ -3,8 +3,15 @@ evaluation_interval: 15s
 tests:
   - interval: 15s
     input_series:
-      - {series: 'kintsugi_failures_tolerated{job="kintsugi",space="default",instance="1"}', values: '1 -1x20'}
+      - {series: 'kintsugi_space_served{job="kintsugi",space="default",instance="1"}', values: '1 0x80'}
+      - {series: 'kintsugi_health{job="kintsugi",instance="1"}', values: '0 2x80'}
     alert_rule_test:
+      - {eval_time: 14m, alertname: KintsugiNotHealthy, exp_alerts: []}
+      - eval_time: 16m
+        alertname: KintsugiNotHealthy
+        exp_alerts:
+          - exp_labels: {job: kintsugi, severity: ticket}
+            exp_annotations: {summary: "kintsugi is not healthy. Run kintsugi status."}
       - {eval_time: 15s, alertname: KintsugiWritesStopped, exp_alerts: []}
       - eval_time: 60s
         alertname: KintsugiWritesStopped
@@ -15,6 +22,7 @@ tests:
   - interval: 15s
     input_series:
       - {series: 'kintsugi_failures_tolerated{job="kintsugi",space="default",instance="1"}', values: '1 0x6 1x20'}
+      - {series: 'kintsugi_space_served{job="kintsugi",space="default",instance="1"}', values: '1 0 1x20'}
     alert_rule_test:
       - {eval_time: 90s, alertname: KintsugiWritesStopped, exp_alerts: []}
       - {eval_time: 90s, alertname: KintsugiNoNodeToSpare, exp_alerts: []}

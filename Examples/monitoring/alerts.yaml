@@ -3,11 +3,17 @@ groups:
   - name: kintsugi
     rules:
       - alert: KintsugiWritesStopped
-        expr: max by (job, space) (kintsugi_failures_tolerated) < 0
+        expr: max by (job, space) (kintsugi_space_served) == 0
         for: 30s
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.job }}: no node serves {{ $labels.space }}. The console says what to do."
+      - alert: KintsugiNotHealthy
+        expr: min by (job) (kintsugi_health) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.job }} is not healthy. Run kintsugi status."
       - alert: KintsugiNoNodeAnswers
         expr: max by (job) (up{job=~"kintsugi.*"}) == 0
         for: 1m

@@ -207,6 +207,8 @@ import Testing
                 isLost: random.chance(1, in: 2))
         case 30:
             return .forwarded(group: group, run: random.next(), asked: random.next(), through: random.next())
+        case 31: return .reportWanted(ticket: random.next())
+        case 32: return .report(ticket: random.next(), json: self.bytes(&random, random.below(100)))
         default: return .runs(self.runs(&random))
         }
     }
@@ -221,7 +223,7 @@ import Testing
         return try result.get()
     }
 
-    @Test(arguments: 0..<32) func messagesRoundTrip(kind: Int) throws {
+    @Test(arguments: 0..<34) func messagesRoundTrip(kind: Int) throws {
         for seed in 0..<20 as Range<UInt64> {
             var random = Random(seed: seed)
             let message = self.message(kind, &random)

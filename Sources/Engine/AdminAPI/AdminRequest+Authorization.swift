@@ -10,7 +10,7 @@ package enum AdminRequirement: Equatable, Sendable {
 extension AdminRequest {
     package var requirement: AdminRequirement {
         switch self {
-        case .status, .report, .incidents, .latestIncidents, .scrub(now: false), .space(.list), .node(.list),
+        case .status, .report, .reports, .incidents, .latestIncidents, .scrub(now: false), .space(.list), .node(.list),
             .files(.usage):
             .anyUser
         case .backup, .space(.swap), .space(.protect): .administrator
@@ -34,7 +34,8 @@ extension AdminRequest {
     /// Whether it changes something, or shows a secret or a value.
     package var isAudited: Bool {
         switch self {
-        case .status, .report, .incidents, .latestIncidents, .scrub(now: false), .audit, .space(.list), .space(.copy),
+        case .status, .report, .reports, .incidents, .latestIncidents, .scrub(now: false), .audit, .space(.list),
+            .space(.copy),
             .node(.list), .quarantine(.list), .files(.usage), .files(.check), .files(.listKeys), .files(.listSnapshots),
             .user(.list):
             false

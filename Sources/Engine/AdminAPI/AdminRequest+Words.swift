@@ -5,6 +5,7 @@ extension AdminRequest {
         switch (words.first?.uppercased(), rest.count) {
         case ("STATUS", 0): self = .status
         case ("REPORT", 0): self = .report
+        case ("REPORT", 1) where rest[0].uppercased() == "ALL": self = .reports
         case ("INCIDENTS", 0): self = .incidents
         case ("INCIDENTS", 1) where rest[0].uppercased() == "LATEST": self = .latestIncidents
         case ("SCRUB", 0): self = .scrub(now: false)
@@ -25,7 +26,7 @@ extension AdminRequest {
         case ("BACKUP", _): self = .backup(try BackupRequest(words: rest))
         default:
             throw .refused(
-                "usage: KINTSUGI STATUS | INCIDENTS [LATEST] | FILES … | NODE … | QUARANTINE … | REPORT | RESUME | SCRUB [NOW] | SPACE … | TRANSFER group [node] | USER … | KEY ROTATE | AUDIT | BACKUP … | BALANCE [on|leaders|off]"
+                "usage: KINTSUGI STATUS | INCIDENTS [LATEST] | FILES … | NODE … | QUARANTINE … | REPORT [ALL] | RESUME | SCRUB [NOW] | SPACE … | TRANSFER group [node] | USER … | KEY ROTATE | AUDIT | BACKUP … | BALANCE [on|leaders|off]"
             )
         }
     }
@@ -34,6 +35,7 @@ extension AdminRequest {
         switch self {
         case .status: ["STATUS"]
         case .report: ["REPORT"]
+        case .reports: ["REPORT", "ALL"]
         case .incidents: ["INCIDENTS"]
         case .latestIncidents: ["INCIDENTS", "LATEST"]
         case .scrub(let now): now ? ["SCRUB", "NOW"] : ["SCRUB"]

@@ -2,6 +2,8 @@
 package enum AdminRequest: Codable, Equatable, Sendable {
     case status
     case report
+    /// The node's report, and those that its peers send it.
+    case reports
     case incidents
     /// Only those that the console shows, which is cheap enough to ask every second.
     case latestIncidents

@@ -2,6 +2,8 @@
 package enum AdminResponse: Equatable, Sendable {
     case status(NodeStatus)
     case report(NodeReport)
+    /// A `ReportList`. The peers' are encoded by them.
+    case reports(own: NodeReport, peers: [[UInt8]])
     case scrub(ScrubStatus)
     case resumed(ResumeOutcome)
     case transfer(TransferOutcome)
@@ -40,6 +42,8 @@ package enum AdminResponse: Equatable, Sendable {
         switch self {
         case .status(let value): AdminJSON.encode(value)
         case .report(let value): AdminJSON.encode(value)
+        case .reports(let own, let peers):
+            Self.object(withList: "reports", of: [AdminJSON.encode(own)] + peers)
         case .scrub(let value): AdminJSON.encode(value)
         case .resumed(let value): AdminJSON.encode(value)
         case .transfer(let value): AdminJSON.encode(value)
@@ -80,7 +84,7 @@ package enum AdminResponse: Equatable, Sendable {
         case .users(let list): list.users.count > Self.maxQuickRows
         case .userExport, .audit, .definitions, .balance: true
         case .userSecrets, .keyRotation, .backupStatus: false
-        case .report, .quarantineContents, .filesUsage, .fileCopies, .accessKeys, .snapshots: true
+        case .report, .reports, .quarantineContents, .filesUsage, .fileCopies, .accessKeys, .snapshots: true
         case .scrub, .resumed, .transfer, .spaceCopy, .spaceRecovered, .nodePlan, .joinFile, .incidents, .quarantine,
             .replayed, .quarantineDropped, .filesEnvironment, .accessKey, .snapshot:
             false
@@ -88,4 +92,11 @@ package enum AdminResponse: Equatable, Sendable {
     }
 
     private static let maxQuickRows = 16
+
+    private static func object(withList name: String, of items: [[UInt8]]) -> [UInt8] {
+        var json = Array("{\"\(name)\":[".utf8)
+        json += items.joined(separator: ",".utf8)
+        json += "]}".utf8
+        return json
+    }
 }

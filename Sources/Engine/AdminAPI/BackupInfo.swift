@@ -110,6 +110,13 @@ package struct BackupStatus: Codable, Equatable, Sendable {
 
     package init() {}
 
+    /// The age of the last good backup, or of a newer schedule, once that is over two intervals and a minute.
+    package func overdueAge(at now: Int) -> Int? {
+        guard let schedule else { return nil }
+        let age = now - Int(max(schedule.since, self.last_good?.started ?? 0))
+        return age > 2 * Int(schedule.every_seconds) + 60 ? age : nil
+    }
+
     /// From the catalog's record.
     package init(version: UInt64, json: [UInt8]) {
         self =

@@ -7,6 +7,8 @@ package struct NodeReport: Codable, Equatable, Sendable {
         package var memory_limit_bytes = 0
         package var disk_free_bytes: Int?
         package var disk_size_bytes: Int?
+        /// The part of the disk that buckets leave to the log.
+        package var disk_margin_bytes: Int?
         /// Since the process started.
         package var sync_p99_ms: Double?
 
@@ -40,6 +42,19 @@ package struct NodeReport: Codable, Equatable, Sendable {
         package init(time: Int) { self.time = time }
     }
 
+    /// What is wrong with the schedule of backups. Any user may read this, so it names neither target nor error.
+    package struct Backups: Codable, Equatable, Sendable {
+        package var is_failing: Bool
+        /// The age of the last good backup, if a newer one is overdue.
+        package var overdue_age_seconds: Int?
+
+        /// - Parameter now: seconds since 1970.
+        package init(_ status: BackupStatus, now: Int) {
+            self.is_failing = status.last_failure != nil
+            self.overdue_age_seconds = status.overdueAge(at: now)
+        }
+    }
+
     package var cluster: String
     package var status: NodeStatus
     package var nodes: [NodeInfo]
@@ -54,6 +69,11 @@ package struct NodeReport: Codable, Equatable, Sendable {
     package var silence_ms: [Int: Int] = [:]
     /// Lost writes that nobody has replayed or dropped yet, whether or not an incident lists them.
     package var quarantined_writes: Int?
+    /// It still follows some incident. One whose observers have lost their disks stays open in the ledger for ever.
+    package var follows_incidents: Bool?
+    package var backups: Backups?
+    /// True while the cluster's old key is still accepted, and otherwise missing.
+    package var rotates_key: Bool?
     package var resources = Resources()
     package var progress: Progress?
     /// The URL of its console.
@@ -69,4 +89,9 @@ package struct NodeReport: Codable, Equatable, Sendable {
         self.spaces = spaces
         self.scrub = scrub
     }
+}
+
+package struct ReportList: Decodable, Sendable {
+    /// The first is that of the node that was asked.
+    package var reports: [NodeReport]
 }

@@ -29,6 +29,8 @@ package struct NodeStatus: Codable, Equatable, Sendable {
         package var up: Bool
         /// Nil if there is no connection.
         @Nullable package var encrypted: Bool?
+        /// Why the two nodes refuse each other's connections, if only an operator can change that.
+        package var refusal: String?
 
         package init(id: Int, redis: String, up: Bool, encrypted: Bool? = nil) {
             self.id = id
@@ -68,7 +70,7 @@ package struct NodeStatus: Codable, Equatable, Sendable {
     }
 
     package var id: Int
-    /// up, starting, recovering, sick or cut-off. The command line adds down and refused.
+    /// up, starting, recovering, sick or cut-off. The command line adds down, refused and unknown.
     package var state: String
     /// well, or the disk's fault.
     package var disk: String?
@@ -79,6 +81,8 @@ package struct NodeStatus: Codable, Equatable, Sendable {
     package var peers: [Peer]?
     /// For clients; nil if they speak plain text.
     @Nullable package var certificate: Certificate?
+    /// True if it refuses TLS clients because it cannot load a certificate, and otherwise missing.
+    package var lacks_certificate: Bool?
     /// It has reached `max-memory`.
     package var full: Bool?
     /// Compared with a majority's clocks; nil if its clock is right.

@@ -4,6 +4,7 @@ import NIOCore
 import NodeCore
 import PageStore
 import Platform
+import Replication
 import Synchronization
 
 /// Brings the answers of the disk's threads to the core loop.
@@ -64,6 +65,15 @@ final class Inbox: Sendable {
     func checkedDirectory(isFull: Bool) {
         guard let runtime = self.runtime.withLock({ $0 }) else { return }
         self.loop.execute { runtime.value.checkedDirectory(isFull: isFull) }
+    }
+
+    func fetchPeerReports(within patience: Nanoseconds, _ answer: @escaping @Sendable ([[UInt8]]) -> Void) {
+        guard let runtime = self.runtime.withLock({ $0 }) else { return answer([]) }
+        self.loop.execute {
+            // The core loop cannot wake the caller's, whose descriptors are not in its table.
+            let serverLoop = runtime.value.serverLoop
+            runtime.value.fetchPeerReports(within: patience) { reports in serverLoop.execute { answer(reports) } }
+        }
     }
 
     func snapshot(_ done: SnapshotResult) {

@@ -1,3 +1,4 @@
+import Accounts
 import AdminAPI
 import Catalog
 import Formats
@@ -21,6 +22,7 @@ struct Monitoring {
     /// `version` is the catalog's applied index, or nil if the text includes incidents that the catalog lacks.
     fileprivate var incidents: (json: [UInt8], version: LogIndex?) = ([], nil)
     fileprivate var firstProgress: (progress: NodeReport.Progress, at: Instant)?
+    fileprivate var backups = BackupStatus()
     fileprivate var syncs = DurationHistogram()
     /// One batch at a time is timed, which leaves out most of the wait behind other batches.
     private var timedBatch: (ticket: UInt64, since: Instant)?
@@ -46,7 +48,7 @@ extension Runtime {
         guard let monitor = self.configuration.monitor else { return }
         let began = Clock.now
         self.sampleEachSecond(monitor, now: began)
-        var snapshot = NodeSnapshot(self.report(monitor))
+        var snapshot = NodeSnapshot(self.report())
         snapshot.incidentsJSON = self.latestIncidents()
         snapshot.events = self.metrics.counters
         snapshot.syncs = self.monitoring.syncs
@@ -85,8 +87,10 @@ extension Runtime {
         return self.monitoring.incidents.json
     }
 
-    private func report(_ monitor: NodeMonitor) -> NodeReport {
-        let (admin, now, disk) = (AdminService(node: self), Clock.now, monitor.disk)
+    func report() -> NodeReport {
+        let admin = AdminService(node: self)
+        let now = Clock.now
+        let disk = self.configuration.monitor?.disk
         var report = NodeReport(
             cluster: "\(self.identity.cluster)", status: admin.status(), nodes: admin.nodeList().nodes,
             spaces: admin.knownSpaces, scrub: admin.scrub(now: false))
@@ -101,15 +105,29 @@ extension Runtime {
         report.resources.memory_limit_bytes = self.configuration.maxMemory
         report.resources.disk_free_bytes = disk?.free
         report.resources.disk_size_bytes = disk?.total
+        report.resources.disk_margin_bytes = disk.map {
+            DiskRoom(free: $0.free, total: $0.total, wantedMargin: self.configuration.wantedDiskMargin).margin
+        }
+        if self.core.accounts.keys.isRotating { report.rotates_key = true }
+        report.follows_incidents = self.core.hasOpenIncidents
         report.resources.sync_p99_ms = self.monitoring.syncs.milliseconds(atQuantile: 0.99)
         report.progress = self.withEstimate(self.progress(report.status), now: now)
         if !report.has_majority { report.progress?.seconds_left = nil }
-        report.console = monitor.console
+        report.console = self.configuration.monitor?.console
+        report.backups = NodeReport.Backups(self.backupStatus, now: Int(Clock.wall.nanoseconds / 1_000_000_000))
         report.quarantined_writes = Int(
             clamping: self.core.listedTails.filter { !$0.isReplayed }.reduce(0) { $0 &+ $1.writes })
         report.load = self.monitoring.load.latest
         report.last_hour = self.monitoring.load.minutes
         return report
+    }
+
+    private var backupStatus: BackupStatus {
+        let record = self.core.backups
+        if record.version != self.monitoring.backups.version {
+            self.monitoring.backups = BackupStatus(version: record.version, json: record.status)
+        }
+        return self.monitoring.backups
     }
 
     /// A space that is unavailable is no reason: it is so on every node, and the others still serve.

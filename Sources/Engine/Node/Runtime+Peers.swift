@@ -31,7 +31,11 @@ extension Runtime: PeerTransportDelegate {
 
     func received(_ message: PeerMessage, from member: MemberID) {
         self.begin()
-        self.core.receive(message, from: member)
+        switch message {
+        case .reportWanted(let ticket): self.sendReport(for: ticket, to: member.node)
+        case .report(let ticket, let json): self.reportRelay.receive(json, for: ticket, from: member.node)
+        default: self.core.receive(message, from: member)
+        }
     }
 
     func receivedBatchEnd() { self.scheduleTurn() }

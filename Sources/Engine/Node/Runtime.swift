@@ -19,6 +19,8 @@ import Transport
 /// to the journal, whose disk is the slowest, then to the peers, then to the clients.
 final class Runtime {
     let loop: any EventLoop
+    /// For work that would hold up the core.
+    let serverLoop: any EventLoop
     let core: NodeCore
     let configuration: ServerConfiguration
     let identity: NodeIdentity
@@ -63,6 +65,7 @@ final class Runtime {
     var outage = Outage()
     var metrics = NodeMetrics()
     var monitoring = Monitoring()
+    var reportRelay = ReportRelay()
     var access: AccessFollower
     var audit = AuditBacklog()
     let peerKeys: PeerKeys
@@ -94,6 +97,7 @@ final class Runtime {
 
     init(_ parts: StartParts, loop: any EventLoop) {
         self.loop = loop
+        self.serverLoop = parts.serverLoop
         self.configuration = parts.configuration
         self.identity = parts.identity
         self.nodes = parts.nodes
@@ -174,6 +178,7 @@ final class Runtime {
         for (group, mark, number) in self.core.snapshotsToLoad {
             self.snapshots.submit(.load(group, mark, number: number))
         }
+        self.configuration.monitor?.relay = { [inbox] in inbox.fetchPeerReports(within: $0, $1) }
         self.transport.start()
         for (node, address) in self.configuration.peersElsewhere { self.transport.mayBe(NodeID(node), at: address) }
         self.scheduleTick()

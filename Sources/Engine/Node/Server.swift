@@ -254,7 +254,8 @@ package final class Server: Sendable {
             journal: journal, snapshots: snapshots, heartbeats: heartbeats, groups: groups, logger: logger,
             runs: runs, peerRuns: peerRuns, scrubber: scrubber, directory: directory, inbox: inbox,
             journalBytes: journalBytes, incidents: incidents, openIncidents: openIncidents,
-            isJournalDamaged: !recovered.damage.isEmpty, services: services, contents: contents)
+            isJournalDamaged: !recovered.damage.isEmpty, services: services, contents: contents,
+            serverLoop: servers)
         start.damageAtStart = damage
         for (name, bytes) in snapshots.tails() {
             do { start.keptTails.append(KeptTail(name: name, try Quarantine.decode(bytes))) } catch {
@@ -419,6 +420,7 @@ struct StartParts: Sendable {
     var isJournalDamaged: Bool
     var services: [(kind: SpaceKind, service: OpenService)]
     var contents: (any ContentStore)?
+    var serverLoop: any EventLoop
     var keptTails: [KeptTail] = []
     var damageAtStart: [Rot] = []
     var restoration: Restoration?

@@ -22,6 +22,8 @@ package enum Feature: Sendable {
     /// Public access, versioning and lifecycle rules.
     case bucketSettings
     case reservedSequences, heartbeatChallenges, provedRefusals
+    /// A node fetches the others' reports for an operator who cannot reach them.
+    case relayedReports
     case sickPostgres, spaceSwaps, backupOptions, plainRefusals
 
     /// The protocol version that introduced it.
@@ -37,6 +39,7 @@ package enum Feature: Sendable {
             .latePlacement, .recovery, .contentInquiries, .packs, .spreadChunks, .mountSessions, .inodes,
             .bucketSettings, .reservedSequences, .heartbeatChallenges, .provedRefusals:
             7
+        case .relayedReports: 8
         case .sickPostgres, .spaceSwaps, .backupOptions, .plainRefusals: 8
         }
     }

@@ -35,11 +35,15 @@ package final class NodeMonitor: Sendable {
     /// A core that has published nothing for so many seconds counts as stalled.
     package static let stallSeconds: UInt64 = 5
 
+    /// Fetches the peers' reports as JSON, within so many nanoseconds. It does not answer while the core is stalled.
+    package typealias Relay = @Sendable (UInt64, @escaping @Sendable ([[UInt8]]) -> Void) -> Void
+
     private struct Published {
         var snapshot: NodeSnapshot?
         var time: UInt64 = 0
         var disk: (free: Int, total: Int)?
         var console: String?
+        var relay: Relay?
     }
 
     private struct Requests {
@@ -79,6 +83,11 @@ package final class NodeMonitor: Sendable {
     package var console: String? {
         get { self.published.withLock { $0.console } }
         set { self.published.withLock { $0.console = newValue } }
+    }
+
+    package var relay: Relay? {
+        get { self.published.withLock { $0.relay } }
+        set { self.published.withLock { $0.relay = newValue } }
     }
 
     // MARK: Probes

@@ -140,6 +140,14 @@ package enum HandshakeRefusal: UInt8, Sendable, CustomStringConvertible {
         }
     }
 
+    /// The others pass when the nodes have heard of a change, or end the refused node.
+    var needsOperator: Bool {
+        switch self {
+        case .otherCluster, .versionOutOfRange, .wrongKey, .misdirected: true
+        case .unknownMember, .wrongIncarnation, .malformed, .inUse, .unclear, .removed: false
+        }
+    }
+
     /// As the one that is refused is told.
     static let ownNumberInUse =
         "another process runs as this node, and answers: this one is let in when that one has ended, and tries again each second"

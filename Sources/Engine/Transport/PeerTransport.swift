@@ -96,6 +96,8 @@ package final class PeerTransport {
     static let maxUnacknowledged = 2000
     /// How often connections are looked at, and names looked up again.
     static let supervision = Nanoseconds.milliseconds(50)
+    /// A node that is refused dials again each second.
+    private static let refusalMemory = Nanoseconds.seconds(5)
     static let lookUps = Nanoseconds.seconds(5)
     /// From one look to the next: more than questions, answers and commit indexes take.
     static let busyBytes: UInt64 = 32 << 10
@@ -124,6 +126,7 @@ package final class PeerTransport {
         var bytesMoved: UInt64 = 0
         var outbox: [UInt8] = []
         var lastRefusal: HandshakeRefusal?
+        var refusedAt = Instant(nanoseconds: 0)
         /// Since when one of two processes is refused.
         var inUseSince: Instant?
     }
@@ -212,6 +215,14 @@ package final class PeerTransport {
     /// Nil where there is no connection.
     package func isEncrypted(_ node: NodeID) -> Bool? {
         self.index(of: node).flatMap { self.peers[$0].link?.isEncrypted }
+    }
+
+    /// Why handshakes with the node have failed in the last seconds, if waiting will not help.
+    package func lastingRefusal(of node: NodeID) -> HandshakeRefusal? {
+        guard let peer = self.index(of: node).map({ self.peers[$0] }), peer.link == nil,
+            peer.lastRefusal?.needsOperator == true, bootTime - peer.refusedAt < Self.refusalMemory
+        else { return nil }
+        return peer.lastRefusal
     }
 
     /// Whether there is a connection to this very process.
@@ -432,6 +443,7 @@ package final class PeerTransport {
         }
         // One line for each new reason, not one for each attempt.
         if let at {
+            self.peers[at].refusedAt = bootTime
             guard self.peers[at].lastRefusal != reason else { return }
             self.peers[at].lastRefusal = reason
         }

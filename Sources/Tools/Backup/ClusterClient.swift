@@ -34,7 +34,7 @@ package final class ClusterClient {
     }
 
     func refresh() {
-        // Learns the addresses. A busy node needs more time than that call gives it.
+        // Learns the addresses. Beside a quick node, a busy one needs more time than that call gives it.
         _ = self.view.statuses()
         let statuses = self.view.addresses.compactMap { known -> (status: NodeStatus, address: HostPort)? in
             let reply = ClusterView.ask(known.address, .status, as: self.access, patience: 2000)

@@ -32,6 +32,7 @@ final class ConsoleConnection: ChannelInboundHandler {
         case .body: break
         case .end:
             guard let head, channel.isActive else { return }
+            self.server.connections.noteRequest(on: channel)
             self.server.respond(to: head, on: channel) { self.send($0, to: head, on: channel) }
         }
     }
@@ -46,6 +47,7 @@ final class ConsoleConnection: ChannelInboundHandler {
         if hasBody { channel.write(HTTPServerResponsePart.body(.byteBuffer(response.body)), promise: nil) }
         if response.isStream, hasBody {
             self.deadline?.cancel()
+            self.server.connections.release(channel)
             self.server.viewers.add(channel)
             channel.flush()
         } else {

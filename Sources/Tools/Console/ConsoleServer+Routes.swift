@@ -43,15 +43,19 @@ extension ConsoleServer {
 
     private func serve(_ path: String, _ send: @escaping (Response) -> Void) {
         if path == "/metrics" {
-            return send(Response(type: "text/plain; version=0.0.4; charset=utf-8", self.metrics()))
+            return self.withPeerReports {
+                send(Response(type: "text/plain; version=0.0.4; charset=utf-8", self.metrics()))
+            }
         }
         let file = ["/": "index.html", "/api/v1/openapi.yaml": "openapi.yaml"][path] ?? path.removing(prefix: "/")
         if let asset = file.flatMap(Assets.response) { return send(asset) }
         guard let resource = path.removing(prefix: "/api/v1/") else { return send(Self.notFound) }
-        guard let own = self.monitor.snapshot?.report else { return send(Self.starting) }
-        self.peers.refresh(own).assumeIsolated().whenComplete { _ in
-            send(self.overview().map { self.response(resource, of: $0) } ?? Self.starting)
-        }
+        self.withPeerReports { send(self.overview().map { self.response(resource, of: $0) } ?? Self.starting) }
+    }
+
+    private func withPeerReports(_ body: @escaping () -> Void) {
+        guard let own = self.monitor.snapshot?.report else { return body() }
+        self.peers.refresh(own).assumeIsolated().whenComplete { _ in body() }
     }
 
     private func response(_ resource: String, of overview: Overview) -> Response {

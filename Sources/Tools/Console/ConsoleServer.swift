@@ -11,16 +11,15 @@ import Terminal
 /// A node's HTTP port: probes, metrics, the console and its API. It has a thread of its own, and knows the node only through
 /// its `NodeMonitor`.
 package final class ConsoleServer {
-    private static let maxConnections = 256
     private static let wantsTLS = "HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\r\nThis node requires https://.\n"
 
     let options: ConsoleOptions
     let monitor: NodeMonitor
     let peers: PeerReports
     let viewers = Viewers()
+    let connections = Connections()
     private let loop: any EventLoop
     private let started = monotonicNow()
-    private var connections = 0
     private var ledger: (json: [UInt8], entries: [LedgerEntry]) = ([], [])
     private var incidentMetrics = IncidentMetrics(
         since: Date().formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: true)))
@@ -30,7 +29,7 @@ package final class ConsoleServer {
         self.options = options
         self.monitor = monitor
         self.loop = loop
-        self.peers = PeerReports(options, loop: loop)
+        self.peers = PeerReports(options, monitor: monitor, loop: loop)
     }
 
     /// Opens the port, which then stays open until the process ends.
@@ -70,10 +69,7 @@ package final class ConsoleServer {
     }
 
     private func accept(_ channel: any Channel) throws {
-        struct TooManyConnections: Error {}
-        guard self.connections < Self.maxConnections else { throw TooManyConnections() }
-        self.connections += 1
-        channel.closeFuture.assumeIsolated().whenComplete { _ in self.connections -= 1 }
+        self.connections.admit(channel)
         let pipeline = channel.pipeline.syncOperations
         if let tls = self.options.tls { try pipeline.addHandler(TLSHandler(tls, refusal: Self.wantsTLS)) }
         var limits = NIOHTTPDecoderLimitConfiguration()
@@ -110,10 +106,11 @@ package final class ConsoleServer {
     }
 
     func metrics() -> String {
-        self.follow()
+        let overview = self.overview()
         let uptime = (monotonicNow() - self.started) / 1_000_000_000
         return PrometheusText(
-            self.monitor, incidents: self.incidentMetrics, version: self.options.version, uptimeSeconds: uptime
+            self.monitor, overview: overview, incidents: self.incidentMetrics, version: self.options.version,
+            uptimeSeconds: uptime
         ).text
     }
 

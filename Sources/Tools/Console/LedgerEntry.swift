@@ -18,6 +18,8 @@ package struct LedgerEntry: Codable, Equatable, Sendable {
         package var quarantine: String?
         /// An operator has accepted a loss that has no bound.
         package var loss_unknown: Bool?
+        /// What was lost is no longer recorded, and no longer matters.
+        package var space_dropped: Bool?
     }
 
     /// 0 if no majority has recorded it yet.
@@ -46,7 +48,9 @@ package struct LedgerEntry: Codable, Equatable, Sendable {
     package var isClosed: Bool { self.state == "closed" }
     package var blamed: [Int] { self.nodes ?? [self.node] }
     /// Acknowledged writes may be lost, and are not counted, or not yet.
-    var hasUnknownLoss: Bool { self.cause == "rolled back" || self.groups.contains { $0.writes_lost == nil } }
+    var hasUnknownLoss: Bool {
+        self.cause == "rolled back" || self.groups.contains { $0.writes_lost == nil && $0.space_dropped != true }
+    }
     var writesLost: Int { self.groups.reduce(0) { $0 + ($1.writes_lost ?? 0) } }
 
     /// Oldest first; empty if the text is malformed.

@@ -4,11 +4,14 @@ import Telemetry
 
 /// The families of `/metrics`.
 extension PrometheusText {
-    init(_ monitor: NodeMonitor, incidents: IncidentMetrics, version: String, uptimeSeconds: UInt64) {
+    init(
+        _ monitor: NodeMonitor, overview: Overview?, incidents: IncidentMetrics, version: String, uptimeSeconds: UInt64
+    ) {
         self.init()
         self.family("build_info", .gauge, "Always 1. The label has the binary's version.")
         self.sample(1, ["version": version])
         self.gauge("ready", monitor.readiness.ok ? 1 : 0, "1 if this node would serve a client now.")
+        if let overview { self.addVerdict(of: overview) }
         self.add(monitor.requests)
         self.add(incidents)
         guard let snapshot = monitor.snapshot else { return }
@@ -22,6 +25,20 @@ extension PrometheusText {
             "When the certificate for clients expires.")
         self.family("events_total", .counter, "Events on this node, as in INFO events.")
         for (name, count) in snapshot.events { self.sample(count, ["event": name]) }
+    }
+
+    private mutating func addVerdict(of overview: Overview) {
+        let level =
+            switch overview.verdict.level {
+            case .healthy: 0
+            case .degraded: 1
+            case .unavailable: 2
+            }
+        self.gauge("health", level, "The verdict of kintsugi status: 0 healthy, 1 degraded, 2 unavailable.")
+        self.family("space_served", .gauge, "1 if some node serves the space.")
+        for space in overview.spaces {
+            self.sample(overview.verdict.unserved.contains(space.name) ? 0 : 1, ["space": space.name])
+        }
     }
 
     private mutating func add(_ requests: [RequestSource: RequestCounts]) {

@@ -11,6 +11,15 @@ extension Overview {
         return sections.filter { !$0.isEmpty }.map { $0.joined(separator: "\n") }.joined(separator: "\n\n")
     }
 
+    /// What `kintsugi status` prints below its table: all that is wrong, and what to do.
+    package var advice: [String] {
+        let problems = self.verdict.findings.map { finding in
+            let evidence = finding.evidence.map { ": \($0)" } ?? ""
+            return finding.problem.prefix(1).uppercased() + finding.problem.dropFirst() + evidence + "."
+        }
+        return [self.zoneTolerance].compactMap { $0 } + problems + self.summary.steps.map { "To do: \($0.text)" }
+    }
+
     private var answerLines: [String] {
         let summary = self.summary
         var answers = [
@@ -18,10 +27,7 @@ extension Overview {
             ("Action", summary.action),
         ]
         answers += summary.steps.dropFirst().map { ("", $0) }
-        return Self.table(
-            answers.map { name, answer in
-                [name, "\(answer.title). \(answer.detail)\(answer.command.map { " (\($0))" } ?? "")"]
-            })
+        return Self.table(answers.map { name, answer in [name, answer.text] })
     }
 
     private var nodeLines: [String] {
@@ -81,4 +87,8 @@ extension Overview {
         let widths = cells[0].indices.dropLast().map { column in cells.map { $0[column].count }.max()! + 2 }
         return cells.map { row in zip(row, widths + [0]).map { $0.padded(to: $1) }.joined() }
     }
+}
+
+extension Summary.Answer {
+    fileprivate var text: String { "\(self.title). \(self.detail)\(self.command.map { " (\($0))" } ?? "")" }
 }

@@ -56,6 +56,12 @@ package struct Overview: Encodable, Sendable {
     var last_hour: [NodeReport.Load]
     /// Nil in an event, if they are the same as in the one before.
     var incidents: [LedgerEntry]?
+    package let verdict: Verdict
+    let zoneTolerance: String?
+
+    private enum CodingKeys: CodingKey {
+        case cluster, node, time, summary, nodes, spaces, data, load, last_hour, incidents
+    }
 
     /// - Parameters:
     ///   - peers: current reports of other nodes.
@@ -86,20 +92,21 @@ package struct Overview: Encodable, Sendable {
         let minutes = Dictionary(grouping: all.flatMap(\.last_hour).filter { $0.time > time - 3600 }, by: \.time)
         self.last_hour = minutes.map { Self.sum($0.value, time: $0.key) }.sorted { $0.time < $1.time }
         self.incidents = incidents
+        self.zoneTolerance = own.spaces.zoneTolerance
         let situation = Situation(
-            own: own, reports: current, nodes: self.nodes, spaces: self.spaces,
-            incidents: incidents.withDistinctFailovers,
-            servingPeers: peers.filter { $0.not_ready == nil }.map(\.status.id).sorted())
-        self.summary = situation.summary
+            own: own, reports: current, witnesses: [own] + peers, nodes: self.nodes, spaces: self.spaces,
+            incidents: incidents.withDistinctFailovers)
+        self.verdict = situation.verdict
+        self.summary = situation.summary(with: self.verdict)
     }
 
     static func spaces(of report: NodeReport) -> [Space] {
-        let unserved = Set(report.status.unserved ?? [])
+        let unserved = Set(report.unservedSpaces)
         return report.spaces.map { space in
             Space(
                 name: space.name, kind: space.kind, strategy: space.strategy, nodes: space.nodes, leader: space.leader,
                 keys: space.keys, bytes: space.bytes,
-                failures_tolerated: space.parts.contains { unserved.contains($0.name) } ? -1 : space.survives,
+                failures_tolerated: unserved.contains(space.name) ? -1 : space.survives,
                 critical_zones: space.critical_zones, standbys: space.postgres?.copies.compactMap(Standby.init))
         }
     }

@@ -3,8 +3,11 @@ import Client
 import NIOCore
 import Platform
 import TLS
+import Telemetry
 
-/// Fetches the other nodes' reports from their Redis ports, only on demand and at most once a second. On the console's loop.
+/// Fetches the other nodes' reports, only on demand and at most once a second. On the console's loop.
+///
+/// They come through this node's peer connections. A node that is partitioned, or of an earlier release, is asked on its Redis port.
 final class PeerReports {
     private struct Peer {
         var report: NodeReport?
@@ -15,12 +18,16 @@ final class PeerReports {
         var fetching: EventLoopFuture<Void>?
     }
 
+    private static let patienceMilliseconds = 1000
+
     private let options: ConsoleOptions
+    private let monitor: NodeMonitor
     private let loop: any EventLoop
     private var peers: [Int: Peer] = [:]
 
-    init(_ options: ConsoleOptions, loop: any EventLoop) {
+    init(_ options: ConsoleOptions, monitor: NodeMonitor, loop: any EventLoop) {
         self.options = options
+        self.monitor = monitor
         self.loop = loop
     }
 
@@ -32,14 +39,19 @@ final class PeerReports {
     @discardableResult
     func refresh(_ own: NodeReport) -> EventLoopFuture<Void> {
         self.peers = self.peers.filter { id, _ in own.nodes.contains { $0.id == id } }
+        lazy var relayed = self.fetchThroughNode()
         for node in own.nodes where node.id != own.status.id {
             var peer = self.peers[node.id] ?? Peer()
             let isUp = own.status.peers?.contains { $0.id == node.id && $0.up } ?? false
             // What it said before it failed or returned no longer holds.
-            if isUp != peer.wasUp { (peer.wasUp, peer.isCurrent, peer.due) = (isUp, false, .distantPast) }
-            if peer.fetching == nil, peer.due <= .now(), let address = Self.address(of: node) {
+            if isUp != peer.wasUp {
+                peer.wasUp = isUp
+                peer.isCurrent = false
+                peer.due = .distantPast
+            }
+            if peer.fetching == nil, peer.due <= .now() {
                 peer.due = .now() + .seconds(1)
-                peer.fetching = self.fetch(from: address).assumeIsolated().map { report in
+                peer.fetching = self.fetch(node, among: relayed).assumeIsolated().map { report in
                     let isValid = report?.cluster == own.cluster && report?.status.id == node.id
                     self.peers[node.id]?.fetching = nil
                     self.peers[node.id]?.isCurrent = isValid
@@ -49,6 +61,33 @@ final class PeerReports {
             self.peers[node.id] = peer
         }
         return .andAllComplete(self.peers.values.compactMap(\.fetching), on: self.loop)
+    }
+
+    /// Never completes before it returns.
+    private func fetchThroughNode() -> EventLoopFuture<[NodeReport]> {
+        let promise = self.loop.makePromise(of: [[UInt8]].self)
+        let patience = TimeAmount.milliseconds(Int64(Self.patienceMilliseconds))
+        // A stalled core does not answer.
+        let deadline = self.loop.scheduleTask(in: 2 * patience) { promise.succeed([]) }
+        self.loop.execute { [relay = self.monitor.relay] in
+            relay?(UInt64(patience.nanoseconds)) { promise.succeed($0) }
+        }
+        return promise.futureResult.map { texts in
+            deadline.cancel()
+            return texts.compactMap { AdminJSON.decode(NodeReport.self, from: String(decoding: $0, as: UTF8.self)) }
+        }
+    }
+
+    private func fetch(
+        _ node: NodeInfo, among relayed: EventLoopFuture<[NodeReport]>
+    ) -> EventLoopFuture<NodeReport?> {
+        relayed.assumeIsolated().flatMap { reports -> EventLoopFuture<NodeReport?> in
+            let report = reports.first { $0.status.id == node.id }
+            guard report == nil, let address = Self.address(of: node) else {
+                return self.loop.makeSucceededFuture(report)
+            }
+            return self.fetch(from: address)
+        }.nonisolated()
     }
 
     /// Nil for the loopback address of another machine: here, that port belongs to some other program.
@@ -62,7 +101,7 @@ final class PeerReports {
         let thread = JoinableThread()
         thread.start(name: "peer report") { [options] in
             let reply = (try? Self.access(options)).flatMap {
-                ClusterView.ask(address, .report, as: $0, patience: 1000)
+                ClusterView.ask(address, .report, as: $0, patience: Self.patienceMilliseconds)
             }
             promise.succeed(reply?.decoded(NodeReport.self))
         }

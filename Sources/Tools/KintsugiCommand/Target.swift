@@ -58,7 +58,7 @@ extension ClusterView {
                 throw CommandFailure.usage("--connect takes HOST:PORT, or several separated by commas.")
             }
             // Whoever answers tells of the others.
-            let answering = addresses.count == 1 ? nil : addresses.first { Self.answers($0, as: Access()) }
+            let answering = addresses.count == 1 ? nil : Self.firstAnswering(of: addresses)
             self.init(addresses: [(0, answering ?? addresses[0])], access: Access())
         default:
             throw CommandFailure.usage(
@@ -90,10 +90,14 @@ extension ClusterView {
         var failure = nobodyAnswers
         for isComplete in [false, true] {
             // All nodes of a directory may have been replaced by such that are elsewhere.
-            if isComplete { _ = self.statuses() }
-            for (node, address) in self.addresses where (node == 0 || node != excluded) && asked.insert(node).inserted {
-                // Who does not answer a PING is not waited for as long as a change may take.
-                guard Self.answers(address, as: self.access) else { continue }
+            let gone = isComplete ? self.statuses().filter { $0.state == "down" }.map(\.id) : []
+            if isComplete, self.answering.isEmpty, self.distrust == nil, !self.wantsPassword { break }
+            let candidates = self.addresses.filter { !gone.contains($0.id) && ($0.id == 0 || $0.id != excluded) }
+            for (node, address) in candidates where !asked.contains(node) {
+                // A slow node is waited for only after all have been tried, and never as long as a change may take.
+                let patience = isComplete ? Self.patienceMilliseconds : Self.graceMilliseconds
+                guard Self.answers(address, as: self.access, patience: patience) else { continue }
+                asked.insert(node)
                 let reply = Self.ask(address, request, as: self.access, patience: request.timeoutMilliseconds)
                 if let refusal = Self.refusal(reply) {
                     self.note(refusal)

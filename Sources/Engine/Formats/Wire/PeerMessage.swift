@@ -47,6 +47,9 @@ public enum PeerMessage: Sendable, Equatable {
     /// The cluster's nodes (`NodeRegister`, encoded) and the members of the system group, with that entry's index, as far as the
     /// sender knows. Said before its `runs`, where the nodes are not those of the cluster's birth.
     case nodes([UInt8], system: Membership, index: LogIndex)
+    /// Asks for what the receiver tells operators of itself, and answers with that JSON. The core has no part in it.
+    case reportWanted(ticket: UInt64)
+    case report(ticket: UInt64, json: [UInt8])
 
     /// An append that tells what is committed, or asks who still follows.
     public var hasNoEntries: Bool {

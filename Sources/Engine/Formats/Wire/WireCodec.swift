@@ -45,6 +45,8 @@ public enum WireCodec {
         case guest = 54
         case quarantine = 55
         case logReport = 56
+        case reportWanted = 57
+        case report = 58
     }
 
     // MARK: Encoding
@@ -156,6 +158,13 @@ public enum WireCodec {
             out.append(state.form)
             out.append(state.standing.rawValue)
             out.append(state.digest)
+        case .reportWanted(let ticket):
+            out.append(Kind.reportWanted.rawValue)
+            out.append(littleEndian: ticket)
+        case .report(let ticket, let json):
+            out.append(Kind.report.rawValue)
+            out.append(littleEndian: ticket)
+            out.append(contentsOf: json)
         case .question(let number):
             out.append(Kind.question.rawValue)
             out.append(littleEndian: number)
@@ -313,7 +322,7 @@ public enum WireCodec {
         let isOfNoGroup =
             kind == .quarantine || kind == .logReport || kind == .copiesReply || kind == .runs || kind == .question
             || kind == .answer
-            || kind == .suspicion || kind == .nodes
+            || kind == .suspicion || kind == .nodes || kind == .reportWanted || kind == .report
         let group = isOfNoGroup ? .system : GroupID(rawValue: try reader.read(UInt64.self))
         switch kind {
         case .runs:
@@ -389,6 +398,11 @@ public enum WireCodec {
                 throw MalformedBytes("writes are refused for no known reason")
             }
             return .writesRefused(group: group, term: term, obstacle)
+        case .reportWanted:
+            return .reportWanted(ticket: try reader.read(UInt64.self))
+        case .report:
+            let ticket = try reader.read(UInt64.self)
+            return .report(ticket: ticket, json: Array(try reader.take(reader.remaining)))
         case .question:
             return .question(try reader.read(UInt64.self))
         case .answer:
@@ -532,7 +546,8 @@ public enum WireCodec {
             return .entries(answers)
         case .forward, .forwarded, .snapshot, .snapshotReply, .advanceTime, .copies, .copiesReply, .transfer, .runs,
             .snapshotBlocksWanted, .snapshotBlocks, .snapshotWanted, .checkpointWanted, .stateDigest, .writesRefused,
-            .question, .answer, .suspicion, .nodes, .contradiction, .guest, .quarantine, .logReport:
+            .question, .answer, .suspicion, .nodes, .contradiction, .guest, .quarantine, .logReport, .reportWanted,
+            .report:
             throw MalformedBytes("not a replica's message")
         }
     }

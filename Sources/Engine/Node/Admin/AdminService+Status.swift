@@ -22,9 +22,11 @@ extension AdminService {
             return status
         }
         let peers = self.core.peerStatus.map { peer in
-            NodeStatus.Peer(
+            var status = NodeStatus.Peer(
                 id: peer.node.number, redis: self.redisAddress(of: peer.node), up: peer.isUp,
                 encrypted: node.transport.isEncrypted(peer.node))
+            status.refusal = node.transport.lastingRefusal(of: peer.node)?.description
+            return status
         }
         let certificate = node.configuration.tls?.expiry.map { expiry in
             NodeStatus.Certificate(
@@ -38,12 +40,14 @@ extension AdminService {
         let chunks = NodeStatus.Chunks(
             missing: contents.missing, total: contents.total, lost: contents.lost, disk_full: contents.isDiskFull)
         let unserved = node.hasServed ? self.core.unservedSpaces : spaces
-        return NodeStatus(
+        var status = NodeStatus(
             id: node.identity.node.number, state: self.state, disk: disk, run: node.identity.run, groups: groups,
             spaces: spaces.map(\.name), peers: peers, certificate: certificate,
             full: self.core.isMemoryFull,
             clock_ahead_ms: self.core.clockAhead.map { $0 / 1_000_000 }, listeners: listeners, chunks: chunks,
             unserved: unserved.map(\.name), rolled_back: node.rollbackAdvice)
+        if node.configuration.tls?.lack != nil { status.lacks_certificate = true }
+        return status
     }
 
     /// A disk without free space counts as full, although the journal may still have preallocated room.

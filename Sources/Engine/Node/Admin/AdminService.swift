@@ -7,6 +7,9 @@ import Telemetry
 
 /// Carries out administrative requests, whichever front end received them. Only on the core loop.
 package struct AdminService {
+    /// A command waits 5 s for the answer.
+    private static let patienceForReports = Nanoseconds.seconds(4)
+
     let node: Runtime
 
     var core: NodeCore { self.node.core }
@@ -19,14 +22,11 @@ package struct AdminService {
         self.node.scheduleTurn()
         switch request {
         case .status: completion(.success(.status(self.status())))
-        case .report:
-            guard var report = self.node.configuration.monitor?.snapshot?.report else {
-                return completion(.failure(.timedOut("the node is starting, and has no report yet")))
+        case .report: completion(.success(.report(self.node.report())))
+        case .reports:
+            self.node.fetchPeerReports(within: Self.patienceForReports) { [node] in
+                completion(.success(.reports(own: node.report(), peers: $0)))
             }
-            // A restore plans by these, and the report may be a second old.
-            report.resources.memory_bytes = self.core.usedMemory(with: .system)
-            report.resources.memory_pinned_bytes = self.core.pinnedMemory
-            completion(.success(.report(report)))
         case .incidents: completion(.success(.incidents(json: self.core.incidentsJSON(withOwn: true))))
         case .latestIncidents: completion(.success(.incidents(json: self.node.latestIncidents())))
         case .scrub(let now): completion(.success(.scrub(self.scrub(now: now))))

@@ -45,7 +45,7 @@ extension NodeCore {
         self.clockAccount.ledElsewhere(group, by: leader, term: term, now: self.now)
     }
 
-    private var hasOpenIncidents: Bool {
+    package var hasOpenIncidents: Bool {
         self.incidents.count > 0 || self.diskAccount.isOpen || self.clockAccount.isOpen
     }
 

@@ -159,7 +159,7 @@ extension NodeCore {
             self.receiveStateDigest(said, from: member)
         case .question(let number):
             self.effects.messages.append((member.node, .answer(number, self.beat(to: member.node))))
-        case .answer:
+        case .answer, .reportWanted, .report:
             break
         }
     }

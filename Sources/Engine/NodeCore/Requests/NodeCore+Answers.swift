@@ -93,7 +93,7 @@ extension NodeCore {
             }
         case .forwarded, .snapshotReply, .advanceTime, .copies, .copiesReply, .transfer, .runs, .snapshotBlocksWanted,
             .snapshotBlocks, .snapshotWanted, .checkpointWanted, .writesRefused, .stateDigest, .question, .answer,
-            .suspicion, .nodes, .contradiction, .guest, .quarantine, .logReport:
+            .suspicion, .nodes, .contradiction, .guest, .quarantine, .logReport, .reportWanted, .report:
             return false
         }
     }
@@ -115,7 +115,7 @@ extension NodeCore {
             self.heard(self.peers[at].member.node, beat, at: self.now, isDatagram: false)
         case .forward, .snapshot, .advanceTime, .copies, .copiesReply, .transfer, .runs, .snapshotBlocksWanted,
             .snapshotBlocks, .snapshotWanted, .checkpointWanted, .writesRefused, .stateDigest, .question, .suspicion,
-            .nodes, .contradiction, .guest, .quarantine, .logReport:
+            .nodes, .contradiction, .guest, .quarantine, .logReport, .reportWanted, .report:
             break
         }
     }

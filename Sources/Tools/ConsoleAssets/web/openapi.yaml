@@ -195,6 +195,7 @@ components:
         memory_limit_bytes: {type: integer}
         disk_free_bytes: {type: integer}
         disk_size_bytes: {type: integer}
+        disk_margin_bytes: {type: integer, description: What buckets leave to the log}
         sync_p99_ms: {type: number, description: Since the node started}
     Space:
       type: object
@@ -292,6 +293,7 @@ components:
         term: {type: integer}
         writes_lost: {type: integer, description: Absent while unknown}
         writes_lost_max: {type: integer}
+        space_dropped: {type: boolean, description: What was lost is no longer recorded}
         loss_unknown: {type: boolean, description: An operator has accepted a loss that has no bound}
         quarantine: {type: string}
     Nodes:

@@ -112,6 +112,9 @@ extension BackupCommand {
             if let failure = status.last_failure {
                 lines.append("FAILED     \(date(failure.started)) on node \(failure.node ?? 0): \(failure.error ?? "")")
             }
+            if let age = status.overdueAge(at: Int(secondsSince1970())) {
+                lines.append("OVERDUE    no good backup for \(age / 60) min")
+            }
             if let running = status.running {
                 lines.append(
                     "running    since \(date(running.started)) on node \(running.node ?? 0), \(size(running.bytes)) read"

@@ -144,8 +144,8 @@ extension CacheAddresses {
     /// - Parameter leader: has all nodes write the snapshot at once that it is asked for.
     init(_ target: Target, first leader: Int? = nil) throws {
         var view = try target.view()
-        let up = view.statuses().filter { $0.state != "down" }.map(\.id)
-        let all = view.addresses.filter { up.contains($0.id) }.map { (node: $0.id, address: $0.address) }
+        _ = view.statuses()
+        let all = view.answering.map { (node: $0.id, address: $0.address) }
         guard !all.isEmpty else { throw view.silence }
         self.init(all.filter { $0.node == leader } + all.filter { $0.node != leader }, access: view.access)
     }

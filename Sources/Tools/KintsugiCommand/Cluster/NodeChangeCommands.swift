@@ -38,7 +38,7 @@ struct NodeChange: ParsableArguments {
         var told = ""
         for round in 0..<600 {
             // A copy moves only where its space has a leader.
-            if round == 30, !self.target.json { StatusCommand.outages(view.statuses()).forEach(note) }
+            if round == 30, !self.target.json { view.statuses().outages.forEach(note) }
             let text = try view.askOne(.node(.list), not: node).text
             let nodes = try decoded(NodeList.self, text).nodes
             if isDone(nodes) { return }

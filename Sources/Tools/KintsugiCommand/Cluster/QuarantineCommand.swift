@@ -89,9 +89,9 @@ struct QuarantineCommand: ParsableCommand {
         _ request: QuarantineRequest, _ target: Target, _ text: (Answer) -> String
     ) throws {
         var view = try target.view()
-        _ = view.statuses()
+        let gone = view.statuses().filter { $0.state == "down" }.map(\.id)
         var missing: String?
-        for (_, address) in view.addresses {
+        for (node, address) in view.addresses where !gone.contains(node) {
             guard ClusterView.answers(address, as: view.access) else { continue }
             let reply = ClusterView.ask(address, .quarantine(request), as: view.access, patience: 60_000)
             switch reply {

@@ -33,17 +33,12 @@ struct TopCommand: ParsableCommand {
     }
 
     private static func overview(_ view: inout ClusterView) throws(CommandFailure) -> Overview {
-        let answering = view.statuses().filter { $0.peers != nil }.map(\.id)
-        guard !answering.isEmpty else { throw view.silence }
-        let addresses = view.addresses.filter { answering.contains($0.id) }
-        let reports = ClusterView(addresses: addresses, access: view.access).reports()
-        guard let own = reports.first(where: { $0.not_ready == nil }) ?? reports.first,
-            let address = addresses.first(where: { $0.id == own.status.id })?.address,
-            let ledger = ClusterView.ask(address, .latestIncidents, as: view.access, patience: 5000)?.text
-        else {
+        let statuses = view.statuses()
+        guard !view.answering.isEmpty else { throw view.silence }
+        guard let ledger = view.ledger(by: statuses), let overview = view.overview(of: statuses, ledger: ledger) else {
             throw CommandFailure(
                 code: 69, message: "No node sent a report. For nodes of an earlier release, use `kintsugi status`.")
         }
-        return Overview(own, peers: reports, incidents: LedgerEntry.list(Array(ledger.utf8)), time: time(nil))
+        return overview
     }
 }

@@ -1,0 +1,186 @@
+import AdminAPI
+
+extension Situation {
+    private typealias Finding = Verdict.Finding
+
+    var verdict: Verdict {
+        let findings: [[Finding]] = [
+            self.lockouts.map(Self.finding), self.findingsOnStates, self.findingsOnService, self.findingsOnData,
+            self.reports.flatMap(Self.findingsOnMachine), self.own.spaces.flatMap(self.findingsOnSpace),
+            self.findingsOnBackups, self.findingsOnKey, self.findingsOnLedger,
+        ]
+        return Verdict(
+            unserved: self.unserved, findings: findings.flatMap { $0 },
+            unchecked: self.nodes(in: "up").filter { $0.resources == nil }.map(\.id))
+    }
+
+    // MARK: Nodes
+
+    /// A node that the others refuse, which no waiting will change.
+    struct Lockout {
+        var node: Int
+        var reason: String
+    }
+
+    /// Both ends know of a refusal. The one without a majority is the one that is out.
+    var lockouts: [Lockout] {
+        var reasons: [Int: String] = [:]
+        for report in self.witnesses where report.has_majority {
+            for peer in report.status.peers ?? [] { reasons[peer.id] = reasons[peer.id] ?? peer.refusal }
+        }
+        if reasons.isEmpty, let reason = self.own.status.peers?.lazy.compactMap(\.refusal).first {
+            reasons[self.own.status.id] = reason
+        }
+        return reasons.sorted { $0.key < $1.key }.map { Lockout(node: $0.key, reason: $0.value) }
+    }
+
+    private static func finding(_ lockout: Lockout) -> Finding {
+        Finding(
+            "node \(lockout.node) cannot join: \(lockout.reason)",
+            remedy: Answer(
+                title: "Check the release and the join file of node \(lockout.node)",
+                detail: "After a key rotation an empty disk needs a new join file. Start the node with it as --seed.",
+                command: "kintsugi node add \(lockout.node)=HOST:PORT --out FILE"))
+    }
+
+    private var findingsOnStates: [Finding] {
+        let lockedOut = self.lockouts.map(\.node)
+        let me = self.own.status.id
+        if self.isPartitioned {
+            return lockedOut.contains(me) ? [] : [Finding("node \(me) is partitioned from the majority")]
+        }
+        let states: KeyValuePairs = [
+            "down": "down", "cut-off": "partitioned", "sick": "unable to write to disk", "recovering": "being repaired",
+            "starting": "starting", "joining": "joining",
+        ]
+        return states.compactMap { state, words in
+            let ids = self.nodes(in: state).map(\.id).filter { !lockedOut.contains($0) }
+            return ids.isEmpty ? nil : Finding("\(named(ids)) \(ids.count == 1 ? "is" : "are") \(words)")
+        }
+    }
+
+    /// What nodes that are up do not serve, although others do.
+    private var findingsOnService: [Finding] {
+        let unserved = self.unserved
+        return self.reports.filter { $0.status.state == "up" }.compactMap { report in
+            let node = report.status.id
+            if let reason = report.not_ready { return Finding("node \(node) is not serving: \(reason)") }
+            let names = report.unservedSpaces.filter { !unserved.contains($0) }
+            return names.isEmpty ? nil : Finding("node \(node) cannot serve \(listed(names))")
+        }
+    }
+
+    private static func findingsOnMachine(_ report: NodeReport) -> [Finding] {
+        let status = report.status
+        let node = "node \(status.id)"
+        var findings: [Finding] = []
+        func add(_ problem: String, _ title: String, _ detail: String) {
+            findings.append(Finding(problem, remedy: Answer(title: "\(title) \(node)", detail: detail)))
+        }
+        if let advice = status.rolled_back {
+            add("the disk of \(node) is an older copy", "Resume", "It keeps its files: \(advice).")
+        }
+        if status.state == "sick" {
+            add("the disk of \(node) is \(status.disk ?? "failed")", "Fix the disk of", "The node resumes by itself.")
+        } else if let free = report.resources.disk_free_bytes, free < report.resources.disk_margin_bytes ?? 0 {
+            add(
+                "the disk of \(node) has only \(size(free)) left", "Free disk space on",
+                "Its log needs the rest, and buckets can no longer grow on it.")
+        }
+        if let chunks = status.chunks, chunks.missing > 0 {
+            findings.append(Finding("\(node) lacks \(counted(chunks.missing, "chunk")) of files"))
+        }
+        if status.full == true {
+            add(
+                "\(node) has reached max-memory", "Free memory on",
+                "Its largest space refuses writes that add data. Delete data, or raise max-memory.")
+        }
+        if let ahead = status.clock_ahead_ms {
+            let offset = "\(duration(Double(ahead.magnitude))) \(ahead > 0 ? "ahead of" : "behind")"
+            add("the clock of \(node) is \(offset) the others'", "Synchronize the clock of", "Use NTP.")
+        }
+        if status.lacks_certificate == true {
+            add("\(node) has no usable certificate", "Replace the certificate of", "Its log says what is wrong.")
+        }
+        if let certificate = status.certificate, certificate.is_due {
+            add(
+                "the certificate chain of \(node) is valid only until \(certificate.expires)",
+                "Renew the certificate of", "Check the authorities' certificates in its file too.")
+        }
+        return findings
+    }
+
+    // MARK: Data
+
+    private var findingsOnData: [Finding] {
+        var findings: [Finding] = []
+        if self.lostChunks > 0 {
+            let remedy = Answer(
+                title: "Restore damaged files", detail: "This command lists them.",
+                command: "kintsugi files check SPACE")
+            findings.append(Finding("no node has \(counted(self.lostChunks, "chunk")) of files", remedy: remedy))
+        }
+        for report in self.reports where report.scrub.open ?? 0 > 0 {
+            findings.append(Finding("node \(report.status.id) has corrupt data that is not repaired yet"))
+        }
+        if self.quarantined > 0 {
+            let remedy = Answer(
+                title: "Review the quarantine", detail: "Replay or drop its writes.",
+                command: "kintsugi quarantine list")
+            findings.append(Finding("the quarantine has \(counted(self.quarantined, "lost write"))", remedy: remedy))
+        }
+        return findings
+    }
+
+    private func findingsOnSpace(_ space: SpaceInfo) -> [Finding] {
+        var findings: [Finding] = []
+        if let (used, quota, shard) = space.exhaustedQuota {
+            let name = shard.map { "the shard \($0)" } ?? "the space \(space.name)"
+            let remedy = Answer(
+                title: "Make room in \(space.name)", detail: "Delete data, or raise the quota.",
+                command: "kintsugi space alter \(space.name) --maxmemory SIZE")
+            findings.append(Finding("\(name) uses \(size(used)) of its quota of \(size(quota))", remedy: remedy))
+        }
+        for copy in space.postgres?.copies ?? [] where copy.state != "down" {
+            guard let problem = copy.problem else { continue }
+            let subject = "the copy of \(space.name) on node \(copy.node)"
+            let remedy = Answer(
+                title: "Check \(subject)", detail: "It hangs, lacks room or has failed. This command says which.",
+                command: "kintsugi space show \(space.name)")
+            findings.append(Finding("\(subject) is not in full service", remedy: remedy, evidence: problem))
+        }
+        return findings
+    }
+
+    private var findingsOnBackups: [Finding] {
+        guard let backups = self.own.backups else { return [] }
+        let remedy = Answer(
+            title: "Check the backups", detail: "This command shows the last attempt.",
+            command: "kintsugi backup status")
+        if backups.is_failing { return [Finding("scheduled backups fail", remedy: remedy)] }
+        guard let age = backups.overdue_age_seconds else { return [] }
+        return [Finding("no scheduled backup has succeeded for \(duration(Double(age) * 1000))", remedy: remedy)]
+    }
+
+    private var findingsOnKey: [Finding] {
+        guard self.own.rotates_key == true else { return [] }
+        return [Finding("a key rotation waits for every node to save the new key, and the old key still works")]
+    }
+
+    private var findingsOnLedger: [Finding] {
+        guard let incident = self.open.last else { return [] }
+        return [Finding("an incident is open: \(incident.cause), on \(named(incident.blamed))")]
+    }
+}
+
+extension NodeReport {
+    /// As clients name them: a sharded cache is unserved if any of its shards is.
+    var unservedSpaces: [String] {
+        let parts = Set(self.status.unserved ?? [])
+        return self.spaces.filter { $0.parts.contains { parts.contains($0.name) } }.map(\.name)
+    }
+
+    var servedSpaces: Set<String> {
+        self.not_ready == nil ? Set(self.spaces.map(\.name)).subtracting(self.unservedSpaces) : []
+    }
+}

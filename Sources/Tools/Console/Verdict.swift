@@ -1,0 +1,54 @@
+/// The cluster's health. `status`, `top`, the console and the metrics all take it from here.
+package struct Verdict: Equatable, Sendable {
+    package enum Level: String, Encodable, Sendable {
+        case healthy
+        /// Every space is served, but something is wrong or needs attention.
+        case degraded
+        /// No node that could be asked serves some space.
+        case unavailable
+    }
+
+    /// One thing that is wrong.
+    struct Finding: Equatable, Sendable {
+        /// A clause, such as "node 2 is down".
+        var problem: String
+        var remedy: Summary.Answer?
+        /// May quote another program's log, so the console does not show it.
+        var evidence: String?
+
+        init(_ problem: String, remedy: Summary.Answer? = nil, evidence: String? = nil) {
+            self.problem = problem
+            self.remedy = remedy
+            self.evidence = evidence
+        }
+    }
+
+    /// The spaces that no node serves.
+    let unserved: [String]
+    /// The gravest first.
+    let findings: [Finding]
+    /// Nodes that are up, and of which nothing else is known.
+    let unchecked: [Int]
+
+    package var level: Level {
+        guard self.unserved.isEmpty else { return .unavailable }
+        return self.findings.isEmpty ? .healthy : .degraded
+    }
+
+    /// A clause that explains the level.
+    package var reason: String {
+        guard self.unserved.isEmpty else { return "no node can serve \(listed(self.unserved))" }
+        if let gravest = self.findings.first { return gravest.problem }
+        let reservation = self.unchecked.isEmpty ? "" : ", but \(named(self.unchecked)) could not be checked"
+        return "every node is up, and every space is served" + reservation
+    }
+
+    /// For the console and `top`.
+    var headline: String {
+        switch self.level {
+        case .healthy: self.unchecked.isEmpty ? "All is well." : "Serving: \(self.reason)."
+        case .degraded: "Serving, but \(self.reason)."
+        case .unavailable: "Not serving \(listed(self.unserved))."
+        }
+    }
+}

@@ -1,0 +1,58 @@
+import AdminAPI
+import ArgumentParser
+import Client
+import Glibc
+import Terminal
+
+struct TransferCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "transfer",
+        abstract: "Transfer a space's leadership to another node.",
+        discussion: """
+            Balancing leaves it there until that node loses it, or `kintsugi cluster balance` sets a mode.
+              kintsugi transfer --group default --to 2 --dir /tmp/k
+            """)
+
+    @Option(help: "A space's name, or system.") var group = "default"
+    @Option(help: "The new leader. Default: the most up-to-date node.") var to: Int?
+    @OptionGroup var target: Target
+
+    func run() throws {
+        var view = try self.target.view()
+        let statuses = view.statuses()
+        let up = statuses.filter { $0.state == "up" }.map(\.id)
+        guard let address = view.answering.first(where: { up.contains($0.id) })?.address else { throw view.silence }
+        guard let before = ClusterView.leader(of: self.group, in: statuses) else {
+            throw CommandFailure(
+                code: 1, message: "The group '\(self.group)' has no leader, or does not exist.")
+        }
+        switch ClusterView.ask(address, .transfer(group: self.group, to: self.to), as: view.access) {
+        case .error(let text): throw CommandFailure(code: 1, message: "The node refuses: \(text)")
+        case nil: throw nobodyAnswers
+        default: break
+        }
+        if let to, to == before { return self.show(from: before, to: to) }
+        for _ in 0..<100 {
+            if let now = ClusterView.leader(of: self.group, in: view.statuses()), now != before, self.to ?? now == now {
+                return self.show(from: before, to: now)
+            }
+            usleep(20_000)
+        }
+        throw CommandFailure(
+            code: 75,
+            message:
+                "The group '\(self.group)' was not transferred in time: node \(before) led it, see `kintsugi status`.")
+    }
+
+    private struct Output: Encodable {
+        var group: String
+        var from: Int
+        var to: Int
+    }
+
+    private func show(from: Int, to: Int) {
+        let output = Output(group: self.group, from: from, to: to)
+        let text = from == to ? "node \(to) leads already" : "node \(from) hands over, node \(to) leads"
+        print(self.target.json ? encoded(output) : "\(self.group): \(text)")
+    }
+}

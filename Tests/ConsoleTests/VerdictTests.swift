@@ -1,0 +1,98 @@
+import AdminAPI
+import Testing
+
+@testable import Console
+
+@Suite final class VerdictTests {
+    private var reports = [report(), report(of: 2), report(of: 3)]
+
+    private func overview(at node: Int = 1, _ incidents: [LedgerEntry] = []) -> Overview {
+        Overview(self.reports[node - 1], peers: self.reports, incidents: incidents, time: 0)
+    }
+
+    /// Every node must come to the same verdict.
+    private func expect(_ level: Verdict.Level, _ words: String, _ location: SourceLocation = #_sourceLocation) {
+        for node in 1...3 {
+            let overview = self.overview(at: node)
+            #expect(overview.verdict.level == level && overview.summary.level == level, sourceLocation: location)
+            #expect(overview.verdict.reason.contains(words), "\(overview.verdict.reason)", sourceLocation: location)
+        }
+    }
+
+    @Test func aSoundClusterIsHealthy() { self.expect(.healthy, "every space is served") }
+
+    @Test func aSpaceIsUnavailableOnlyIfNoNodeServesIt() {
+        self.reports[0].status.unserved = ["default"]
+        self.expect(.degraded, "node 1 cannot serve default")
+        self.reports[1].status.unserved = ["default"]
+        self.reports[2].not_ready = "the core has been stalled for 9 s"
+        self.expect(.unavailable, "no node can serve default")
+    }
+
+    @Test func aPartitionedNodeDoesNotAnnounceAnOutage() {
+        self.reports = [report(silent: [2: 9, 3: 9]), report(of: 2, silent: [1: 9]), report(of: 3, silent: [1: 9])]
+        self.expect(.degraded, "node 1 is partitioned")
+    }
+
+    @Test func whatIsWrongWithOneNodeShowsAtAll() {
+        let faults: [(words: String, change: (inout NodeReport) -> Void)] = [
+            ("unable to write to disk", { $0.status.state = "sick" }),
+            ("no usable certificate", { $0.status.lacks_certificate = true }),
+            ("valid only until", { $0.status.certificate = .init(expires: "2027", is_due: true) }),
+            ("no node has 2 chunks", { $0.status.chunks = .init(missing: 0, total: 0, lost: 2, disk_full: false) }),
+            ("corrupt data", { $0.scrub.open = 1 }),
+            (
+                "has only 9 B left",
+                {
+                    $0.resources.disk_free_bytes = 9
+                    $0.resources.disk_margin_bytes = 10
+                }
+            ),
+        ]
+        for (words, change) in faults {
+            self.reports[1] = report(of: 2)
+            change(&self.reports[1])
+            self.expect(.degraded, words)
+        }
+    }
+
+    @Test func backupsThatFailOrAreOverdueNeedAttention() {
+        var status = BackupStatus()
+        status.schedule = .init(target: "/vault", every_seconds: 3600, keep: 1, since: 0)
+        status.last_good = .init(node: 1, target: "/vault", started: 1000)
+        func judge(at now: Int) { for at in 0..<3 { self.reports[at].backups = .init(status, now: now) } }
+        judge(at: 8260)
+        self.expect(.healthy, "served")
+        judge(at: 8261)
+        self.expect(.degraded, "no scheduled backup has succeeded for 2 h")
+        status.last_failure = .init(node: 1, target: "/vault", started: 2000)
+        judge(at: 2001)
+        self.expect(.degraded, "scheduled backups fail")
+    }
+
+    @Test func aNodeThatIsRefusedIsNotSaidToBeUnderRepair() {
+        self.reports = [report(silent: [2: 9]), report(of: 2, silent: [1: 9, 3: 9]), report(of: 3, silent: [2: 9])]
+        self.reports[0].status.peers![0].refusal = "no key"
+        self.reports[1].status.peers![0].refusal = "no key"
+        self.expect(.degraded, "node 2 cannot join: no key")
+        for node in 1...3 {
+            let summary = self.overview(at: node).summary
+            #expect(summary.repair.title == "Not automatic")
+            #expect(summary.steps.map(\.command) == ["kintsugi node add 2=HOST:PORT --out FILE"])
+        }
+    }
+
+    @Test func anIncidentThatNobodyFollowsDoesNotDegradeForEver() {
+        var incidents = failover(writesLost: "0")
+        incidents[0].state = "repaired"
+        for at in 0..<3 { self.reports[at].follows_incidents = at == 2 }
+        #expect(self.overview(incidents).verdict.reason == "an incident is open: killed, on node 2")
+        self.reports[2].follows_incidents = false
+        #expect(self.overview(incidents).verdict.level == .healthy)
+    }
+
+    @Test func aNodeWithoutAReportIsNotCalledWell() {
+        let overview = Overview(self.reports[0], peers: [self.reports[1]], incidents: [], time: 0)
+        #expect(overview.summary.headline.hasSuffix("node 3 could not be checked."))
+    }
+}
