@@ -72,7 +72,7 @@ struct PlacementCommandTests {
             assert "need as many nodes" in kintsugi("space alter jobs --copies 6", code=1)
             assert "--force" in kintsugi("space alter jobs --copies 1", code=1)
             assert "--force" in kintsugi("space alter default --copies 3", code=1)
-            """)
+            """, settings: TestCluster.patient)
     }
 
     @Test(
