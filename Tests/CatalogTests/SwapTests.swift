@@ -92,6 +92,9 @@ import Testing
         try self.ask(.protect(name: "a", isOn: true))
         try self.ask(self.cache("new", replaces: "a", number: 20))
         try self.ask(.setQuota(name: "new", bytes: 5))
+        for name in ["a", "new", "default"] {
+            #expect(try self.ask(.setDiskQuota(name: name, bytes: 7)).diskQuota == 7)
+        }
         let copy = CatalogMachine(hashKey: HashKey(low: 1, high: 2))
         try self.catalog.snapshot().withUnsafeBytes { try copy.restore($0) }
         #expect(copy.spaces == self.catalog.spaces)
@@ -102,5 +105,6 @@ import Testing
         try self.ask(self.cache("a"))
         self.expectRefusal(of: self.cache("new", replaces: "a"))
         self.expectRefusal(of: .protect(name: "a", isOn: true))
+        self.expectRefusal(of: .setDiskQuota(name: "a", bytes: 7))
     }
 }

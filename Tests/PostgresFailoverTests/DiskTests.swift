@@ -1,5 +1,12 @@
 import PostgresFailover
+import Replication
 import Testing
+
+extension DiskBudget {
+    fileprivate init(free: Int, total: Int, margin: Int = 0) {
+        self.init(DiskRoom(free: free, total: total, wantedMargin: margin))
+    }
+}
 
 @Suite struct DiskBudgetTests {
     @Test func aLargeDiskLeavesTheSettingsAlone() {
@@ -13,6 +20,11 @@ import Testing
         #expect(DiskBudget(free: 176 << 20, total: 250 << 20).limits(within: wanted)["wal_keep_size"] == "32MB")
         let full = DiskBudget(free: 0, total: 250 << 20).limits(within: wanted)
         #expect([full["max_wal_size"], full["min_wal_size"], full["wal_keep_size"]] == ["8MB", "8MB", "8MB"])
+    }
+
+    @Test func theReserveCoversTheNodesMargin() {
+        #expect(DiskBudget(free: 0, total: 200 << 30, margin: 1 << 30).reserve == 2 << 30)
+        #expect(DiskBudget(free: 0, total: 200 << 30, margin: 8 << 30).reserve == 6 << 30)
     }
 
     @Test func scarcityEndsOnlyWithAMargin() {

@@ -58,7 +58,7 @@ extension AdminRequest {
 
 extension SpaceRequest {
     package static let usage = AdminError.refused(
-        "usage: KINTSUGI SPACE LIST | DROP name | PROTECT name | UNPROTECT name | SWAP name… | COPY name | RECOVER name nodes | ALTER name [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds] | CREATE name [KIND k] [SHARDS n] [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds]; the last two with [MAXMEMORY bytes] [MAXMEMORY-POLICY p] [EXTENSION name]… [SET name=value]…"
+        "usage: KINTSUGI SPACE LIST | DROP name | PROTECT name | UNPROTECT name | SWAP name… | COPY name | RECOVER name nodes | ALTER name [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds] | CREATE name [KIND k] [SHARDS n] [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds]; the last two with [MAXMEMORY bytes] [MAXMEMORY-POLICY p] [MAX-DISK bytes] [FORCE YES] [EXTENSION name]… [SET name=value]…"
     )
 
     fileprivate init(words: [String]) throws(AdminError) {
@@ -99,6 +99,8 @@ extension SpaceRequest {
             case ("MIN-COPIES", let copies?): settings.minCopies = copies
             case ("MAXMEMORY", let bytes?): settings.maxMemory = bytes
             case ("MAXMEMORY-POLICY", _): settings.maxMemoryPolicy = value
+            case ("MAX-DISK", let bytes?): settings.maxDisk = bytes
+            case ("FORCE", _) where value.uppercased() == "YES": settings.isForced = true
             case ("EXTENSION", _): settings.extensions = (settings.extensions ?? []) + [value]
             case ("SET", _): settings.parameters = (settings.parameters ?? []) + [value]
             case ("MAX-LAG", _):
@@ -138,6 +140,8 @@ extension SpaceSettings {
         if let minCopies { words += ["MIN-COPIES", "\(minCopies)"] }
         if let maxMemory { words += ["MAXMEMORY", "\(maxMemory)"] }
         if let maxMemoryPolicy { words += ["MAXMEMORY-POLICY", maxMemoryPolicy] }
+        if let maxDisk { words += ["MAX-DISK", "\(maxDisk)"] }
+        if self.isForced == true { words += ["FORCE", "YES"] }
         for name in self.extensions ?? [] { words += ["EXTENSION", name] }
         for parameter in self.parameters ?? [] { words += ["SET", parameter] }
         if let maxLag { words += ["MAX-LAG", "\(maxLag.writes),\(maxLag.bytes),\(maxLag.milliseconds)"] }

@@ -64,6 +64,10 @@ package struct SpaceSettings: Codable, Equatable, Sendable {
     /// The quota in bytes; 0 removes it.
     package var maxMemory: Int?
     package var maxMemoryPolicy: String?
+    /// The limit on a node's disk in bytes; 0 removes it.
+    package var maxDisk: Int?
+    /// True: make more copies even on nodes that lack the room.
+    package var isForced: Bool?
     /// The number that a restored cache had. Only when it is created.
     package var number: Int?
     /// Of a cache. Only when it is created.

@@ -22,6 +22,7 @@ extension SpaceInfo {
         self.critical_zones = union { $0.critical_zones }
         self.keys = shards.allSatisfy { $0.keys != nil } ? sum { $0.keys } : nil
         self.bytes = sum { $0.bytes } ?? 0
+        self.disk_bytes = sum { $0.disk_bytes }
         self.maxmemory = sum { $0.maxmemory }
         self.maxmemory_used = sum { $0.maxmemory_used }
     }

@@ -31,6 +31,10 @@ package struct SpaceInfo: Codable, Equatable, Sendable {
     /// Of a cache.
     @Nullable package var keys: Int?
     package var bytes: Int
+    /// What it takes on the disk of a node with a copy. Missing while that is not known.
+    package var disk_bytes: Int?
+    /// The limit on that, if there is one.
+    package var max_disk: Int?
     /// How many more nodes it can lose and still take writes.
     package var survives: Int
     /// The zones whose loss would stop its writes now. Missing if no node has a zone.

@@ -35,6 +35,8 @@ package enum CatalogCommand: Sendable {
     case swap(staged: [String])
     /// From version 8 on. Answered with the space.
     case protect(name: String, isOn: Bool)
+    /// From version 8 on. 0 removes the limit. Answered with the space.
+    case setDiskQuota(name: String, bytes: UInt64)
 
     /// A command's first byte. The numbers are in the log for ever.
     enum Opcode: UInt8 {
@@ -57,6 +59,7 @@ package enum CatalogCommand: Sendable {
         case stage = 20
         case swap = 21
         case protect = 22
+        case setDiskQuota = 23
 
         init?(of command: UnsafeRawBufferPointer) {
             guard let first = command.first else { return nil }
@@ -73,6 +76,7 @@ package enum CatalogCommand: Sendable {
             case .backups: .backups
             case .layout: .balancing
             case .stage, .swap, .protect: .spaceSwaps
+            case .setDiskQuota: .diskQuotas
             }
         }
     }
@@ -101,6 +105,7 @@ package enum CatalogCommand: Sendable {
         case .layout: .layout
         case .swap: .swap
         case .protect: .protect
+        case .setDiskQuota: .setDiskQuota
         }
     }
 
@@ -128,7 +133,7 @@ package enum CatalogCommand: Sendable {
             if change.strategy != nil || change.copies != nil { out.put(change.strategy?.rawValue ?? .max) }
             if let copies = change.copies { out.put(copies) }
             if change.copies != nil, !change.voters.isEmpty { out.put(change.voters) }
-        case .setQuota(let name, let bytes):
+        case .setQuota(let name, let bytes), .setDiskQuota(let name, let bytes):
             out.put(name)
             out.put(bytes)
         case .retire(let member):

@@ -79,7 +79,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
             case .accounts:
                 try self.changeAccounts(&reader)
                 call.reply.append(contentsOf: Self.done)
-            case .create, .stage, .drop, .alter, .setQuota, .swap, .protect:
+            case .create, .stage, .drop, .alter, .setQuota, .setDiskQuota, .swap, .protect:
                 var reply = FieldWriter()
                 reply.put(try self.changeSpaces(opcode, &reader))
                 call.reply.append(contentsOf: Self.done + reply.bytes)
@@ -221,6 +221,8 @@ package final class CatalogMachine: StateMachine, DigestedState {
             space = try spaces.protect(name, isOn: isOn == 1)
         } else if opcode == .setQuota, let name = reader.text(), let bytes = reader.take(UInt64.self) {
             space = try spaces.setQuota(of: name, to: bytes)
+        } else if opcode == .setDiskQuota, let name = reader.text(), let bytes = reader.take(UInt64.self) {
+            space = try spaces.setDiskQuota(of: name, to: bytes)
         } else if opcode == .alter, let name = reader.text(), let minCopies = reader.take(UInt8.self),
             let hasLag = reader.take(UInt8.self), let maxLag = reader.maxLag()
         {

@@ -94,9 +94,13 @@ struct FieldWriter {
         self.record { record in
             record.put(space.group.id.rawValue)
             record.put(space.group.members)
-            let hasMarks = space.isProtected || space.succession != nil
+            var marks: SpaceMarks = []
+            if space.isProtected { marks.insert(.isProtected) }
+            if space.diskQuota != nil { marks.insert(.hasDiskQuota) }
+            let hasMarks = !marks.isEmpty || space.succession != nil
             if space.quota != nil || hasMarks { record.put(UInt64(space.quota ?? 0)) }
-            if hasMarks { record.put(UInt8(space.isProtected ? 1 : 0)) }
+            if hasMarks { record.put(marks.rawValue) }
+            if let diskQuota = space.diskQuota { record.put(UInt64(diskQuota)) }
             if let succession = space.succession {
                 record.put(succession.stagedName)
                 record.put(succession.name)
@@ -104,6 +108,14 @@ struct FieldWriter {
             }
         }
     }
+}
+
+private struct SpaceMarks: OptionSet {
+    let rawValue: UInt8
+
+    static let isProtected = SpaceMarks(rawValue: 1)
+    /// A u64 follows the marks.
+    static let hasDiskQuota = SpaceMarks(rawValue: 2)
 }
 
 /// Reads what `FieldWriter` wrote, from bytes that may end anywhere: nil past the end, or where a value is none.
@@ -218,7 +230,9 @@ struct FieldReader {
             name: name, kind: kind, number: number == .max ? nil : number, strategy: strategy, copies: copies,
             minCopies: minCopies, maxLag: maxLag, group: group)
         space.quota = rest.take(UInt64.self).flatMap { $0 == 0 ? nil : Int(clamping: $0) }
-        space.isProtected = rest.take(UInt8.self) == 1
+        let marks = SpaceMarks(rawValue: rest.take(UInt8.self) ?? 0)
+        space.isProtected = marks.contains(.isProtected)
+        if marks.contains(.hasDiskQuota) { space.diskQuota = rest.take(UInt64.self).map { Int(clamping: $0) } }
         space.succession = rest.succession()
         guard !record.isAtEnd else { return space }
         space.placement = SpacePlacement(&record)

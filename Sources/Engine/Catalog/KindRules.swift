@@ -32,6 +32,8 @@ package struct KindRules: Sendable {
     package var primaryBackup: Availability
     /// Otherwise its state is on the disk.
     package var countsAsMemory = true
+    /// How deep its growth reaches into a disk's margin. What only the log and checkpoints hold has no `max-disk`.
+    package var diskUse = DiskRoom.Use.log
     /// It has a number, may have shards, evicts, and keeps its quota in its own state.
     package var holdsKeys = false
     /// Its sessions run only on a node with a copy, and write only after the catalog knows where their last stream ended.
@@ -57,10 +59,12 @@ extension SpaceKind {
         case .database:
             KindRules(
                 placement: .onRequest, primaryBackup: .since(.stampedCommits), countsAsMemory: false,
-                hasLocalSessions: true)
-        case .files: KindRules(placement: .never, primaryBackup: .never, isBucket: true)
+                diskUse: .tables, hasLocalSessions: true)
+        case .files: KindRules(placement: .never, primaryBackup: .never, diskUse: .contents, isBucket: true)
         case .postgres:
-            KindRules(creation: .since(.stockPostgres), placement: .never, primaryBackup: .never, isSupervised: true)
+            KindRules(
+                creation: .since(.stockPostgres), placement: .never, primaryBackup: .never, diskUse: .tables,
+                isSupervised: true)
         }
     }
 }

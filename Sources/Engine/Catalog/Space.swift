@@ -17,6 +17,8 @@ package struct Space: Equatable, Sendable {
     package var placement: SpacePlacement?
     /// In bytes. A cache's quota is in its own state instead.
     package var quota: Int?
+    /// `max-disk`: the most bytes that a bucket or a database may take on a node's disk.
+    package var diskQuota: Int?
     /// Set for each shard of a sharded cache. The first has the cache's name and number.
     package var shard: SpaceShard?
     /// It cannot be dropped or replaced.

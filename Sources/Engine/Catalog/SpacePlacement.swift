@@ -117,11 +117,14 @@ extension SpacePlacement {
     /// A node that may have a copy.
     package struct Candidate: Sendable {
         package var node: NodeID
+        /// It answers, and its disk takes writes.
         package var isUp: Bool
         /// Copies of other spaces that it has, or is to have.
         package var load: Int
-        /// Beside those it has the memory for this one.
+        /// Beside those it has the memory and the disk space for this one.
         package var hasRoom: Bool
+        /// Its copy is still being made, and its disk will not take the rest.
+        package var isStalled = false
         package var zone: Zone
 
         package init(_ node: NodeID, isUp: Bool, load: Int, hasRoom: Bool, zone: Zone = .unnamed) {
@@ -134,21 +137,24 @@ extension SpacePlacement {
     }
 
     /// What is to be wanted, where that is not so already. A copy stays where it is, also while its node is away: it moves when its
-    /// node is to go, or when there are to be more or fewer.
+    /// node is to go, or when there are to be more or fewer. A move that has stalled goes back, or to a node with room.
     package func wish(copies: Int, among candidates: [Candidate], by register: NodeRegister) -> Change? {
         let successors = self.holders.compactMap(register.successor)
         var (chosen, rest) = ([Candidate](), candidates)
         func rank(_ candidate: Candidate) -> HolderRank {
             let isWanted = self.wants(candidate.node)
             let hasCopy = self.holders.contains(candidate.node)
-            let claim: HolderRank.Claim =
-                if isWanted { .wanted } else if hasCopy { .holder } else if !candidate.hasRoom {
-                    .withoutRoom
-                } else if successors.contains(candidate.node) { .successor } else { .ordinary }
+            var claim: HolderRank.Claim {
+                if candidate.isStalled { return .stalled }
+                if isWanted { return .wanted }
+                if hasCopy { return .holder }
+                if !candidate.hasRoom { return .withoutRoom }
+                return successors.contains(candidate.node) ? .successor : .ordinary
+            }
             let votes = isWanted && self.members.voters.contains { $0.node == candidate.node }
             return HolderRank(
-                votes: votes, isPresent: candidate.isUp || isWanted && hasCopy && !votes, claim: claim,
-                crowding: candidate.zone.crowding(beside: chosen.map(\.zone)), load: candidate.load,
+                votes: votes, isPresent: candidate.isUp || isWanted && hasCopy && !votes && !candidate.isStalled,
+                claim: claim, crowding: candidate.zone.crowding(beside: chosen.map(\.zone)), load: candidate.load,
                 node: candidate.node)
         }
         while chosen.count < copies, let best = rest.indices.min(by: { rank(rest[$0]) < rank(rest[$1]) }) {
@@ -164,7 +170,10 @@ extension SpacePlacement {
 /// The lowest gets or keeps a copy first.
 private struct HolderRank: Comparable {
     enum Claim: Comparable {
-        case wanted, holder, successor, ordinary, withoutRoom
+        case wanted, holder, successor, ordinary
+        /// Before those without room, or a move would go back and forth between full disks.
+        case stalled
+        case withoutRoom
     }
 
     var votes: Bool

@@ -286,6 +286,12 @@ package struct SpaceTable: Equatable, Sendable {
         return self.spaces[at]
     }
 
+    mutating func setDiskQuota(of name: String, to bytes: UInt64) throws(CatalogRefusal) -> Space {
+        let at = try self.position(of: name)
+        self.spaces[at].diskQuota = bytes == 0 ? nil : Int(clamping: bytes)
+        return self.spaces[at]
+    }
+
     mutating func drop(_ name: String) throws(CatalogRefusal) -> Space {
         let at = try self.position(of: name)
         guard self.spaces[at].group.id != .default else {

@@ -62,9 +62,9 @@ final class Inbox: Sendable {
         self.loop.execute { runtime.value.openIncidentsWritten(number, error) }
     }
 
-    func checkedDirectory(isFull: Bool) {
+    func checkedDirectory(isFull: Bool, room: DiskRoom) {
         guard let runtime = self.runtime.withLock({ $0 }) else { return }
-        self.loop.execute { runtime.value.checkedDirectory(isFull: isFull) }
+        self.loop.execute { runtime.value.checkedDirectory(isFull: isFull, room: room) }
     }
 
     func fetchPeerReports(within patience: Nanoseconds, _ answer: @escaping @Sendable ([[UInt8]]) -> Void) {

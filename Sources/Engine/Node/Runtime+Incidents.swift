@@ -48,17 +48,17 @@ extension Runtime {
     func checkDirectory() {
         guard self.hasServed, !self.isCheckingDirectory else { return }
         self.isCheckingDirectory = true
-        self.snapshots.perform { [directory, inbox] in
+        self.snapshots.perform { [directory, inbox, margin = self.configuration.wantedDiskMargin] in
             directory.markAlive()
-            inbox.checkedDirectory(isFull: directory.isSpaceExhausted)
+            inbox.checkedDirectory(isFull: directory.isSpaceExhausted, room: directory.room(wantedMargin: margin))
         }
     }
 
-    func checkedDirectory(isFull: Bool) {
+    func checkedDirectory(isFull: Bool, room: DiskRoom) {
         self.isCheckingDirectory = false
         self.begin()
         self.core.checkedFreeSpace(isExhausted: isFull)
-        self.core.freeDisk = self.configuration.monitor?.disk?.free ?? .max
+        self.core.room = room
         self.scheduleTurn()
     }
 

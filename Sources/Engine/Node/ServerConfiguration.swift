@@ -71,7 +71,7 @@ package struct ServerConfiguration: Sendable {
     package var version: String
 
     /// What the log and its checkpoints can take of the disk. See `DiskRoom`.
-    package var wantedDiskMargin: Int { 4 * self.segmentBytes + self.maxMemory }
+    package var wantedDiskMargin: Int { 4 * self.segmentBytes + min(self.maxMemory, .max / 2) }
 
     package init(
         node: UInt32, directory: String, seed: ClusterSeed?,

@@ -1,5 +1,5 @@
 package import Catalog
-import NodeCore
+package import NodeCore
 package import Replication
 
 extension ServiceHost {
@@ -15,6 +15,17 @@ extension ServiceHost {
         let layout = self.node.core.layout
         return layout.sites.mapValues { ($0.zone, layout.mode == .on && !$0.isImpeded ? $0.freeDisk : nil) }
     }
+
+    /// Whether the node is up, and its disk has room for this use.
+    package func takesWrites(_ node: NodeID, for use: DiskRoom.Use) -> Bool {
+        self.node.core.takesWrites(node, for: use)
+    }
+
+    /// What each node has, and is about to get. O(spaces x nodes).
+    package var budgets: [NodeID: NodeBudget] { self.node.core.budgets }
+
+    /// See `Space.diskQuota`.
+    package func diskQuota(of space: GroupID) -> Int? { self.node.core.space(of: space)?.diskQuota }
 
     // MARK: Databases on some nodes (`NodeCore+SQLSessions`)
 

@@ -1,5 +1,6 @@
 package import Catalog
 import Formats
+import PageStore
 package import Replication
 
 /// A group as this node sees it.
@@ -169,6 +170,13 @@ extension NodeCore {
             leader: (group?.replica.leader?.node ?? guest?.host).flatMap { self.isUp($0) ? $0 : nil },
             members: group?.replica.committedMembership ?? self.members(of: id),
             size: group.map { StateSize(of: $0.machine) } ?? guest?.size)
+    }
+
+    /// What its state takes on a node's disk: a database's pages, or the last snapshot and the log since. A node without
+    /// a copy goes by the size of the state.
+    package func diskBytes(of id: GroupID) -> Int? {
+        guard self.guests[id] == nil, let group = self.groups[id] else { return self.guests[id]?.size?.bytes }
+        return group.paged?.size ?? group.checkpoint.durableSize + group.replica.logBytes
     }
 
     /// By the copy that answers here, else by the catalog.

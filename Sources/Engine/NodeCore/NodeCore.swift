@@ -50,7 +50,10 @@ package final class NodeCore {
     var sqlSessions: [GroupID: Int] = [:]
     /// Set by the shell, for this node's `Layout.Site`.
     package var relayAddress: (host: String, port: UInt16) = ("", 0)
-    package var freeDisk = Int.max
+    /// Set by the shell, about once a second.
+    package var room = DiskRoom.unlimited
+    /// What the peers were last told of this node's disk.
+    var toldDiskLevel: DiskLevel?
     var catalogQuestion = CatalogQuestion.none
     var placementsSeen: PlacementsSeen?
     /// Messages for groups that this node's copy of the catalog does not have yet; oldest first.
@@ -206,6 +209,7 @@ package final class NodeCore {
         self.proposeCheckpoints()
         self.superviseGuests()
         self.superviseMemory()
+        self.superviseDiskLevel()
         self.superviseRecords(isTick: true)
         self.considerDetour()
         self.superviseRollback()

@@ -18,6 +18,8 @@ package protocol PagedState: StateMachine {
     var size: Int { get }
     /// Bytes of the pages that would be in use after a command. This is what a quota limits.
     func occupiedBytes(after command: UnsafeRawBufferPointer) -> Int
+    /// `size` after a command. It stays the same while pages that were freed are used again.
+    func size(after command: UnsafeRawBufferPointer) -> Int
 }
 
 /// The pages of a state at one moment, for the thread that writes them. Positions count from 0.

@@ -16,6 +16,7 @@ package struct DiskRoom: Equatable, Sendable {
 
     /// Some file systems claim to have no end.
     private static let largestDisk = 1 << 50
+    private static let ordinaryWrite = 4 << 20
 
     package let free: Int
     package let total: Int
@@ -42,4 +43,9 @@ package struct DiskRoom: Equatable, Sendable {
     }
 
     package func available(for use: Use) -> Int { max(0, self.free - self.floor(for: use)) }
+
+    /// So little is left for this use that its ordinary writes are refused, or are about to be.
+    package func isShort(for use: Use) -> Bool {
+        use != .log && self.available(for: use) < min(Self.ordinaryWrite, self.margin / 8)
+    }
 }

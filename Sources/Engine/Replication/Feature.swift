@@ -25,6 +25,8 @@ package enum Feature: Sendable {
     /// A node fetches the others' reports for an operator who cannot reach them.
     case relayedReports
     case sickPostgres, spaceSwaps, backupOptions, plainRefusals
+    /// Nodes tell each other their `DiskRoom`, and a space can have a limit on the disk.
+    case diskLevels, diskQuotas
 
     /// The protocol version that introduced it.
     @inlinable
@@ -41,6 +43,7 @@ package enum Feature: Sendable {
             7
         case .relayedReports: 8
         case .sickPostgres, .spaceSwaps, .backupOptions, .plainRefusals: 8
+        case .diskLevels, .diskQuotas: 8
         }
     }
 }

@@ -147,7 +147,8 @@ public enum Refusal: Error, Sendable, BitwiseCopyable {
     case busy
     /// The log is near its limit, as no snapshot can be written.
     case logFull
-    /// The disks of so many nodes are full, or refuse, that no write can be committed.
+    /// The disks of so many nodes are full, or refuse, that no write can be committed. Or the command would grow a
+    /// database past the room on the disks, or past its `max-disk`.
     case disksFull
     /// Fewer copies are there than the space asks for.
     case tooFewCopies

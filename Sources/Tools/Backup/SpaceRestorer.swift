@@ -95,6 +95,7 @@ final class SpaceRestorer {
     func createEmpty(_ definition: SpaceDefinition) throws -> SpaceInfo {
         var settings = definition.settings
         settings.maxMemory = nil
+        settings.maxDisk = nil
         let node = self.cluster.nodes.first { self.canSwap || self.upgradedNodes.contains($0.id) }
         if node == nil { settings.postgresVersion = nil }
         let request = SpaceRequest.create(name: definition.name, kind: definition.kind, settings: settings)
@@ -128,7 +129,9 @@ final class SpaceRestorer {
         default: throw BackupError("this program cannot restore the kind \(space.kind)")
         }
         let wanted = order.definition.settings
-        try self.alter(space.name, SpaceSettings(maxMemory: wanted.maxMemory))
+        var limits = SpaceSettings(maxMemory: wanted.maxMemory)
+        limits.maxDisk = wanted.maxDisk
+        try self.alter(space.name, limits)
         if let old = wanted.postgresVersion, let new = space.postgres?.version, new != old {
             self.warn("\(order.definition.name) gets PostgreSQL \(new), because too few nodes have \(old)")
         }

@@ -19,7 +19,7 @@ package struct Layout: Equatable, Sendable {
         package var isImpeded = false
         /// Round trips to its peers, in milliseconds.
         package var distances: [NodeID: UInt16] = [:]
-        /// Free bytes on its disk, rounded down.
+        /// Bytes of its disk that new copies may take, rounded down.
         package var freeDisk = Int.max
         /// Where it takes SQL sessions that other nodes relay. The port is 0 while it takes none.
         package var relayHost = ""

@@ -23,6 +23,8 @@ public struct GuestMessage: Sendable, Equatable {
         case memory(ceiling: UInt64, unpinned: UInt64)
         /// Which keys the sender has read lately (`EvictingState`).
         case hints([UInt8])
+        /// The sender's disk. Of the system group, from `Feature.diskLevels` on.
+        case disk(DiskLevel)
         /// Asks for `hasContents`, once the receiver holds all chunks that are named now in the spaces that the catalog has at this
         /// index. Of the system group; kinds 60 and 61.
         case askContents(ticket: UInt64, catalog: LogIndex)
@@ -61,6 +63,9 @@ extension GuestMessage.Body {
         case .hints(let bytes):
             put(10)
             out.append(contentsOf: bytes)
+        case .disk(let level):
+            let room = level.room
+            put(11, UInt64(room.free), UInt64(room.total), UInt64(room.margin), level.isFailing ? 1 : 0)
         case .askContents(let ticket, let catalog): put(60, ticket, catalog)
         case .hasContents(let ticket): put(61, ticket)
         }
@@ -84,6 +89,10 @@ extension GuestMessage.Body {
         case 8: self = try .isFull(field() != 0)
         case 9: self = try .memory(ceiling: field(), unpinned: field())
         case 10: self = try .hints(Array(reader.take(reader.remaining)))
+        case 11:
+            let room = try DiskRoom(
+                free: Int(clamping: field()), total: Int(clamping: field()), wantedMargin: Int(clamping: field()))
+            self = try .disk(DiskLevel(room: room, isFailing: field() != 0))
         case 60: self = try .askContents(ticket: field(), catalog: field())
         case 61: self = try .hasContents(ticket: field())
         default: throw MalformedBytes("a guest's message of unknown kind")

@@ -45,6 +45,7 @@ extension AdminService {
 
     private func definition(of space: Space) -> SpaceDefinition {
         var definition = SpaceDefinition(name: space.name, kind: "\(space.kind)", settings: self.settings(of: space))
+        definition.settings.maxDisk = space.diskQuota
         if space.isProtected { definition.isProtected = true }
         return definition
     }

@@ -7,6 +7,7 @@ import Replication
 /// A cache keeps its quota and policy in its own log, where CONFIG SET changes them too. Other spaces' quotas are in the catalog.
 extension AdminService {
     func refusal(ofLimits settings: SpaceSettings, for kind: SpaceKind) -> String? {
+        if let refusal = self.refusal(ofDiskQuota: settings, for: kind) { return refusal }
         guard settings.hasLimits else { return nil }
         if let policy = settings.maxMemoryPolicy {
             guard let policy = EvictionPolicy(rawValue: policy) else {
@@ -19,6 +20,27 @@ extension AdminService {
             return "quotas and eviction need all nodes to be upgraded: see `kintsugi node list`"
         }
         return nil
+    }
+
+    func refusal(ofDiskQuota settings: SpaceSettings, for kind: SpaceKind) -> String? {
+        guard let quota = settings.maxDisk else { return nil }
+        guard kind.rules.diskUse != .log else { return "max-disk is for buckets and databases: a cache has maxmemory" }
+        guard quota >= 0 else { return "max-disk is a number of bytes, or 0 for no limit" }
+        guard self.core.supports(.diskQuotas) else {
+            return "max-disk needs all nodes to be upgraded: see `kintsugi node list`"
+        }
+        return nil
+    }
+
+    func setDiskQuota(
+        _ settings: SpaceSettings, of space: Space, _ completion: @escaping (Result<Space, SpaceRefusal>) -> Void
+    ) {
+        guard let quota = settings.maxDisk else { return completion(.success(space)) }
+        guard self.core.hasAgreed(on: .diskQuotas) else {
+            let advice = "'\(space.name)' does not have the new max-disk yet: set it with `kintsugi space alter`"
+            return completion(.failure(SpaceRefusal(.notInTime, advice)))
+        }
+        self.node.change(.setDiskQuota(name: space.name, bytes: UInt64(quota)), completion)
     }
 
     func setLimits(

@@ -11,7 +11,11 @@ extension AdminService {
         func setLimits(_ settings: SpaceSettings, after outcome: Result<Space, SpaceRefusal>) {
             guard case .success(let space) = outcome else { return reply(outcome) }
             self.setSpread(settings, of: space) { outcome in
-                if case .success = outcome { self.setLimits(settings, of: space, reply) } else { reply(outcome) }
+                guard case .success = outcome else { return reply(outcome) }
+                self.setDiskQuota(settings, of: space) { outcome in
+                    guard case .success(let space) = outcome else { return reply(outcome) }
+                    self.setLimits(settings, of: space, reply)
+                }
             }
         }
         if case .create(_, let kind?, let settings) = request, SpaceKind(name: kind)?.rules.holdsKeys != true,
@@ -57,6 +61,9 @@ extension AdminService {
             {
                 return completion(.failure(.refused(refusal)))
             }
+            if settings.isForced != true, let shortage = self.core.lackOfRoom(for: change) {
+                return completion(.failure(.refused("\(shortage): add a node first, or pass --force")))
+            }
             if let shard = self.leaderlessShard(of: name, setting: settings) {
                 return completion(.failure(.timedOut("the shard '\(shard.name)' has no leader: nothing was changed")))
             }
@@ -78,7 +85,7 @@ extension AdminService {
             wish.shards = settings.shards.map { UInt16(clamping: $0) }
             wish.replaces = settings.replaces
             func create() { self.node.create(wish) { setLimits(settings, after: $0) } }
-            if wish.number == nil, !self.spreads(settings, kind) {
+            if wish.number == nil, settings.maxDisk == nil, !self.spreads(settings, kind) {
                 create()
             } else {
                 self.withAgreedAccounts(completion) { _ in create() }
@@ -127,24 +134,27 @@ extension AdminService {
         let record = self.core.copies(of: space.group.id)
         let copies = space.placement?.wanted.count ?? record?.wanted ?? nodes.count
         let needed = record?.needed ?? space.needed(of: copies)
-        func isPresent(_ node: NodeID) -> Bool { self.core.isUp(node) && !self.core.isRefilling(node) }
+        let spread = self.spread(of: space)
+        func isPresent(_ node: NodeID, for use: DiskRoom.Use = .log) -> Bool {
+            self.core.takesWrites(node, for: use) && !self.core.isRefilling(node)
+        }
+        // Spread chunks and supervised copies are on other nodes than the group's, and are counted apart.
+        let use = spread == nil && !space.rules.isSupervised ? space.rules.diskUse : .log
         // A copy that is still being made does not count. The one that it replaces does, until then.
         let voters = space.placement?.members.voters
         let counting = (voters?.count == nodes.count ? voters!.map(\.node) : nodes).filter { node in
-            isPresent(node) && !self.core.isRefilling(node, among: status.members)
+            isPresent(node, for: use) && !self.core.isRefilling(node, among: status.members)
                 && voters?.contains { $0.node == node && !self.core.isAway($0) } != false
         }
-        let spread = self.spread(of: space)
+        // Without the cluster's majority no user can log in, and no node is ready, wherever the replicas are.
         func marginOfCluster(without lost: [NodeID]) -> Int {
             self.core.nodes.count { isPresent($0.node) && !lost.contains($0.node) } - self.core.nodes.count / 2 - 1
         }
         /// How many more nodes it can lose after these; negative if it stops.
         func margin(without lost: [NodeID]) -> Int {
             let missing = nodes.count - counting.count { !lost.contains($0) }
-            // A primary is confirmed by a majority of the cluster.
-            let ofCluster = status.strategy.isAppointed ? marginOfCluster(without: lost) : .max
-            let ofChunks = spread?.margin { isPresent($0) && !lost.contains($0) } ?? .max
-            return min(copies - needed - missing, ofChunks, ofCluster)
+            let ofChunks = spread?.margin { isPresent($0, for: .contents) && !lost.contains($0) } ?? .max
+            return min(copies - needed - missing, ofChunks, marginOfCluster(without: lost))
         }
         let unsettled = space.placement?.unsettled ?? []
         let awaited = unsettled.contains(where: self.core.isUp) ? [] : unsettled
@@ -163,15 +173,15 @@ extension AdminService {
         info.maxmemory = cache?.quota ?? space.quota
         info.maxmemory_policy = cache?.policy.rawValue
         if info.maxmemory != nil { info.maxmemory_used = self.core.quotaUsed(by: space.group.id) }
+        info.disk_bytes = self.core.diskBytes(of: space.group.id)
+        info.max_disk = space.diskQuota
         info.slots = space.shard.map { [$0.slots.lowerBound, $0.slots.upperBound - 1] }
         if space.isProtected { info.protected = true }
         if space.isStaged { info.replaces = space.lastingName }
         if space.rules.isSupervised { self.node.supervisor?.amend(&info, of: space.group.id) }
         if let spread { self.amend(&info, by: spread) }
-        // Without the cluster's majority no user can log in, and no node is ready, wherever the replicas are.
         let critical = zones.filter { zone in
-            min(margin(without: zone.nodes), marginOfCluster(without: zone.nodes)) < 0
-                || info.lacksServers(without: zone.nodes.map(\.number))
+            margin(without: zone.nodes) < 0 || info.lacksServers(without: zone.nodes.map(\.number))
         }
         if !zones.isEmpty { info.critical_zones = critical.map(\.name) }
         return info
@@ -215,7 +225,9 @@ extension SpaceInfo {
     /// Stock PostgreSQL runs on fewer nodes than the group that supervises it.
     fileprivate func lacksServers(without lost: [Int]) -> Bool {
         guard let postgres else { return false }
-        let serving = postgres.copies.count { ["primary", "standby"].contains($0.state) && !lost.contains($0.node) }
+        let serving = postgres.copies.count {
+            ["primary", "standby"].contains($0.state) && $0.problem == nil && !lost.contains($0.node)
+        }
         return serving < self.min_copies
     }
 }

@@ -19,8 +19,13 @@ extension AdminService {
             self.create(name, kind, settings, with: supervisor, completion)
         case .alter(let name, let settings):
             guard let space = space(name) else { return Self.refusePostgresOptions(settings, completion) }
+            if let refusal = self.refusal(ofDiskQuota: settings, for: space.kind) {
+                completion(.failure(.refused(refusal)))
+                return true
+            }
             supervisor.configure(space.group.id, settings, isNew: false) { error in
-                completion(error.map { .failure($0) } ?? .success(self.list([space])))
+                guard let error else { return self.finish(settings, of: space, completion) }
+                completion(.failure(error))
             }
         case .copy(let name):
             guard let space = space(name) else { return false }
@@ -30,6 +35,13 @@ extension AdminService {
             self.recover(space.group.id, with: supervisor, completion)
         }
         return true
+    }
+
+    /// The catalog keeps the one setting that the supervisor does not.
+    private func finish(_ settings: SpaceSettings, of space: Space, _ completion: @escaping AdminCompletion) {
+        self.setDiskQuota(settings, of: space) { outcome in
+            completion(outcome.map { self.list([$0]) }.mapError { AdminError($0) })
+        }
     }
 
     private func recover(
@@ -55,7 +67,9 @@ extension AdminService {
         _ name: String, _ kind: SpaceKind, _ settings: SpaceSettings, with supervisor: any SupervisingService,
         _ completion: @escaping AdminCompletion
     ) {
-        if let refusal = supervisor.refusal(toCreate: settings.replaces ?? name, settings) {
+        if let refusal = supervisor.refusal(toCreate: settings.replaces ?? name, settings)
+            ?? self.refusal(ofDiskQuota: settings, for: kind)
+        {
             return completion(.failure(.refused(refusal)))
         }
         var wish = self.node.wish(name, kind)
@@ -65,7 +79,7 @@ extension AdminService {
             case .failure(let refusal): completion(.failure(AdminError(refusal)))
             case .success(let space):
                 supervisor.configure(space.group.id, settings, isNew: true) { error in
-                    guard let error else { return completion(.success(self.list([space]))) }
+                    guard let error else { return self.finish(settings, of: space, completion) }
                     guard error.kind == .refused, !self.core.hasDropped(space.group.id) else {
                         return completion(.failure(error))
                     }

@@ -2,14 +2,29 @@ import Catalog
 import Replication
 
 /// The bytes that a node needs for a copy of a space.
-struct Footprint {
+package struct Footprint: Sendable {
     let memory: Int
+    /// The part of `memory` that no eviction frees.
+    let pinned: Int
     let disk: Int
 
-    init(of kind: SpaceKind, _ size: StateSize?) {
-        let bytes = min(max(0, size?.bytes ?? 0), MemoryLevel.unlimited / SpaceTable.maxSpaces)
+    /// Of a copy that another program keeps.
+    package init(disk: Int) {
+        self.memory = 0
+        self.pinned = 0
+        self.disk = Self.bounded(disk)
+    }
+
+    init(of kind: SpaceKind, _ size: StateSize?, _ use: MemoryUse? = nil) {
+        let bytes = Self.bounded(size?.bytes ?? 0)
         self.memory = kind.rules.countsAsMemory ? bytes : 0
+        self.pinned = if let use, use.policy != .noEviction { min(use.pinned, self.memory) } else { self.memory }
         // A new snapshot is written before the old one is deleted.
         self.disk = 2 * bytes
+    }
+
+    /// So that no sum overflows, whatever a peer reports.
+    private static func bounded(_ bytes: Int) -> Int {
+        min(max(0, bytes), MemoryLevel.unlimited / SpaceTable.maxSpaces)
     }
 }

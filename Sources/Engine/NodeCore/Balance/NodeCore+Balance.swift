@@ -106,15 +106,12 @@ extension NodeCore {
         let layout = self.layout
         guard let rules = self.configuration.balance, layout.mode == .on, self.hasPlacedSpaces else { return nil }
         let present = self.presentMembers
-        var used: [NodeID: Int] = [:]
+        let sizes = self.spaces.map(self.footprint)
+        let budgets = self.budgets(of: present, with: zip(self.spaces, sizes))
         var groups: [CopyPlanner.Group] = []
-        for space in self.spaces {
-            let status = self.status(of: space)
-            let size = Footprint(of: space.kind, status.size)
-            for node in present where space.placement.map({ $0.wants(node) || $0.holders.contains(node) }) ?? true {
-                used[node, default: 0] += size.memory
-            }
+        for (space, size) in zip(self.spaces, sizes) {
             guard let placement = space.placement else { continue }
+            let status = self.status(of: space)
             let isSound = status.size != nil && !status.members.voters.contains { self.isAway($0) }
             var group = CopyPlanner.Group(
                 space.group.id, wanted: placement.wanted, bytes: size.memory, leader: isSound ? status.leader : nil)
@@ -125,12 +122,13 @@ extension NodeCore {
             groups.append(group)
         }
         let nodes = present.compactMap { node -> CopyPlanner.Node? in
-            guard let site = layout.sites[node] else { return nil }
+            guard let site = layout.sites[node], let budget = budgets[node] else { return nil }
             guard needsRoom else { return CopyPlanner.Node(node, zone: site.zone, room: site.isImpeded ? nil : .max) }
             // A quarter stays free, so that a move does not bring the node to refuse writes or to evict.
-            let room = site.maxMemory / 4 * 3 - used[node, default: 0]
-            var taker = CopyPlanner.Node(node, zone: site.zone, room: site.isImpeded ? nil : room)
-            taker.diskRoom = site.freeDisk
+            let room = budget.maxMemory / 4 * 3 - budget.memory
+            let takesCopies = !site.isImpeded && budget.diskRoom != nil
+            var taker = CopyPlanner.Node(node, zone: site.zone, room: takesCopies ? room : nil)
+            taker.diskRoom = budget.diskRoom ?? 0
             return taker
         }
         return CopyPlanner(nodes: nodes, groups: groups).nextMove(leastGap: rules.leastGap)

@@ -30,11 +30,12 @@ extension NodeCore {
             self.system.servedBy != nil, self.catalog.register[me] != nil
         else { return }
         var site = Layout.Site(zone: self.configuration.zone, maxMemory: self.memoryLimit)
-        site.isImpeded = !self.disk.isWell || self.lacksFreeSpace || self.clockAhead != nil
+        site.isImpeded = !self.takesWrites(me) || self.clockAhead != nil
         (site.relayHost, site.relayPort) = self.relayAddress
         // Three significant bits, so that it seldom changes.
-        let noise = max(0, Int.bitWidth - self.freeDisk.leadingZeroBitCount - 3)
-        site.freeDisk = (self.freeDisk >> noise) << noise
+        let free = self.room.available(for: .contents)
+        let noise = max(0, Int.bitWidth - free.leadingZeroBitCount - 3)
+        site.freeDisk = (free >> noise) << noise
         for node in self.peerNodes {
             site.distances[node] = self.balancer.survey.distance(to: node, reported: reported?.distances[node])
         }

@@ -61,6 +61,7 @@ extension NodeCore {
                 self.open(space)
             }
             self.groups[space.group.id]?.quota = space.quota
+            self.groups[space.group.id]?.diskQuota = space.diskQuota
         }
     }
 

@@ -31,11 +31,11 @@ extension NodeCore {
         self.effects.events.append(.replaced(node, by: spare.node))
     }
 
-    /// The one that shares the least with the zones of the other voters.
+    /// Of those whose disks take writes, the one that shares the least with the zones of the other voters.
     private func spare(for lost: NodeID) -> NodeRegister.Node? {
         let layout = self.layout
         let others = self.nodes.filter { $0.node != lost }.map { layout.zone(of: $0.node) }
-        return self.register.nodes.filter { $0.part == .spare && self.isUp($0.node) }.min {
+        return self.register.nodes.filter { $0.part == .spare && self.takesWrites($0.node) }.min {
             layout.zone(of: $0.node).crowding(beside: others) < layout.zone(of: $1.node).crowding(beside: others)
         }
     }

@@ -89,11 +89,11 @@ extension NodeCore {
             bytes: room, stateLimit: isBounded ? max(0, state.contentBytes + limit - use.pinned) : unchecked.stateLimit)
     }
 
-    /// The lowest among the connected copies.
+    /// The lowest among the connected voters.
     private func ceiling(of group: Group) -> Int {
         var ceiling = self.memory.level.ceiling
         for at in self.peers.indices
-        where self.peers[at].memory.ceiling < ceiling && self.isConnectedCopy(at, of: group) {
+        where self.peers[at].memory.ceiling < ceiling && self.isConnectedVoter(at, of: group) {
             ceiling = self.peers[at].memory.ceiling
         }
         return ceiling

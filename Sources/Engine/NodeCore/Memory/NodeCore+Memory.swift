@@ -60,9 +60,16 @@ extension NodeCore {
         guard self.hasPlacedSpaces else { return MemoryLevel.share(of: available) }
         for at in self.peers.indices {
             let there = self.peers[at].isFull ? 0 : self.peers[at].memory.unpinned + pinned
-            if there < available, self.isConnectedCopy(at, of: entrance) { available = there }
+            if there < available, self.isConnectedVoter(at, of: entrance) { available = there }
         }
         return MemoryLevel.share(of: available)
+    }
+
+    /// Only these limit a space. A spare, a drained node or a copy that is being made has to take what the others hold.
+    func isConnectedVoter(_ peer: Int, of entrance: Entrance) -> Bool {
+        let node = self.peers[peer].member.node
+        return self.isConnectedCopy(peer, of: entrance)
+            && self.members(of: entrance.id).voters.contains { $0.node == node }
     }
 
     func isConnectedCopy(_ peer: Int, of entrance: Entrance) -> Bool {

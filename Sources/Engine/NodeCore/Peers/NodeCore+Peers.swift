@@ -60,6 +60,8 @@ struct Peer {
     /// Its states have reached its `max-memory`.
     var isFull = false
     var memory = MemoryLevel()
+    /// Nil until it has told on this connection.
+    var disk: DiskLevel?
     /// Since when it has been `isUnreachable`, as of the last tick.
     var unreachableSince: Instant?
     /// What it last said about its disk on this connection (`NodeCore+Rollback`).
@@ -242,6 +244,8 @@ extension NodeCore {
         }
         self.endVisits(with: member.node)
         self.resetMemory(ofPeer: at)
+        self.peers[at].disk = nil
+        self.tellDiskLevel(to: self.peers[at])
         self.tellDigests(to: member.node)
         if self.peers[at].isMissed {
             self.peers[at].isMissed = false

@@ -226,6 +226,7 @@ extension NodeCore {
         case .isFull(let isFull): self.peers[at].isFull = isFull
         case .memory(let ceiling, let unpinned):
             self.receiveMemoryLevel(ceiling: ceiling, unpinned: unpinned, fromPeer: at)
+        case .disk(let level): self.peers[at].disk = level
         case .hints(let hints): self.receive(hints: hints, of: id)
         case .askContents(let ticket, let catalog):
             self.receiveContentsQuestion(ticket, catalog: catalog, from: member.node)

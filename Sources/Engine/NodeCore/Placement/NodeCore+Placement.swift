@@ -1,6 +1,6 @@
-package import Catalog
+import Catalog
 import Formats
-package import Replication
+import Replication
 
 /// Spaces on some of the nodes: what each node does about `SpacePlacement`.
 ///
@@ -189,8 +189,11 @@ extension NodeCore {
     struct PlacementsSeen: Equatable {
         var catalog: CatalogSeen
         var nodes: [NodeID]
-        var up: [NodeID]
+        var writers: [NodeID]
     }
+
+    /// A disk may fill while a copy moves to it.
+    private static let ticksBetweenLooksAtMoves: UInt64 = 50
 
     /// This node leads the system group, and its catalog has the results of all earlier decisions.
     var mayDecidePlacements: Bool {
@@ -205,8 +208,10 @@ extension NodeCore {
         let system = self.wake(.system)!
         guard self.hasPlacedSpaces, self.mayDecidePlacements else { return }
         let nodes = self.candidates(in: self.register)
-        let seen = PlacementsSeen(catalog: self.followed, nodes: nodes, up: nodes.filter(self.isUp))
-        guard seen != self.placementsSeen else { return }
+        let seen = PlacementsSeen(catalog: self.followed, nodes: nodes, writers: nodes.filter { self.takesWrites($0) })
+        let mayHaveStalled =
+            self.ticks % Self.ticksBetweenLooksAtMoves == 0 && self.spaces.contains { $0.placement?.isSettled == false }
+        guard seen != self.placementsSeen || mayHaveStalled else { return }
         let changes = self.moves(of: self.spaces, by: self.register).changes
         if changes.isEmpty { self.placementsSeen = seen } else { self.decide(.place(changes), in: system) }
     }
@@ -219,41 +224,68 @@ extension NodeCore {
     }
 
     /// What it takes to have spaces where they belong.
-    package struct Moves {
+    struct Moves {
         var changes: [PlacementChange] = []
-        /// A node that gets a copy for which it has no room, as no other has any; and the bytes of all its copies then.
-        package var overfilled: (node: NodeID, bytes: Int)?
-        /// The same for a node whose disk lacks the room.
-        var overfilledDisk: NodeID?
+        /// With the copies that the changes give out.
+        var budgets: [NodeID: NodeBudget]
+        /// A clause about the first node that gets a copy for which it has no room, as no other has any.
+        var shortage: String?
     }
 
-    /// Also of spaces and nodes as a command would have them. A node that has not reported its `max-memory` is taken to have
-    /// this one's. O(spaces x nodes).
-    package func moves(of spaces: [Space], by register: NodeRegister) -> Moves {
-        let (nodes, layout) = (self.candidates(in: register), self.layout)
-        let sizes = spaces.map { Footprint(of: $0.kind, self.status(of: $0).size) }
-        var loads: [NodeID: (copies: Int, bytes: Int)] = [:]
-        func add(_ copies: Int, of bytes: Int, to nodes: [NodeID]) {
+    func footprint(of space: Space) -> Footprint {
+        Footprint(of: space.kind, self.status(of: space).size, self.memoryUse(of: space.group.id))
+    }
+
+    /// With the copies that the nodes have, and those that are on their way. A node that has not reported its
+    /// `max-memory` is taken to have this one's.
+    func budgets(of nodes: [NodeID], with spaces: some Sequence<(Space, Footprint)>) -> [NodeID: NodeBudget] {
+        var budgets: [NodeID: NodeBudget] = [:]
+        for node in nodes {
+            let maxMemory = self.layout.sites[node]?.maxMemory ?? self.memoryLimit
+            budgets[node] = NodeBudget(node, maxMemory: maxMemory, disk: self.diskLevel(of: node))
+        }
+        for (space, size) in spaces {
             for node in nodes {
-                let load = loads[node] ?? (0, 0)
-                loads[node] = (load.copies + copies, load.bytes &+ copies &* bytes)
+                if self.isMakingCopy(of: space, at: node) {
+                    budgets[node]?.add(size)
+                } else if space.placement.map({ $0.wants(node) || $0.holders.contains(node) }) ?? true {
+                    budgets[node]?.keep(size)
+                }
             }
         }
-        for (space, size) in zip(spaces, sizes) { add(1, of: size.memory, to: space.placement?.wanted ?? nodes) }
-        var moves = Moves()
+        return budgets
+    }
+
+    /// Not of a copy that has only left its in-sync set, unless another waits to be replaced.
+    private func isMakingCopy(of space: Space, at node: NodeID) -> Bool {
+        guard let placement = space.placement, placement.wants(node),
+            !placement.members.voters.contains(where: { $0.node == node })
+        else { return false }
+        return !space.strategy.isAppointed || !placement.holders.contains(node)
+            || placement.holders.contains(where: placement.isLeaving)
+    }
+
+    /// Also of spaces and nodes as a command would have them. O(spaces x nodes).
+    func moves(of spaces: [Space], by register: NodeRegister) -> Moves {
+        let (nodes, layout) = (self.candidates(in: register), self.layout)
+        let sizes = spaces.map(self.footprint)
+        var moves = Moves(budgets: self.budgets(of: register.nodes.map(\.node), with: zip(spaces, sizes)))
+        var loads: [NodeID: Int] = [:]
+        func count(_ copies: Int, at nodes: [NodeID]) { for node in nodes { loads[node, default: 0] += copies } }
+        for space in spaces { count(1, at: space.placement?.wanted ?? nodes) }
+        var overfilled: [NodeID] = []
         for (space, size) in zip(spaces, sizes) {
             guard var placement = space.placement else { continue }
-            let bytes = size.memory
-            add(-1, of: bytes, to: placement.wanted)
-            defer { add(1, of: bytes, to: placement.wanted) }
-            func total(at node: NodeID) -> Int { (loads[node]?.bytes ?? 0) &+ bytes }
-            func fitsDisk(of node: NodeID) -> Bool { size.disk <= layout.sites[node]?.freeDisk ?? .max }
-            let candidates = nodes.map {
-                SpacePlacement.Candidate(
-                    $0, isUp: self.isUp($0), load: loads[$0]?.copies ?? 0,
-                    hasRoom: fitsDisk(of: $0)
-                        && total(at: $0) < layout.sites[$0]?.maxMemory ?? self.configuration.maxMemory,
-                    zone: layout.zone(of: $0))
+            count(-1, at: placement.wanted)
+            defer { count(1, at: placement.wanted) }
+            let candidates = nodes.map { node in
+                let budget = moves.budgets[node]!
+                var candidate = SpacePlacement.Candidate(
+                    node, isUp: self.takesWrites(node), load: loads[node] ?? 0, hasRoom: budget.hasRoom(for: size),
+                    zone: layout.zone(of: node))
+                candidate.isStalled =
+                    self.isUp(node) && self.isMakingCopy(of: space, at: node) && !budget.mayComplete(size)
+                return candidate
             }
             let change =
                 self.isHeir(of: space)
@@ -261,13 +293,14 @@ extension NodeCore {
                 : placement.wish(copies: Int(space.copies), among: candidates, by: register)
             guard let change else { continue }
             moves.changes.append(PlacementChange(space.group.id, madeOf: placement.version, change))
+            let counted = placement.wanted + placement.holders
             _ = placement.apply(change, madeOf: placement.version)
-            for candidate in candidates
-            where !candidate.hasRoom && placement.wants(candidate.node) && !placement.holders.contains(candidate.node) {
-                moves.overfilled = (candidate.node, total(at: candidate.node))
-                if !fitsDisk(of: candidate.node) { moves.overfilledDisk = candidate.node }
+            for candidate in candidates where placement.wants(candidate.node) && !counted.contains(candidate.node) {
+                moves.budgets[candidate.node]?.add(size)
+                if !candidate.hasRoom { overfilled.append(candidate.node) }
             }
         }
+        moves.shortage = overfilled.first.flatMap { moves.budgets[$0] }.flatMap { $0.diskShortage ?? $0.memoryShortage }
         return moves
     }
 

@@ -15,6 +15,8 @@ package struct NodeChangePlan: Sendable {
     package var givenUp: NodeID?
     /// A clause about harm that only `--force` accepts, such as a node that would get more than it has memory for.
     package var warning: String?
+    /// With the copies that the change gives out.
+    package var budgets: [NodeID: NodeBudget] = [:]
 
     /// About 50 MB a second beside what clients do, and a moment to begin.
     package var seconds: Int { 1 + self.copyBytes / 50_000_000 }
@@ -83,7 +85,15 @@ extension NodeCore {
         }
         var next = register
         if (try? next.apply(change, madeOf: next.version)) != nil {
-            plan.warning = self.overfilling(by: self.moves(of: self.spaces, by: next))
+            let moves = self.moves(of: self.spaces, by: next)
+            plan.budgets = moves.budgets
+            plan.warning = moves.shortage
+        }
+        if let successor, !voters.contains(successor.node) {
+            plan.warning = plan.warning ?? self.harm(ofPromoting: successor.node, beside: voters, plan.budgets)
+        }
+        if successor != node, !isUnderWay {
+            plan.warning = plan.warning ?? self.harm(ofLeaving: rest, of: voters)
         }
         if plan.warning == nil, successor != node, self.criticalZone(among: voters) == nil,
             let zone = self.criticalZone(among: rest)
@@ -98,14 +108,28 @@ extension NodeCore {
         Zone.domains(of: voters, by: self.layout.zone).first { 2 * $0.nodes.count >= voters.count }?.name
     }
 
-    private func overfilling(by moves: Moves) -> String? {
-        if let node = moves.overfilledDisk {
-            return "the disk of node \(node) has no room for the copies that it would get"
+    /// A node that votes limits the spaces that it holds. One that is no smaller than the others changes nothing.
+    private func harm(ofPromoting node: NodeID, beside voters: [NodeID], _ budgets: [NodeID: NodeBudget]) -> String? {
+        guard let budget = budgets[node], voters.allSatisfy({ budgets[$0]?.maxMemory ?? 0 > budget.maxMemory }) else {
+            return nil
         }
-        return moves.overfilled.map { node, bytes in
-            "node \(node) would hold \(bytes / 1_000_000) MB, past its max-memory, and writes would stop in all its spaces"
-        }
+        return budget.memoryShortage
     }
+
+    /// What stops, or breaks its promise, when only `rest` of the voters are left.
+    private func harm(ofLeaving rest: [NodeID], of voters: [NodeID]) -> String? {
+        if let sick = rest.first(where: { self.isUp($0) && !self.takesWrites($0) }),
+            2 * rest.count(where: { self.takesWrites($0) }) <= rest.count
+        {
+            return "no majority would take writes, as the disk of node \(sick) is full or failing"
+        }
+        let (before, after) = (voters.count { self.takesWrites($0) }, rest.count { self.takesWrites($0) })
+        guard after < before, let space = self.spaces.first(where: { Int($0.minCopies) > after }) else { return nil }
+        return "'\(space.name)' would have \(after) copies that take writes, and its min-copies is \(space.minCopies)"
+    }
+
+    /// Of all nodes, with the copies that are on their way.
+    package var budgets: [NodeID: NodeBudget] { self.moves(of: self.spaces, by: self.register).budgets }
 
     /// Says how many copies a new space has, and which nodes may keep them.
     package func place(_ wish: inout SpaceTable.Wish) throws(SpaceRefusal) {
@@ -134,9 +158,16 @@ extension NodeCore {
                 "a space is on every node until all nodes have started with this release: see `kintsugi node list`")
         }
         guard wish.isPlaced else { return }
-        // Those that are away only where there are no others.
-        let up = wish.members.filter { self.isUp($0.node) }
-        wish.members = up + wish.members.filter { !up.contains($0) }.prefix(max(0, Int(wish.copies) - up.count))
+        // Those that are short of room, full or away only where there are no others.
+        let preferences: [(NodeID) -> Bool] = [
+            { self.takesWrites($0, for: .contents) }, { self.takesWrites($0) }, self.isUp, { _ in true },
+        ]
+        var chosen: [MemberID] = []
+        for isPreferred in preferences {
+            let further = wish.members.filter { isPreferred($0.node) && !chosen.contains($0) }
+            chosen += chosen.isEmpty ? further[...] : further.prefix(max(0, Int(wish.copies) - chosen.count))
+        }
+        wish.members = chosen
     }
 
     package func refusal(ofCopies copies: Int, under strategy: Strategy) -> String? {
@@ -163,14 +194,16 @@ extension NodeCore {
             }
         }
         return self.parts(of: space).compactMap { self.refusal(of: change, to: $0) }.first
-            ?? self.lackOfRoom(for: change, to: space)
     }
 
-    private func lackOfRoom(for change: SpaceTable.Change, to space: Space) -> String? {
-        guard let copies = change.copies, copies > space.copies else { return nil }
+    /// A clause about a node that has no room for the copies that a change would give it.
+    package func lackOfRoom(for change: SpaceTable.Change) -> String? {
+        guard let space = self.catalog.spaces[change.name], let copies = change.copies, copies > space.copies else {
+            return nil
+        }
         var spaces = self.spaces
         for at in spaces.indices where spaces[at].parent == space.parent { spaces[at].copies = copies }
-        return self.overfilling(by: self.moves(of: spaces, by: self.register)).map { "\($0): add a node first" }
+        return self.moves(of: spaces, by: self.register).shortage
     }
 
     /// The command that makes a change. With a number of copies, it places a space that is on all nodes.

@@ -1,5 +1,6 @@
 import Catalog
 package import Formats
+import PageStore
 package import Replication
 
 /// A sick disk of this node's own. The node stays up: it hands over what it leads, which needs no write, does not stand
@@ -86,6 +87,58 @@ extension NodeCore {
         guard self.now - group.bound.lacksDisksSince! >= patience else { return }
         group.bound.lacksDisksUntil = self.now + 3 * Self.announcement
         self.announce(.disks, of: group)
+    }
+
+    // MARK: Room (docs/decisions/0056-one-account-of-room.md)
+
+    /// Between two reports of a level that has not changed, because a message can be lost.
+    private static let ticksBetweenDiskLevels: UInt64 = 64
+
+    private var ownDiskLevel: DiskLevel {
+        DiskLevel(room: self.room, isFailing: !self.disk.isWell || self.lacksFreeSpace)
+    }
+
+    /// Of a node that has not told it, as one of an earlier release does not, its last report to the catalog counts.
+    package func diskLevel(of node: NodeID) -> DiskLevel {
+        guard node != self.configuration.me.node else { return self.ownDiskLevel }
+        if let at = self.place(ofPeer: node), let level = self.peers[at].disk { return level }
+        let site = self.layout.sites[node]
+        let room = DiskRoom(free: site?.freeDisk ?? .max, total: .max, wantedMargin: 0)
+        return DiskLevel(room: room, isFailing: site?.isImpeded ?? false)
+    }
+
+    package func takesWrites(_ node: NodeID, for use: DiskRoom.Use = .log) -> Bool {
+        self.isUp(node) && self.diskLevel(of: node).takesWrites(for: use)
+    }
+
+    func superviseDiskLevel() {
+        guard self.room != .unlimited,
+            self.ownDiskLevel != self.toldDiskLevel || self.ticks % Self.ticksBetweenDiskLevels == 0
+        else { return }
+        self.toldDiskLevel = self.ownDiskLevel
+        for peer in self.peers where peer.isConnected { self.tellDiskLevel(to: peer) }
+    }
+
+    func tellDiskLevel(to peer: Peer) {
+        guard let level = self.toldDiskLevel, peer.version >= Feature.diskLevels.version else { return }
+        self.send(.disk(level), of: .system, to: peer.member.node)
+    }
+
+    /// A database grows only within its `max-disk`, and while enough of its copies have room for what its next
+    /// checkpoint will write. Pages that were freed are on the disks already, so deleting rows makes room for others.
+    func checkDisks(for command: UnsafeRawBufferPointer, in entrance: Entrance) throws(Refusal) {
+        guard let paged = entrance.paged, try paged.growth(by: command) > 0 else { return }
+        if let quota = entrance.diskQuota, paged.occupiedBytes(after: command) > quota { throw .disksFull }
+        let added = paged.size(after: command) - paged.size
+        guard added > 0 else { return }
+        let voters = self.members(of: entrance.id).voters.map(\.node)
+        let present = voters.filter(self.isUp)
+        let short = present.count {
+            self.diskLevel(of: $0).room.available(for: .tables) < added + paged.checkpointBytes
+        }
+        guard short > 0 else { return }
+        let needed = self.copies(of: entrance.id)?.needed ?? self.space(of: entrance.id)?.needed(of: voters.count)
+        if present.count - short < needed ?? 1 { throw .disksFull }
     }
 
     // MARK: The account

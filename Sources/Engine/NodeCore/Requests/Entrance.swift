@@ -21,6 +21,8 @@ class Entrance {
     final private(set) var evicting: (any EvictingState)?
     /// See `Space.quota`.
     final var quota: Int?
+    /// See `Space.diskQuota`.
+    final var diskQuota: Int?
     /// Counts the states that took the place of one before.
     final private(set) var stateVersion: UInt64 = 0
     /// Has a part in the next turn.

@@ -73,6 +73,7 @@ extension NodeCore {
                 group.origin.outstandingCommands + self.clients.held.count < self.configuration.maxOutstandingCommands,
                 group.origin.outstandingBytes + self.clients.held.bytes < self.configuration.maxOutstandingBytes
             else { throw .busy }
+            try self.checkDisks(for: command, in: group)
             try self.checkMemory(for: command, in: group)
         case .read, .wait:
             guard group.reads.count + self.clients.held.count < self.configuration.maxWaitingReads,

@@ -246,7 +246,7 @@ extension Database {
     private func settle(_ commit: Commit, _ result: Outcome.Result) {
         self.monitor.locked {
             var result = result
-            if case .refused(.memoryFull) = result {
+            if case .refused(let reason) = result, reason == .memoryFull || reason == .diskFull {
                 self.isolatesUntil = self.monitor.now.advanced(milliseconds: Self.isolationTime)
                 // Some of them may add nothing. Each gets its own answer when it runs again.
                 if self.sent.count + self.unsent.count > 1 { result = .undone }

@@ -4,7 +4,7 @@ package enum DatabaseError: Error, Equatable {
     case undone
     /// Nothing took effect, and no majority answers.
     case unreachable
-    /// Nothing took effect: the disks of a majority are full, or refuse.
+    /// Nothing took effect: the disks of a majority are full, or refuse; or the database has reached its `max-disk`.
     case diskFull
     /// Nothing took effect: this node's memory is past its limit.
     case memoryFull

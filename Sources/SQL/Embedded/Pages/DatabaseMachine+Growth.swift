@@ -6,25 +6,39 @@ extension DatabaseMachine {
         self.occupiedBytes(after: command) > Self.occupiedBytes(self.state.pages.first) ? command.count : 0
     }
 
-    /// The first part of a commit begins with the first page, and so decides for all parts.
     package func occupiedBytes(after command: UnsafeRawBufferPointer) -> Int {
+        Self.occupiedBytes(self.firstPage(after: command))
+    }
+
+    package func size(after command: UnsafeRawBufferPointer) -> Int {
+        Self.field(.pages, of: self.firstPage(after: command)) * Page.size
+    }
+
+    /// The first part of a commit begins with the first page, and so decides for all parts.
+    private func firstPage(after command: UnsafeRawBufferPointer) -> Page? {
         let first = self.state.pages.first
         guard let command = try? DatabaseCommand(command),
             command.action == .part || command.action == .commit || command.action == .commitAndRelease,
             let ranges = try? PageChanges.rangesOfFirstPage(in: command.changes)
-        else { return Self.occupiedBytes(first) }
+        else { return first }
         let changed = Page(bytes: (first ?? .zeros).bytes)
         ranges.write(over: changed.bytes)
-        return Self.occupiedBytes(changed)
+        return changed
     }
 
-    /// SQLite's header has the number of pages at offset 28, and of free ones at 36.
+    /// Offsets in SQLite's header.
+    private enum HeaderField: Int {
+        case pages = 28
+        case freePages = 36
+    }
+
     private static func occupiedBytes(_ first: Page?) -> Int {
+        (Self.field(.pages, of: first) - Self.field(.freePages, of: first)) * Page.size
+    }
+
+    private static func field(_ field: HeaderField, of first: Page?) -> Int {
         guard let first else { return 0 }
         defer { withExtendedLifetime(first) {} }
-        func field(_ offset: Int) -> Int {
-            Int(UInt32(bigEndian: first.bytes.load(fromByteOffset: offset, as: UInt32.self)))
-        }
-        return (field(28) - field(36)) * Page.size
+        return Int(UInt32(bigEndian: first.bytes.load(fromByteOffset: field.rawValue, as: UInt32.self)))
     }
 }

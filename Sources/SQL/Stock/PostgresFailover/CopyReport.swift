@@ -58,6 +58,8 @@ package struct Surroundings: Equatable, Sendable {
     package var zones: [Int: Zone] = [:]
     /// The free bytes of the available nodes that balancing may move copies to.
     package var room: [Int: Int] = [:]
+    /// Available nodes whose disks take no new copy.
+    package var full: [Int] = []
 
     func zone(of node: Int) -> Zone { self.zones[node] ?? .unnamed }
 

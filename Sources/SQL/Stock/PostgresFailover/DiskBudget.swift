@@ -1,4 +1,5 @@
 import ByteText
+package import Replication
 
 /// How much a disk has left, measured in its reserve.
 package enum Room: String, Codable, Sendable {
@@ -22,18 +23,17 @@ package struct DiskBudget: Equatable, Sendable {
     /// Two segments: PostgreSQL does not start with a smaller `max_wal_size` or `min_wal_size`.
     package static let leastWALMegabytes = 8
     private static let wantedMegabytes = ["max_wal_size": 1024, "min_wal_size": 80, "wal_keep_size": 512]
-    /// Some file systems claim to have no end.
-    private static let largestDisk = 1 << 50
 
     package let free: Int
     package let reserve: Int
 
-    package init(free: Int, total: Int) {
-        self.free = min(free, Self.largestDisk)
-        self.reserve = min(max(total / 20, 48 << 20), 2 << 30, total / 4)
+    /// The reserve is what the node keeps from all tables, or what PostgreSQL's own WAL needs if that is more.
+    package init(_ room: DiskRoom) {
+        self.free = room.free
+        self.reserve = max(room.floor(for: .tables), min(max(room.total / 20, 48 << 20), 2 << 30, room.total / 4))
     }
 
-    package static let unlimited = DiskBudget(free: .max, total: .max)
+    package static let unlimited = DiskBudget(.unlimited)
 
     /// A level is left upwards only with a margin, so that it does not change with every segment.
     package func room(after previous: Room) -> Room {

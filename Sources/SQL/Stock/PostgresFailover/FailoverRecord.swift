@@ -135,10 +135,11 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
         var rest = candidates
         func rank(_ node: Int) -> PlacementRank {
             let isNew = !self.holders.contains(node)
-            let mayReplace = isWhole && surroundings.room[node] ?? -1 >= 2 * bytes
+            let isFull = isNew && surroundings.full.contains(node)
+            let mayReplace = isWhole && !isFull && surroundings.room[node] ?? -1 >= 2 * bytes
             return PlacementRank(
                 claim: node == self.primary ? .primary : isNew && !mayReplace ? .lastResort : .ordinary,
-                isAway: !surroundings.available.contains(node),
+                isAway: isFull || !surroundings.available.contains(node),
                 crowding: surroundings.zone(of: node).crowding(beside: chosen.map(surroundings.zone)), isNew: isNew)
         }
         while chosen.count < specification.copies, let best = rest.indices.min(by: { rank(rest[$0]) < rank(rest[$1]) })

@@ -1,6 +1,7 @@
 package import PostgresMessages
 
-/// Refuses one session's statements that add data while the disk is down to its reserve.
+/// Refuses one session's statements that add data while the disk is down to its reserve, or the space is at its
+/// `max-disk`.
 ///
 /// Such a statement is replaced by a syntax error, so PostgreSQL aborts the transaction and skips the rest of a pipeline as it
 /// would for any error. That error is then replaced by `53100`.
@@ -16,8 +17,9 @@ package struct GrowthGuard: Sendable {
     private static let refusal = MessageEditor.message(
         "E",
         [
-            "SERROR", "VERROR", "C53100", "Mthe disk is almost full, so statements that add data are refused",
-            "HDROP or TRUNCATE a table, or make room on the disk. Writes then resume.", "",
+            "SERROR", "VERROR", "C53100",
+            "Mthe disk is almost full or the space has reached its max-disk, so statements that add data are refused",
+            "HDROP or TRUNCATE a table, make room on the disk, or raise max-disk. Writes then resume.", "",
         ].flatMap { Array($0.utf8) + [0] })
 
     private var requests = MessageEditor()

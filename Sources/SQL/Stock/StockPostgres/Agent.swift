@@ -12,6 +12,8 @@ final class Agent {
     private static let idlePause = Nanoseconds.milliseconds(100)
     /// Between looks at the copy's size, and for a missing PostgreSQL.
     private static let surveyInterval = Nanoseconds.seconds(5)
+    /// The same for a space with a `max-disk`, which can be exceeded by what is written meanwhile.
+    private static let limitedSurveyInterval = Nanoseconds.seconds(1)
     /// A damaged copy serves as a standby for this long after an attempt to clone it.
     private static let repairInterval = Nanoseconds.seconds(30)
 
@@ -201,12 +203,14 @@ final class Agent {
     }
 
     private func survey() {
-        self.due.survey = .now + Self.surveyInterval
+        let isLimited = self.space.shared.quietly { $0.view.diskQuota != nil }
+        self.due.survey = .now + (isLimited ? Self.limitedSurveyInterval : Self.surveyInterval)
         if !self.installations.contains(where: { $0.version == self.server?.specification.version }) {
             self.installations = Installation.all(in: self.space.node.programs)
             self.server?.installations = self.installations
         }
         let tableBytes = self.space.directory.bytes(in: "data/base")
+        self.space.shared.quietly { $0.tableBytes = tableBytes }
         self.ownBytes = tableBytes + self.space.directory.bytes(in: "data/pg_wal")
         self.reporter.describe(versions: self.installations.map(\.version), bytes: tableBytes)
         self.space.directory.rotateLog()

@@ -17,12 +17,15 @@ struct CopyDirectory: Sendable {
 
     let parent: String
     let path: String
+    /// See `DiskRoom`.
+    private let wantedMargin: Int
     var data: String { self.path + "/data" }
     var log: String { self.path + "/postgres.log" }
     /// Within the node's directory.
     var relativePath: String { self.path.fields("/").suffix(2).joined(separator: "/") }
 
-    init(of group: GroupID, in parent: String) {
+    init(of group: GroupID, in parent: String, wantedMargin: Int = 0) {
+        self.wantedMargin = wantedMargin
         self.parent = parent
         self.path = "\(parent)/\(group.rawValue >> 32)"
     }
@@ -105,7 +108,7 @@ struct CopyDirectory: Sendable {
         guard let space = Files.space(around: self.path) ?? Files.space(around: self.parent), space.total > 0 else {
             return .unlimited
         }
-        return DiskBudget(free: space.free, total: space.total)
+        return DiskBudget(DiskRoom(free: space.free, total: space.total, wantedMargin: self.wantedMargin))
     }
 
     // MARK: The server's log

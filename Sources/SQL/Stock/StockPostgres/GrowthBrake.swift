@@ -2,8 +2,8 @@ import Glibc
 import PostgresFailover
 import Replication
 
-/// Watches one copy's disk, and stops a primary's growth at the reserve. The `GrowthGuard` of each session refuses new statements.
-/// This cancels those that are under way, or that write from within a function.
+/// Watches one copy's disk, and stops a primary's growth at the reserve, or at its `max-disk`. The `GrowthGuard` of
+/// each session refuses new statements. This cancels those that are under way, or that write within a function.
 ///
 /// It has a thread of its own, which never waits for the disk: a statement that fills one also makes it slow.
 final class GrowthBrake {
@@ -37,7 +37,8 @@ final class GrowthBrake {
             self.space.shared.quietly { $0.room = room }
             let isNear = shared.gate != nil && budget.free < budget.reserve + Self.nearBytes
             if let gate = shared.gate {
-                let isNeeded = shared.record.refusesGrowth(primaryRoom: room)
+                let isAtQuota = shared.tableBytes >= shared.view.diskQuota ?? .max
+                let isNeeded = isAtQuota || shared.record.refusesGrowth(primaryRoom: room)
                 gate.setGrowth(isRefused: isNeeded, hasCancelled: self.hasLatelyCancelled)
                 do {
                     // A login may take too long once the reserve is reached.

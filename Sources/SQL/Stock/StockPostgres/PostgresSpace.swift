@@ -25,6 +25,8 @@ final class PostgresSpace: Sendable {
         /// A finding that the agent has not taken yet.
         var verdict: PageScrubber.Verdict?
         var damage = (found: 0, repaired: 0)
+        /// Of this node's copy, at the agent's last look.
+        var tableBytes = 0
 
         // For `Triage`.
         var room = Room.ample
@@ -51,7 +53,8 @@ final class PostgresSpace: Sendable {
         self.group = group
         self.name = name
         self.node = node
-        self.directory = CopyDirectory(of: group, in: node.directory)
+        self.directory = CopyDirectory(
+            of: group, in: node.directory, wantedMargin: node.context.configuration.wantedDiskMargin)
         var logger = node.context.logger
         logger[metadataKey: "space"] = "\(name)"
         self.logger = logger

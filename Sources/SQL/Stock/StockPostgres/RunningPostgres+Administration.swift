@@ -24,6 +24,9 @@ extension RunningPostgres: SupervisingService {
             return done(.timedOut("another change of the space is under way: try again"))
         }
         self.refresh(space)
+        if settings.isForced != true, let shortage = settings.copies.flatMap({ self.shortage(of: space, copies: $0) }) {
+            return done(.refused("\(shortage): add a node first, or pass --force"))
+        }
         space.shared.quietly { $0.isConfiguring = true }
         let done = NIOLoopBound(done, eventLoop: self.node.context.loop)
         let change = SpaceChange(space: space, settings: settings, nodes: self.host.voters.count)
@@ -32,6 +35,15 @@ extension RunningPostgres: SupervisingService {
             space.shared.quietly { $0.isConfiguring = false }
             space.node.onCoreLoop { _ in done.value(error) }
         }
+    }
+
+    private func shortage(of space: PostgresSpace, copies: Int) -> String? {
+        let shared = space.shared.value
+        guard var specification = shared.record.specification, copies > specification.copies else { return nil }
+        specification.copies = copies
+        var budgets = self.host.budgets
+        let holders = shared.record.placement(of: specification, in: shared.view.surroundings)
+        return shared.record.charge(holders, to: &budgets)
     }
 
     func settings(of group: GroupID) -> SpaceSettings {
@@ -99,7 +111,9 @@ extension RunningPostgres: SupervisingService {
         info.wanted = record.holders
         info.leader = record.isServing(with: available) ? record.primary : nil
         info.bytes = record.nodes[record.primary]?.bytes ?? 0
-        info.survives = max(0, min(info.survives, serving.count - info.min_copies))
+        info.disk_bytes = info.bytes
+        let writing = serving.count { record.condition(of: $0).room != .scarce && !record.condition(of: $0).isHung }
+        info.survives = max(0, min(info.survives, writing - info.min_copies))
         if record.isStalled { info.survives = 0 }
         info.settled = record.quorum.members == record.holders
         let unsettled = Set(record.holders).symmetricDifference(record.quorum.members).sorted()
@@ -131,7 +145,8 @@ extension RunningPostgres: SupervisingService {
         for space in self.spaces.values.sorted(by: { $0.name < $1.name }) {
             let shared = space.shared.value
             let (record, surroundings) = (shared.record, shared.view.surroundings)
-            guard let version = record.specification?.version, record.keeps(node) else { continue }
+            guard let specification = record.specification, record.keeps(node) else { continue }
+            let version = specification.version
             let present = record.quorum.members.filter(surroundings.available.contains)
             guard present.contains(record.primary) || present.count >= record.quorum.witnesses else {
                 return
@@ -143,6 +158,16 @@ extension RunningPostgres: SupervisingService {
             } else if let other = others.last, !plan.isUnderWay {
                 plan.warning =
                     plan.warning ?? "'\(space.name)' would lose a copy, as node \(other) lacks PostgreSQL \(version)"
+            }
+            guard !plan.isUnderWay else { continue }
+            var later = surroundings
+            later.eligible =
+                surroundings.eligible.filter { $0 != node && $0 != successor } + [successor].compactMap { $0 }
+            let holders = record.placement(of: specification, in: later)
+            let shortage = record.charge(holders, to: &plan.budgets)
+            plan.warning = plan.warning ?? shortage
+            if let least = specification.minCopies, holders.count < least, plan.warning == nil {
+                plan.warning = "'\(space.name)' would have \(holders.count) copies, and its min-copies is \(least)"
             }
         }
         return nil
@@ -165,6 +190,14 @@ extension RunningPostgres: SupervisingService {
 }
 
 extension FailoverRecord {
+    /// Counts a clone for each of these nodes that has no copy. Returns a clause about the first that lacks the room.
+    fileprivate func charge(_ holders: [Int], to budgets: inout [NodeID: NodeBudget]) -> String? {
+        let clone = Footprint(disk: self.nodes[self.primary]?.bytes ?? 0)
+        let newcomers = holders.filter { !self.keeps($0) }.map { NodeID(UInt32(clamping: $0)) }
+        for node in newcomers { budgets[node]?.add(clone) }
+        return newcomers.compactMap { budgets[$0]?.diskShortage }.first
+    }
+
     fileprivate func problem(of node: Int) -> String? {
         let condition = self.condition(of: node)
         if let problem = self.nodes[node]?.problem { return problem }

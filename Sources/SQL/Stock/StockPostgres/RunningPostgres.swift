@@ -17,6 +17,8 @@ struct ClusterOutlook: Equatable {
     var isDiskWell = true
     /// All nodes know `Feature.sickPostgres`.
     var knowsSickness = false
+    /// The space's `max-disk`.
+    var diskQuota: Int?
 }
 
 /// The service on the core loop: it tells the spaces' threads what the core knows, and deposes a primary whose node has failed.
@@ -146,11 +148,15 @@ final class RunningPostgres {
     private func outlook(_ topology: Topology, for group: GroupID) -> ClusterOutlook {
         var view = ClusterOutlook(isCutOff: topology.isCutOff, isDiskWell: self.host.isDiskWell)
         view.knowsSickness = self.host.hasAgreed(on: .sickPostgres)
+        view.diskQuota = self.host.diskQuota(of: group)
         let (now, voters) = (Instant.now, self.host.voters)
         for node in topology.nodes {
             self.absentSince[node.id] = node.isAvailable ? nil : self.absentSince[node.id] ?? now
             let (number, absence) = (Int(node.id.rawValue), now - (self.absentSince[node.id] ?? now))
             if node.isConnected, absence < Self.silenceGrace { view.surroundings.available.append(number) }
+            if node.isAvailable, !self.host.takesWrites(node.id, for: .contents) {
+                view.surroundings.full.append(number)
+            }
             if absence >= Self.lostAfter { view.lost.append(number) }
             if !node.isDrained,
                 node.hasCopy || voters.contains(node.id) || self.spaces[group]?.record.keeps(number) == true

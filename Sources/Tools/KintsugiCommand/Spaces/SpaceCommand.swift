@@ -86,6 +86,7 @@ struct SpaceCommand: ParsableCommand {
                 strategy: self.strategy, copies: self.copies, minCopies: self.minCopies,
                 maxLag: try self.maxLag.map(SpaceCommand.maxLag), maxMemory: self.limits.quota,
                 maxMemoryPolicy: self.limits.maxmemoryPolicy)
+            settings.maxDisk = self.limits.diskQuota
             settings.shards = self.shards
             self.postgres.add(to: &settings)
             var view = try self.target.view()
@@ -134,6 +135,7 @@ struct SpaceCommand: ParsableCommand {
                   kintsugi space alter clicks --max-lag 100,64kb,20ms --dir /tmp/k
                   kintsugi space alter shop --set work_mem=64MB --dir /tmp/k
                   kintsugi space alter jobs --maxmemory 500mb --dir /tmp/k
+                  kintsugi space alter photos --max-disk 20gb --dir /tmp/k
                   kintsugi space alter shop --protect --dir /tmp/k
                 """)
 
@@ -143,7 +145,7 @@ struct SpaceCommand: ParsableCommand {
         var copies: Int?
         /// The node refuses it, and says what to do instead.
         @Option(help: .private) var shards: Int?
-        @Flag(help: "Proceed even if fault tolerance drops.") var force = false
+        @Flag(help: "Proceed even if fault tolerance drops, or a node lacks the room.") var force = false
         @Flag(
             inversion: .prefixedNo, exclusivity: .exclusive,
             help: "Make every command refuse to drop or replace the space.")
@@ -166,6 +168,7 @@ struct SpaceCommand: ParsableCommand {
                 strategy: self.strategy, copies: self.copies, minCopies: self.minCopies,
                 maxLag: try self.maxLag.map(SpaceCommand.maxLag), maxMemory: self.limits.quota,
                 maxMemoryPolicy: self.limits.maxmemoryPolicy)
+            settings.maxDisk = self.limits.diskQuota
             settings.shards = self.shards
             self.postgres.add(to: &settings)
             var requests: [SpaceRequest] = []
@@ -173,11 +176,11 @@ struct SpaceCommand: ParsableCommand {
             if let protect { requests.append(.protect(name: self.name, isOn: protect)) }
             guard !requests.isEmpty else {
                 throw CommandFailure.usage(
-                    "Say what to change: --strategy, --copies, --min-copies, --max-lag, --set, --extensions, --protect, --maxmemory or --maxmemory-policy."
+                    "Say what to change: --strategy, --copies, --min-copies, --max-lag, --set, --extensions, --protect, --max-disk, --maxmemory or --maxmemory-policy."
                 )
             }
             var answer = SpaceList(spaces: [])
-            for request in requests { answer = try ask(request, self.target) }
+            for request in requests { answer = try self.send(request) }
             // Copies are made at 10 MB a second or more.
             let bytes = self.copies == nil ? 0 : UInt64(answer.spaces.first?.bytes ?? 0)
             let deadline = monotonicNow() + 30_000_000_000 + bytes * 100
@@ -214,6 +217,16 @@ struct SpaceCommand: ParsableCommand {
             if let warning = self.limits.warning(about: space) { note(warning) }
             if space.awaits?.isEmpty == false {
                 note("It is on \(space.place). The change completes when the absent nodes return or are removed.")
+            }
+        }
+
+        /// It is forced only if a node asks for that, because nodes of earlier releases do not know the word.
+        private func send(_ request: SpaceRequest) throws -> SpaceList {
+            do { return try ask(request, self.target) } catch let failure as CommandFailure {
+                guard self.force, failure.message.contains("--force"), case .alter(let name, var settings) = request
+                else { throw failure }
+                settings.isForced = true
+                return try ask(.alter(name: name, settings: settings), self.target)
             }
         }
 
@@ -279,14 +292,17 @@ struct SpaceCommand: ParsableCommand {
         let width = max(16, spaces.map(\.name.utf8.count).max() ?? 0) + 2
         let heading =
             "space".padded(to: width)
-            + "kind      number  strategy        copies  leader        keys         bytes  survives  on"
-        let rows = spaces.map { space in
-            space.name.padded(to: width) + space.kind.padded(to: 10)
-                + (space.number.map { "\($0)" } ?? "-").padded(to: 8) + space.strategy.padded(to: 16)
-                + "\(space.copies)".padded(to: 8) + (space.leader.map { "\($0)" } ?? "-").padded(to: 6)
-                + (space.keys.map { "\($0)" } ?? "-").leftPadded(to: 12) + "\(space.bytes)".leftPadded(to: 14)
-                + "\(space.survives)".leftPadded(to: 10)
-                + "  \(space.place)\(space.shards.map { "; shards: \($0.count)" } ?? "")\(space.limits)\(space.marks)\(space.postgresProblems)"
+            + "kind      number  strategy        copies  leader        keys         bytes       on disk  survives  on"
+        func text(_ number: Int?) -> String { number.map { "\($0)" } ?? "-" }
+        let rows = spaces.map { space -> String in
+            let shards = space.shards.map { "; shards: \($0.count)" } ?? ""
+            let cells = [
+                space.name.padded(to: width), space.kind.padded(to: 10), text(space.number).padded(to: 8),
+                space.strategy.padded(to: 16), text(space.copies).padded(to: 8), text(space.leader).padded(to: 6),
+                text(space.keys).leftPadded(to: 12), text(space.bytes).leftPadded(to: 14),
+                text(space.disk_bytes).leftPadded(to: 14), text(space.survives).leftPadded(to: 10),
+            ]
+            return cells.joined() + "  \(space.place)\(shards)\(space.limits)\(space.marks)\(space.postgresProblems)"
         }
         return ([heading] + rows + [spaces.zoneTolerance].compactMap { $0 }).joined(separator: "\n")
     }
@@ -329,7 +345,8 @@ extension SpaceCommand {
 extension SpaceInfo {
     fileprivate var limits: String {
         let policy = self.maxmemory_policy.flatMap { $0 == EvictionPolicy.noEviction.rawValue ? nil : "; \($0)" }
-        return (self.maxmemory.map { "; quota \($0), used \(self.maxmemory_used ?? 0)" } ?? "") + (policy ?? "")
+        let quota = self.maxmemory.map { "; quota \($0), used \(self.maxmemory_used ?? 0)" }
+        return [quota, policy, self.max_disk.map { "; max-disk \($0)" }].compactMap { $0 }.joined()
     }
 
     var marks: String {

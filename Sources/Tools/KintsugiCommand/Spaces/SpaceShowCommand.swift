@@ -28,6 +28,9 @@ extension SpaceCommand {
             guard !self.target.json else { return print(encoded(Output(space: space, nodes: nodes))) }
             let keys = space.keys.map { "\($0) keys, " } ?? ""
             print("\(space.name): \(space.kind), \(space.strategy), \(keys)\(size(space.bytes))\(space.marks)")
+            if let bytes = space.disk_bytes {
+                print("on disk: \(size(bytes))" + (space.max_disk.map { ", of at most \(size($0))" } ?? ""))
+            }
             if let shards = space.shards { print(Self.table(shards)) }
             print("node  state       role      zone")
             for node in nodes {

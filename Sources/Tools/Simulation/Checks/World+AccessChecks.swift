@@ -69,8 +69,10 @@ extension World {
         guard (try? core.place(&wish)) != nil else { return }
         let copies = Int(wish.copies)
         let prefersUp = !wish.isPlaced || wish.members.count == copies || wish.members.allSatisfy { core.isUp($0.node) }
-        let hasAllUp = core.nodes.allSatisfy { !core.isUp($0.node) || wish.members.contains($0) }
-        guard Set(wish.members).intersection(core.nodes).count >= copies, prefersUp, hasAllUp else {
+        let hasAllWriters = core.nodes.allSatisfy {
+            !core.takesWrites($0.node, for: .contents) || wish.members.contains($0)
+        }
+        guard Set(wish.members).intersection(core.nodes).count >= copies, prefersUp, hasAllWriters else {
             throw Violation(.plansAreSound, "node \(node.number) places \(copies) copies on \(wish.members)")
         }
     }

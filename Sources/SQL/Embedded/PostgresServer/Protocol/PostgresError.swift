@@ -67,8 +67,12 @@ struct PostgresError: Error {
         case .diskFull:
             self.init(
                 "53100",
-                "nothing was written: the disks of a majority of the nodes are full or failing; reads still work",
-                hint: "`kintsugi status` shows which nodes are unhealthy.")
+                "nothing was written: the disks of a majority of the nodes are full or failing, "
+                    + "or the database has reached its `max-disk`; reads still work",
+                hint:
+                    "DELETE or DROP makes room, unless other programs have filled the disks. "
+                    + "See `kintsugi status` and `kintsugi space list`."
+            )
         case .memoryFull:
             self.init(
                 "53200",

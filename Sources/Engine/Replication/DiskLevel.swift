@@ -1,0 +1,13 @@
+/// What a node tells the others about its disk.
+package struct DiskLevel: Equatable, Sendable {
+    package var room: DiskRoom
+    /// It is full to the last block, read-only, failing or stuck: the node acknowledges no write, or soon will not.
+    package var isFailing: Bool
+
+    package init(room: DiskRoom, isFailing: Bool) {
+        self.room = room
+        self.isFailing = isFailing
+    }
+
+    package func takesWrites(for use: DiskRoom.Use) -> Bool { !self.isFailing && !self.room.isShort(for: use) }
+}
