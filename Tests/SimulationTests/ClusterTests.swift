@@ -184,6 +184,7 @@ import Testing
             [.leaderCompleteness, .committedEntriesStay, .noAcknowledgedWriteLost, .oneLeaderATerm, .liveness]
         case .leasesFromTheAnswer: [.revocationsHold]
         case .confirmsUnsavedKeys: [.nodesShareAKey]
+        case .fillsTheMargin: [.deletionMakesRoom]
         case .evictsLocally: [.equalStates]
         case .evictsChangedKeys: [.evictionsFollowPolicy]
         case .evictsByAmounts, .outrunsEviction: [.cachesStayNearLimit]

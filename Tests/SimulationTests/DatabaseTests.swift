@@ -16,6 +16,14 @@ import Testing
         #expect(transactions > sweep.share(of: 12 * 20))
     }
 
+    @Test(arguments: Strategy.allCases, ["none", "elections"])
+    func deletingRowsMakesRoomOnFullDisks(strategy: Strategy, faults: String) throws {
+        for seed in Sweep(1...3) {
+            let token = "\(seed)+workload=filling+strategy=\(strategy.name)+faults=\(faults)+ticks=50"
+            _ = try World.run(SimulationOptions(token: token))
+        }
+    }
+
     @Test func whatIsCutOffIsKeptAsRows() throws {
         let reports = try (1...20).map {
             try World.run(SimulationOptions(token: "\($0)+workload=database+strategy=primary-backup+faults=tails"))

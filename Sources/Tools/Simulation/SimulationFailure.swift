@@ -97,6 +97,8 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case nodesShareAKey
     /// An allowed change of nodes leaves a majority up, and a new space goes to enough nodes, first to those that are up.
     case plansAreSound
+    /// When a database has filled the disks, its rows can be deleted, and it then takes new ones.
+    case deletionMakesRoom
     /// The run comes to an end.
     case terminates
 }

@@ -318,7 +318,8 @@ extension World {
         }
         node.lastAlive = node.wall(at: self.now)
         let isFull = if case .full = node.disk.condition { true } else { false }
-        node.core!.checkedFreeSpace(isExhausted: isFull)
+        node.core!.checkedFreeSpace(isExhausted: isFull || node.disk.freeBytes == 0)
+        self.measureRoom(of: node)
         node.core!.tick()
         self.followAccounts(at: node)
         self.scheduleTurn(node)

@@ -78,6 +78,7 @@ package final class World {
     var applications: ApplicationLoad?
     var placed: PlacedLoad?
     let database: DatabaseLoad?
+    var ballast: Ballast?
     let files: FilesLoad?
     let evicting: EvictingLoad?
     let access: AccessLoad?
@@ -153,7 +154,8 @@ package final class World {
 
     package init(_ options: SimulationOptions) {
         self.options = options
-        self.database = [.database, .moving].contains(options.workload) ? DatabaseLoad() : nil
+        self.database = [.database, .moving, .filling].contains(options.workload) ? DatabaseLoad() : nil
+        self.ballast = options.workload == .filling ? Ballast() : nil
         self.files = options.workload == .files ? FilesLoad() : nil
         self.evicting = options.workload == .evicting ? EvictingLoad(seed: options.seed) : nil
         self.access = options.workload == .access ? AccessLoad(seed: options.seed) : nil

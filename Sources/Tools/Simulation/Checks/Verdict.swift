@@ -30,7 +30,9 @@ extension SimulationInvariant {
     /// What a run comes to in which this does not hold.
     package var verdict: Verdict {
         switch self {
-        case .liveness, .majorityServes, .cutOffNodesRefuse, .requestsAnswered, .terminates, .balanced: .liveness
+        case .liveness, .majorityServes, .cutOffNodesRefuse, .requestsAnswered, .terminates, .balanced,
+            .deletionMakesRoom:
+            .liveness
         case .historyUndecided: .unknown
         default: .safety
         }

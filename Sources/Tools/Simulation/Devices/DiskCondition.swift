@@ -35,8 +35,8 @@ extension SimulatedDisk {
     /// A new file, written and synced.
     func checkCreation() throws(Refused) {
         switch self.condition {
-        case .well: return
-        case .full: throw Refused(fault: .full)
+        case .well where self.freeBytes >= SimulatedJournal.segmentBytes: return
+        case .well, .full: throw Refused(fault: .full)
         case .readOnly: throw Refused(fault: .readOnly)
         case .failsWrites, .failsSyncs, .stuck: throw Refused(fault: .inputOutput)
         }
@@ -44,8 +44,10 @@ extension SimulatedDisk {
 
     /// A new name for a file that is there: on a full disk it has room.
     func checkRenaming() throws(Refused) {
-        if case .full = self.condition { return }
-        try self.checkCreation()
+        switch self.condition {
+        case .well, .full: return
+        case .readOnly, .failsWrites, .failsSyncs, .stuck: try self.checkCreation()
+        }
     }
 
     /// - Parameter hasBlocks: the place was written since the disk became full, or is the reserve's.

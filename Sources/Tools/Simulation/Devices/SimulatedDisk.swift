@@ -19,6 +19,9 @@ package final class SimulatedDisk {
         /// Sectors that cannot be read for now: a write there ends it.
         fileprivate(set) var unreadable: Set<Int> = []
 
+        /// Sectors that were given back to the file system, and take no room until they are written.
+        fileprivate var holes: Set<Int> = []
+
         fileprivate struct Old {
             var bytes: [UInt8]
             /// A failed sync left the page clean: no later sync writes it.
@@ -37,7 +40,16 @@ package final class SimulatedDisk {
     var condition = DiskCondition.well
     /// Files of snapshots cannot be written.
     var refusesSnapshots = false
-    var takesSnapshots: Bool { self.condition == .well && !self.refusesSnapshots }
+    var takesSnapshots: Bool { self.condition == .well && !self.refusesSnapshots && self.freeBytes > 0 }
+    /// In bytes; nil: it has no end. Beyond it no segment is made and no snapshot written.
+    var capacity: Int?
+
+    /// O(files).
+    var freeBytes: Int {
+        guard let capacity else { return .max }
+        let used = self.names.reduce(0) { $0 + $1.file.bytes.count - $1.file.holes.count * Self.sectorBytes }
+        return max(0, capacity - used)
+    }
 
     package init() {}
     package struct SyncFailed: Error {}
@@ -146,6 +158,7 @@ package final class SimulatedDisk {
         let end = offset + bytes.count
         for sector in offset / Self.sectorBytes...(end - 1) / Self.sectorBytes {
             file.unreadable.remove(sector)
+            file.holes.remove(sector)
             guard file.medium[sector] == nil else {
                 // Dirty again.
                 file.medium[sector]?.isLost = false
@@ -168,6 +181,13 @@ package final class SimulatedDisk {
     }
 
     package func write(_ file: File, _ bytes: [UInt8], at offset: Int) { self.write(file, bytes[...], at: offset) }
+
+    /// The range reads as zeros afterwards, and its whole sectors are free.
+    func release(_ file: File, _ range: Range<Int>) {
+        self.write(file, [UInt8](repeating: 0, count: range.count), at: range.lowerBound)
+        let first = (range.lowerBound + Self.sectorBytes - 1) / Self.sectorBytes
+        file.holes.formUnion(stride(from: first, to: range.upperBound / Self.sectorBytes, by: 1))
+    }
 
     /// What a reader gets that goes around the page cache: what was written and is not synced is written out first; a page
     /// whose sync failed counts as clean, and the medium has what stood there before.

@@ -57,8 +57,7 @@ struct SimulatedPageDirectory: PageDirectory {
         }
 
         func release(_ slots: Range<Int>) {
-            let zeros = [UInt8](repeating: 0, count: slots.count * PageName.pageBytes)
-            self.disk.write(self.file, zeros, at: slots.lowerBound * PageName.pageBytes)
+            self.disk.release(self.file, slots.lowerBound * PageName.pageBytes..<slots.upperBound * PageName.pageBytes)
         }
     }
 }

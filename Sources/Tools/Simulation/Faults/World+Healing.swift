@@ -30,13 +30,17 @@ extension World {
             }
             self.enter(.settling)
         case .settling:
-            guard self.unsettled.isEmpty else { break }
+            // The other demands read all of the disks, which are large then.
+            guard !self.hasUnfinishedBallast, self.unsettled.isEmpty else { break }
             self.recoveredAt = self.now
             self.enter(.done)
         case .faults, .done:
             break
         }
         guard self.now - self.healedAt < self.options.recoveryBound else {
+            if let ballast, self.phase != .recovering, self.hasUnfinishedBallast {
+                throw Violation(.deletionMakesRoom, "the database is at \(ballast.stage); \(self.stateOfAffairs)")
+            }
             if self.phase == .settling, !self.isBalanceAtRest { throw Violation(.balanced, self.stateOfAffairs) }
             if self.phase == .settling, self.isSettled, !self.isClean {
                 throw Violation(.nothingRotten, self.stateOfAffairs)
@@ -96,6 +100,7 @@ extension World {
             text += "\n  node \(node.number) \(node.power)\(node.isPaused ? ", paused" : "")"
             guard let core = node.core else { continue }
             text += ", ready \(core.isReady)"
+            if node.disk.capacity != nil { text += ", \(node.disk.freeBytes) bytes free" }
             for group in core.groupStatus {
                 text +=
                     "; \(group.id) \(group.role) term \(group.term) leader \(group.leader.map { "\($0)" } ?? "none") "

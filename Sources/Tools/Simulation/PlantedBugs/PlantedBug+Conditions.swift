@@ -61,6 +61,7 @@ extension PlantedBug {
 
         // Databases.
         case .answersBeforePredecessors, .sealsHalves, .takesSilenceForNo, .namesUnsyncedPages: ["workload=database"]
+        case .fillsTheMargin: ["workload=filling", "faults=none", "ticks=10"]
         case .keepsConnections: ["workload=database", "faults=held-log,transfer,connection-drop,every=150"]
 
         // Files.

@@ -46,6 +46,9 @@ struct BankClient {
             let drawn =
                 self.random.chance(1, in: 100) ? .vacuum : Self.kinds[Int(self.random.below(UInt64(Self.kinds.count)))]
             do {
+                if let stage = self.process.world.ballast?.stage, stage != .done, try self.moveBallast(at: stage) {
+                    continue
+                }
                 if try self.transact(isHealed ? next : drawn), isHealed { demanded.removeLast() }
             } catch {
                 threads.violation = error as? Violation ?? Violation(.transactionsAreWhole, "SQLite says: \(error)")
@@ -107,6 +110,32 @@ struct BankClient {
             }
             return false
         }
+    }
+
+    /// Inserts a row of the `Ballast`, or deletes all. False if it is the bank's turn, whose tables come first.
+    private mutating func moveBallast(at stage: Ballast.Stage) throws -> Bool {
+        let world = self.process.world
+        guard world.phase != .faults || self.random.chance(1, in: 3) else { return false }
+        self.session.readsStale = false
+        self.session.isPinned = false
+        do {
+            try self.session.beginWriting()
+            guard try !self.rows("SELECT 1 FROM sqlite_schema").isEmpty else {
+                try self.session.rollback()
+                return false
+            }
+            _ = try self.rows("CREATE TABLE IF NOT EXISTS ballast(filler)")
+            _ = try self.rows(
+                stage == .deleting
+                    ? "DELETE FROM ballast" : "INSERT INTO ballast VALUES (zeroblob(\(Ballast.rowBytes)))")
+            try self.session.commit()
+            if !self.process.threads.isDead { world.ballast?.committed(at: stage) }
+        } catch let thrown {
+            guard let error = thrown as? DatabaseError ?? (thrown as? SQLiteError)?.cause else { throw thrown }
+            self.session.abandon()
+            if error == .diskFull, world.phase != .faults { world.ballast?.refused() }
+        }
+        return true
     }
 
     /// Now and then for so long that others lose their patience.

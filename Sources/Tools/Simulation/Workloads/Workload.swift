@@ -3,7 +3,7 @@ import Replication
 /// What clients ask, and how often.
 package enum Workload: String, Sendable, CaseIterable {
     case mixed, reads, writes, hot, pipelined, quiet, locks, applications, placed, database, files, evicting, zoned
-    case sharded, moving, access
+    case sharded, moving, access, filling
 
     package var explanation: String {
         switch self {
@@ -20,6 +20,7 @@ package enum Workload: String, Sendable, CaseIterable {
             "like `zoned`, with the shards of one cache behind each connection; `default` is placed in half of the runs"
         case .moving: "like `database`, while the database leaves nodes and returns to them"
         case .database: "beside `quiet`: transactions of SQL at every node, on threads whose order is drawn"
+        case .filling: "like `database`, on small disks that the database fills until its rows are deleted"
         case .files: "beside `quiet`: objects of chunks at every node, and mounts that retry at other nodes"
         case .evicting: "beside `quiet`: a cache that is always full, under changing policies and quotas"
         case .access: "beside `quiet`: users change and the cluster's key is rotated, through every node"
@@ -35,7 +36,7 @@ package enum Workload: String, Sendable, CaseIterable {
         case .reads: 10
         case .writes: 90
         case .mixed, .hot, .pipelined, .quiet, .locks, .applications, .placed, .zoned, .sharded, .moving, .database,
-            .files, .evicting, .access:
+            .files, .evicting, .access, .filling:
             60
         }
     }
@@ -46,7 +47,7 @@ package enum Workload: String, Sendable, CaseIterable {
         case .hot: 2...3
         case .locks: 5...5
         case .mixed, .reads, .writes, .pipelined, .quiet, .applications, .placed, .zoned, .sharded, .moving, .database,
-            .files, .evicting, .access:
+            .files, .evicting, .access, .filling:
             0...Clients.keys.count - 1
         }
     }
@@ -61,7 +62,7 @@ package enum Workload: String, Sendable, CaseIterable {
     /// what they ask together stays the same.
     func meanPause(nodes: Int) -> Nanoseconds {
         let pause: Nanoseconds =
-            [.quiet, .placed, .zoned, .sharded, .moving, .database, .files, .evicting, .access].contains(self)
+            [.quiet, .placed, .zoned, .sharded, .moving, .database, .files, .evicting, .access, .filling].contains(self)
             ? .milliseconds(600) : .milliseconds(60)
         return nodes > 3 ? pause * 2 : pause
     }

@@ -1,0 +1,40 @@
+import NodeCore
+import Replication
+
+/// The table with which the clients of the workload `filling` fill the disks. After the healing they insert until they are
+/// refused, delete all its rows, and must then be able to insert again.
+struct Ballast {
+    enum Stage {
+        case filling, deleting, refilling, done
+    }
+
+    static let diskBytes = 12 << 20
+    static let rowBytes = 96 << 10
+
+    private(set) var stage = Stage.filling
+
+    /// A transaction that began at this stage has committed.
+    mutating func committed(at stage: Stage) {
+        guard stage == self.stage else { return }
+        switch stage {
+        case .deleting: self.stage = .refilling
+        case .refilling: self.stage = .done
+        case .filling, .done: break
+        }
+    }
+
+    /// An insertion was refused for lack of room, after the healing.
+    mutating func refused() { if self.stage == .filling { self.stage = .deleting } }
+}
+
+extension World {
+    var hasUnfinishedBallast: Bool { self.ballast.map { $0.stage != .done } ?? false }
+
+    /// Gives the disk its size, also after it was replaced, and tells the core how much of it is left.
+    func measureRoom(of node: SimulatedNode) {
+        guard self.ballast != nil else { return }
+        node.disk.capacity = Ballast.diskBytes
+        guard self.options.bug != .fillsTheMargin else { return }
+        node.core!.room = DiskRoom(free: node.disk.freeBytes, total: Ballast.diskBytes, wantedMargin: .max)
+    }
+}
