@@ -98,7 +98,8 @@ package final class MountedSpace: Sendable {
     private func clearUploads() throws(PosixError) -> Bool {
         do throws(PosixError) {
             try self.space.abortOldUploads()
-            try self.space.abort(try self.space.beginUpload())
+            // No upload has this number. It shows whether the key may write, also where the bucket is full.
+            try self.space.abort(0)
             return true
         } catch {
             guard error.code == EACCES else { throw error }
