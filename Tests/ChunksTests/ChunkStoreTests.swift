@@ -17,13 +17,20 @@ private final class AgreedSpace: SpaceGateway, SpaceDirectory {
     var members = (members: Stores.members([1, 2, 3]), version: UInt64(1))
     var names = ["photos"]
     var version = Call().version
+    var diskQuota: Int?
+    /// As last reported, by whichever node.
+    var progress = ContentsProgress()
 
     var contentsView: ContentsView {
         let (members, version) = self.members
-        return ContentsView(
+        var view = ContentsView(
             round: 0, voters: members, votersVersion: version, reachable: members.filter { self.isUp($0.node) },
             expected: members.map(\.node), agreedVersion: self.version)
+        view.diskQuotas[photos] = self.diskQuota
+        return view
     }
+
+    func contentsChanged(_ progress: ContentsProgress, of group: GroupID) { self.progress = progress }
 
     func needs(_ node: UInt32) -> Bool { self.machine.needs(Stores.members([node])[0]) }
 
@@ -63,6 +70,8 @@ private final class Stores: Sendable {
     private let running = Mutex<[Int: (disk: ChunkDisk, store: ChunkStore)]>([:])
     private let runs = Mutex<UInt64>(0)
     let rot = Mutex<[ChunkRot]>([])
+    /// By node, in MiB, of disks with a margin of 50. What is written does not change it.
+    let free = Mutex<[Int: Int]>([:])
 
     /// The stores keep up by themselves, and the space does not exist yet.
     private let keepUp: Bool
@@ -96,6 +105,8 @@ private final class Stores: Sendable {
         }
         let disk = try ChunkDisk(directory: "\(self.directory)/\(node)", key: HashKey(cluster), segmentBytes: 8 << 20) {
             0
+        } room: {
+            DiskRoom(free: self.free.withLock { $0[node] ?? 400 } << 20, total: 400 << 20, wantedMargin: .max)
         }
         let member = Self.members([UInt32(node)])[0]
         var options = ChunkStoreOptions(cluster: cluster, member: member, run: run, key: [7], host: "127.0.0.1")
@@ -133,6 +144,26 @@ private final class Stores: Sendable {
             try await self.client.send(
                 .write(source, to: .object(key: Array(key.utf8), .none), .none, metadata: []), to: photos)
         }
+    }
+
+    func putSmall(_ key: String, at node: Int) async throws {
+        let source = ContentSource.bytes(Array(repeating: 1, count: 60_000))
+        _ = try await self[node].send(
+            .write(source, to: .object(key: Array(key.utf8), .none), .none, metadata: []), to: photos)
+    }
+
+    /// Returns when all stores have heard of each other's room.
+    func setFree(_ free: [Int: Int]) async throws {
+        self.free.withLock { $0 = free }
+        try await self.loop.submit { self.space.value.version = Feature.chunkRooms.version }.get()
+        try await self.lookAfterAll()
+        for node in 1...3 { await self[node].askForRooms() }
+    }
+
+    /// What node 1 tells its core.
+    func report() async throws -> ContentsProgress {
+        _ = try await self[1].lookAfter(photos, "photos")
+        return try await self.loop.submit { self.space.value.progress }.get()
     }
 
     func get(_ key: String, at node: Int) async throws -> [UInt8] {
@@ -185,6 +216,55 @@ private final class Stores: Sendable {
             try await stores.lookAfterAll()
             #expect(stores[3].usage(of: photos).chunks == 1)
             #expect(try await stores[3].read(pieces[0], in: photos) == Array(contents[1..<60_001]))
+        }
+    }
+
+    private func refusal(_ body: () async throws -> Void) async throws -> Refusal? {
+        do { try await body() } catch FilesFailure.declined(let refusal) { return refusal }
+        return nil
+    }
+
+    @Test func fullDisksRefuseObjectsAndTakeACompaction() async throws {
+        try await withStores { stores in
+            try await stores.setFree([3: 40])
+            for key in 0..<40 { try await stores.putSmall("\(key)", at: 3) }
+            #expect(try await stores[3].pack(photos))
+            try await stores.setFree([2: 40, 3: 40])
+            #expect(try await self.refusal { try await stores.putSmall("small", at: 1) } == .disksFull)
+            #expect(try await self.refusal { try await stores.put("large", contents, at: 1) } == .disksFull)
+            let full = try await stores.report()
+            #expect(full.refusesWrites && full.diskBytes > 34 * 60_000)
+            _ = try await stores[1].send(.remove((2..<32).map { Array("\($0)".utf8) }, .none), to: photos)
+            #expect(try await stores[1].pack(photos))
+            try await stores.setFree([:])
+            let emptied = try await stores.report()
+            #expect(!emptied.refusesWrites && emptied.diskBytes < 5 * 60_000)
+        }
+    }
+
+    @Test func smallObjectsDoNotOutrunThePacking() async throws {
+        try await withStores { stores in
+            try await stores.setFree([1: 55, 2: 55, 3: 55])
+            let refusal = try await self.refusal { for key in 0..<40 { try await stores.putSmall("\(key)", at: 1) } }
+            #expect(refusal == .busy)
+            #expect(try await stores[2].pack(photos))
+            try await stores.putSmall("more", at: 1)
+        }
+    }
+
+    @Test func aDiskQuotaEndsGrowth() async throws {
+        try await withStores { stores in
+            try await stores.setFree([:])
+            try await stores.loop.submit { stores.space.value.diskQuota = 1_050_000 }.get()
+            let long = contents + contents + contents
+            #expect(try await self.refusal { try await stores.put("long", long, at: 1) } == .outOfMemory)
+            try await stores.put("film", contents, at: 1)
+            try await stores.putSmall("last", at: 2)
+            #expect(try await self.refusal { try await stores.putSmall("small", at: 2) } == .outOfMemory)
+            #expect(try await stores.report().refusesWrites)
+            #expect(try await stores[1].capacity(of: photos) == (0, 1_050_000))
+            _ = try await stores[1].send(.remove([Array("film".utf8)], .none), to: photos)
+            try await stores.putSmall("small", at: 2)
         }
     }
 

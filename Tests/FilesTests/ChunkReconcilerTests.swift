@@ -114,6 +114,20 @@ struct ChunkReconcilerTests {
         #expect(self.rig.disks[3] == [0, 1, 2, 3])
     }
 
+    /// Node 3 holds every slot, before the move and after it, and its disk has none of their chunks.
+    @Test(arguments: [true, false]) func aFullDiskHoldsUpAMoveOnlyForAChunkWithoutAMajority(hasMajority: Bool) {
+        self.rig.room = 0
+        self.rig.freeBytes = 0
+        if !hasMajority { self.rig.disks[2] = [0, 1, 2] }
+        self.rig.machine.send(.spread(copies: 3), version: 7)
+        self.rig.run(seconds: 20)
+        for node in UInt32(1)...2 {
+            self.rig.machine.send(.whole(member(node), version: self.rig.machine.placementVersion))
+        }
+        #expect(self.rig.run(seconds: 20).isDiskFull)
+        #expect(self.rig.machine.spread?.awaited == (hasMajority ? [] : [NodeID(3)]))
+    }
+
     enum Loss: CaseIterable {
         case nobodyHasIt, diskReplaced, nodeRemoved
     }

@@ -12,6 +12,8 @@ package struct ContentsView: Sendable {
     package var agreedVersion: UInt16
     /// Of this node.
     package var zone = Zone.unnamed
+    /// The bytes that one copy of a space's contents may take, for the spaces that have such a limit.
+    package var diskQuotas: [GroupID: Int] = [:]
 
     package init(
         round: UInt64, voters: [MemberID], votersVersion: UInt64, reachable: [MemberID], expected: [NodeID],
@@ -37,6 +39,11 @@ package struct ContentsProgress: Equatable, Sendable {
     package var lost = 0
     /// The disk has no room for what is missing.
     package var isDiskFull = false
+    /// New objects get 507, as far as this node knows: too few holders have room, or the space has reached its disk
+    /// quota.
+    package var refusesWrites = false
+    /// What the space's chunks and packs take on this node's disk.
+    package var diskBytes = 0
 
     package init() {}
 }

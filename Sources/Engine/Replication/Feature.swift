@@ -21,6 +21,10 @@ package enum Feature: Sendable {
     case packs, spreadChunks, mountSessions, inodes
     /// Public access, versioning and lifecycle rules.
     case bucketSettings
+    /// Nodes tell each other how much room they have for chunks, and why they bring one.
+    case chunkRooms
+    /// Extents move out of sparse chunks.
+    case relocations
     case reservedSequences, heartbeatChallenges, provedRefusals
     /// A node fetches the others' reports for an operator who cannot reach them.
     case relayedReports
@@ -41,9 +45,9 @@ package enum Feature: Sendable {
             .latePlacement, .recovery, .contentInquiries, .packs, .spreadChunks, .mountSessions, .inodes,
             .bucketSettings, .reservedSequences, .heartbeatChallenges, .provedRefusals:
             7
-        case .relayedReports: 8
-        case .sickPostgres, .spaceSwaps, .backupOptions, .plainRefusals: 8
-        case .diskLevels, .diskQuotas: 8
+        case .sickPostgres, .spaceSwaps, .backupOptions, .plainRefusals, .relayedReports, .diskLevels, .diskQuotas,
+            .chunkRooms, .relocations:
+            8
         }
     }
 }

@@ -6,7 +6,7 @@ package import Replication
 import Synchronization
 
 extension ChunkDisk: ChunkInventory {
-    package var freeBytes: Int? { self.room }
+    package var freeBytes: Int? { self.room.available(for: .contents) }
     package var megabytes: UInt32 { UInt32(clamping: (Files.space(around: self.directory)?.total ?? 0) >> 20) }
 
     package func stored(in group: GroupID) -> [ChunkName]? {
@@ -53,6 +53,11 @@ extension ChunkDisk {
             return (chunks, state.vanished)
         }
         if !chunks.isEmpty { handler?(chunks, Self.name(of: segment)) }
+    }
+
+    /// A copy that replaces a damaged one takes no more room in the end.
+    func purpose(ofFetching name: ChunkName, in group: GroupID) -> ChunkPurpose {
+        self.state.withLock { $0.index[group]?[name] == nil ? .accepted : .compaction }
     }
 
     /// Nil if the copy is still damaged; 0 if it was removed; otherwise the length of the good copy that replaced it.

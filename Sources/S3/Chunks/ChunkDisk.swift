@@ -71,12 +71,18 @@ package final class ChunkDisk: Sendable {
         var chunk: Chunk
         var sums: [UInt32]
         var bytes: [UInt8]
+        var purpose: ChunkPurpose
         var done: @Sendable (Outcome) -> Void
+
+        var recordBytes: Int { ChunkFormat.recordBytes(self.bytes.count) }
+        func fits(in room: DiskRoom) -> Bool { self.purpose.fits(self.recordBytes, in: room) }
     }
 
     struct State {
         var isScanned = false
         var index: [GroupID: [ChunkName: Place]] = [:]
+        /// What the records in `index` take.
+        var bytes: [GroupID: Int] = [:]
         var segments: [UInt32: Contents] = [:]
         var waiting: [Job] = []
         /// Index entries that are gone; their holes are still to be made.
@@ -85,12 +91,24 @@ package final class ChunkDisk: Sendable {
         /// Grows with each change of the index.
         var changes: UInt64 = 0
         var vanished: (@Sendable ([(group: GroupID, name: ChunkName)], String) -> Void)?
+
+        /// Nil removes the chunk. The record that it had before becomes a hole.
+        mutating func setPlace(_ place: Place?, of name: ChunkName, in group: GroupID) {
+            let old = self.index[group]?[name]
+            self.index[group, default: [:]][name] = place
+            self.bytes[group, default: 0] += (place?.recordBytes ?? 0) - (old?.recordBytes ?? 0)
+            if let old { self.removed.append(old) }
+            if old != nil || place != nil { self.changes += 1 }
+            guard self.index[group]?.isEmpty == true else { return }
+            self.index[group] = nil
+            self.bytes[group] = nil
+        }
     }
 
     let key: HashKey
     let directory: String
     private let segmentBytes: Int
-    private let spared: Int
+    private let measure: @Sendable () -> DiskRoom
     private let oldestSync: @Sendable () -> UInt64
     private let list: SegmentList?
     /// Segments that were deleted while the node was stopped.
@@ -108,17 +126,16 @@ package final class ChunkDisk: Sendable {
     /// - Parameters:
     ///   - key: of the cluster's hashes.
     ///   - segmentBytes: of a segment, where there is plenty of room.
-    ///   - spared: bytes of the disk, but no more than an eighth of it, that chunks leave to the log and its snapshots. Else the log
-    ///     would find the disk full of chunks, and no entry could remove one.
+    ///   - room: measures the disk. Called on any thread, for each batch.
     ///   - oldestSync: when the oldest write of the journal began that is not durable; 0 where there is none.
     package init(
-        directory: String, key: HashKey, segmentBytes: Int = 128 << 20, spared: Int = 0, list: SegmentList? = nil,
-        oldestSync: @escaping @Sendable () -> UInt64
+        directory: String, key: HashKey, segmentBytes: Int = 128 << 20, list: SegmentList? = nil,
+        oldestSync: @escaping @Sendable () -> UInt64, room: (@Sendable () -> DiskRoom)? = nil
     ) throws {
         self.directory = directory
         self.key = key
         self.segmentBytes = segmentBytes
-        self.spared = spared
+        self.measure = room ?? { Self.room(around: directory, wantedMargin: 0) }
         self.oldestSync = oldestSync
         self.list = list
         self.missingAtStart = (list?.read() ?? []).count { access(directory + "/" + Self.name(of: $0), F_OK) != 0 }
@@ -138,12 +155,13 @@ package final class ChunkDisk: Sendable {
 
     /// Takes a chunk whose check has been verified. `done` is called on the disk's thread, or at once where it is here.
     package func write(
-        _ chunk: Chunk, _ bytes: [UInt8], sums: [UInt32], in group: GroupID,
+        _ chunk: Chunk, _ bytes: [UInt8], sums: [UInt32], in group: GroupID, for purpose: ChunkPurpose = .upload,
         _ done: @escaping @Sendable (Outcome) -> Void
     ) {
         let isHere = self.state.withLock { state in
             if let place = state.index[group]?[chunk.name], place.holds(chunk) { return true }
-            state.waiting.append(Job(group: group, chunk: chunk, sums: sums, bytes: bytes, done: done))
+            state.waiting.append(
+                Job(group: group, chunk: chunk, sums: sums, bytes: bytes, purpose: purpose, done: done))
             return false
         }
         if isHere { done(.durable) } else { self.signal.raise() }
@@ -161,11 +179,15 @@ package final class ChunkDisk: Sendable {
     package var changes: UInt64 { self.state.withLock { $0.changes } }
     /// Chunks, and the bytes that they take.
     package func usage(of group: GroupID) -> (chunks: Int, bytes: Int) {
-        self.state.withLock { state in
-            let places = state.index[group] ?? [:]
-            return (places.count, places.values.reduce(0) { $0 + $1.recordBytes })
-        }
+        self.state.withLock { ($0.index[group]?.count ?? 0, $0.bytes[group] ?? 0) }
     }
+
+    package static func room(around directory: String, wantedMargin: Int) -> DiskRoom {
+        guard let (free, total) = Files.space(around: directory), total > 0 else { return .unlimited }
+        return DiskRoom(free: free, total: total, wantedMargin: wantedMargin)
+    }
+
+    var room: DiskRoom { self.measure() }
 
     /// Nil while the segments are still being looked through.
     func has(_ names: [ChunkName], in group: GroupID) -> [Bool]? {
@@ -180,12 +202,7 @@ package final class ChunkDisk: Sendable {
     package func remove(_ names: [ChunkName], in group: GroupID) {
         guard !names.isEmpty else { return }
         self.state.withLock { state in
-            for name in names {
-                guard let place = state.index[group]?.removeValue(forKey: name) else { continue }
-                state.removed.append(place)
-                state.changes += 1
-            }
-            if state.index[group]?.isEmpty ?? false { state.index[group] = nil }
+            for name in names { state.setPlace(nil, of: name, in: group) }
         }
         self.signal.raise()
     }
@@ -301,16 +318,25 @@ package final class ChunkDisk: Sendable {
                 self.seal(segment)
                 open = nil
             }
+            let room = self.room
+            guard jobs[next].fits(in: room) else {
+                // What the open segment has not used may be what is lacking.
+                if let segment = open.take() {
+                    self.seal(segment)
+                } else {
+                    jobs[next].done(.full("the rest of the disk is kept for the log"))
+                    next += 1
+                }
+                continue
+            }
             let first = next
             var written: [(job: Job, place: Place)] = []
             var failure: FileError?
             do throws(FileError) {
                 if open == nil {
-                    open = try self.begin(&last, atLeast: ChunkFormat.recordBytes(jobs[next].bytes.count))
+                    open = try self.begin(&last, atLeast: jobs[next].recordBytes, room)
                 }
-                while next < jobs.count,
-                    open!.end + ChunkFormat.recordBytes(jobs[next].bytes.count) <= open!.bytes
-                {
+                while next < jobs.count, jobs[next].fits(in: room), open!.end + jobs[next].recordBytes <= open!.bytes {
                     let job = jobs[next]
                     let place = Place(
                         segment: open!.number, offset: open!.end, length: Int(job.chunk.length), check: job.chunk.check)
@@ -341,12 +367,9 @@ package final class ChunkDisk: Sendable {
             }
             self.state.withLock { state in
                 for (job, place) in written {
-                    if let old = state.index[job.group, default: [:]].updateValue(place, forKey: job.chunk.name) {
-                        state.removed.append(old)
-                    }
+                    state.setPlace(place, of: job.chunk.name, in: job.group)
                     state.segments[place.segment, default: Contents()].live += place.recordBytes
                     state.segments[place.segment]!.chunks.append((job.group, job.chunk.name))
-                    state.changes += 1
                 }
             }
             for (job, _) in written { job.done(.durable) }
@@ -357,11 +380,13 @@ package final class ChunkDisk: Sendable {
         }
     }
 
-    private func begin(_ last: inout UInt32, atLeast needed: Int) throws(FileError) -> Segment {
+    private func begin(_ last: inout UInt32, atLeast needed: Int, _ room: DiskRoom) throws(FileError) -> Segment {
         last += 1
         let path = self.path(of: last)
         if access(self.directory, F_OK) != 0 { try Files.makeDirectory(self.directory) }
-        let size = max(needed, try self.segmentSize(path))
+        // Small on a disk that is small, or nearly full: what is allocated and not used yet is nobody else's.
+        let share = room.available(for: .contents) / 16 / ChunkFormat.alignment * ChunkFormat.alignment
+        let size = max(needed, min(self.segmentBytes, share))
         let fd = try Files.open(path, O_RDWR | O_CREAT | O_TRUNC)
         // A disk without room for all of it says so before any of it is written.
         let code = posix_fallocate(fd, 0, off_t(size))
@@ -375,21 +400,6 @@ package final class ChunkDisk: Sendable {
         // Where the file system has no such writes they go through the page cache, and the sync waits for them.
         _ = kintsugi_write_direct(fd)
         return Segment(number: last, fd: fd, bytes: size)
-    }
-
-    /// Bytes that chunks may still take; nil if the file system does not say.
-    var room: Int? {
-        Files.space(around: self.directory).map { $0.free - min(self.spared, $0.total / 8) }
-    }
-
-    /// Whether another segment can be allocated.
-    var hasRoom: Bool { self.room ?? .max > ChunkFormat.recordBytes(Chunk.maxBytes) }
-
-    /// Small on a disk that is small, or nearly full: what is allocated and not used yet is nobody else's.
-    private func segmentSize(_ path: String) throws(FileError) -> Int {
-        guard let left = self.room else { return self.segmentBytes }
-        guard self.hasRoom else { throw FileError(call: "allocate", path: path, code: ENOSPC) }
-        return min(self.segmentBytes, left / 16 / ChunkFormat.alignment * ChunkFormat.alignment)
     }
 
     /// What was allocated and not used is given back.
@@ -531,11 +541,7 @@ package final class ChunkDisk: Sendable {
         }
         self.state.withLock { state in
             state.segments[number] = contents
-            for (header, place) in found {
-                if let old = state.index[header.group, default: [:]].updateValue(place, forKey: header.name) {
-                    state.removed.append(old)
-                }
-            }
+            for (header, place) in found { state.setPlace(place, of: header.name, in: header.group) }
         }
     }
 

@@ -21,6 +21,11 @@ struct ChunkFrame: Sendable {
         case fetch = 17
         /// Group, names. Answered by a byte for each.
         case ask = 18
+        /// As `bring`, for the other purposes. These and `room` need `Feature.chunkRooms`.
+        case bringAccepted = 19
+        case bringCompacted = 20
+        /// No body. Answered by u64 each: the free bytes of the disk, all of them, and its margin.
+        case room = 21
 
         case done = 32
         case absent = 33
@@ -34,6 +39,36 @@ struct ChunkFrame: Sendable {
 
     /// A chunk with all that goes beside it.
     static let maxBytes = Chunk.maxBytes + 4096
+}
+
+extension ChunkFrame.Kind {
+    init(bringing purpose: ChunkPurpose) {
+        switch purpose {
+        case .upload: self = .bring
+        case .accepted: self = .bringAccepted
+        case .compaction: self = .bringCompacted
+        }
+    }
+
+    /// Nil unless it brings a chunk.
+    var purpose: ChunkPurpose? { ChunkPurpose.allCases.first { Self(bringing: $0) == self } }
+}
+
+extension DiskRoom {
+    var encoded: [UInt8] {
+        var out: [UInt8] = []
+        for bytes in [self.free, self.total, self.margin] { out.append(littleEndian: UInt64(clamping: bytes)) }
+        return out
+    }
+
+    init?(_ body: ByteBuffer) {
+        var body = body
+        guard
+            let (free, total, margin) = body.readMultipleIntegers(
+                endianness: .little, as: (UInt64, UInt64, UInt64).self)
+        else { return nil }
+        self.init(free: Int(clamping: free), total: Int(clamping: total), wantedMargin: Int(clamping: margin))
+    }
 }
 
 /// Takes bytes for frames; what is none ends the connection.

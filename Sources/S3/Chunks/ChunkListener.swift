@@ -132,7 +132,8 @@ private final class ChunkAnswerer: ChannelInboundHandler {
                 throw MalformedBytes("authentication failed")
             }
             self.state = .open
-        case (.open, .bring), (.open, .fetch), (.open, .ask):
+        case (.open, .bring), (.open, .bringAccepted), (.open, .bringCompacted), (.open, .fetch), (.open, .ask),
+            (.open, .room):
             try self.answer(frame, context)
         default: throw MalformedBytes("an unexpected frame")
         }
@@ -161,12 +162,12 @@ private final class ChunkAnswerer: ChannelInboundHandler {
             }
         }
         switch question {
-        case .bring(let group, let chunk, let bytes):
+        case .bring(let group, let chunk, let bytes, let purpose):
             let sums = bytes.withUnsafeBytes { ChunkFormat.sums(of: $0) }
             guard bytes.count == chunk.length,
                 ChunkFormat.check(sums, length: bytes.count, disk.key) == chunk.check
             else { return answered(.failed, Array("it was corrupted on its way".utf8), []) }
-            disk.write(chunk, bytes, sums: sums, in: group) { outcome in
+            disk.write(chunk, bytes, sums: sums, in: group, for: purpose) { outcome in
                 switch outcome {
                 case .durable: answered(.done, [], [])
                 case .full(let reason): answered(.failed, CopyFailure(reason, code: .diskFull).encoded, [])
@@ -187,6 +188,10 @@ private final class ChunkAnswerer: ChannelInboundHandler {
                     answered(.absent, [], [])
                 }
             }
+        case .room:
+            listener.readers.submit { state in
+                if case .active = state { answered(.done, disk.room.encoded, []) }
+            }
         case .ask(let group, let names):
             listener.readers.submit { state in
                 guard case .active = state else { return }
@@ -202,7 +207,8 @@ private final class ChunkAnswerer: ChannelInboundHandler {
 }
 
 enum ChunkQuestion {
-    case bring(GroupID, Chunk, [UInt8])
+    case bring(GroupID, Chunk, [UInt8], ChunkPurpose)
+    case room
     case fetch(GroupID, Chunk, Range<Int>)
     case ask(GroupID, [ChunkName])
 
@@ -219,6 +225,7 @@ enum ChunkQuestion {
     private static func parse(
         _ kind: ChunkFrame.Kind, _ bytes: UnsafeRawBufferPointer
     ) throws(MalformedBytes) -> ChunkQuestion {
+        if kind == .room { return .room }
         var reader = ByteReader(bytes)
         let group = GroupID(rawValue: try reader.read(UInt64.self))
         func name() throws(MalformedBytes) -> ChunkName {
@@ -234,7 +241,7 @@ enum ChunkQuestion {
         let length = try reader.read(UInt32.self)
         let chunk = Chunk(name: named, length: length, check: try reader.hash())
         guard (1...Chunk.maxBytes).contains(Int(length)) else { throw MalformedBytes("a chunk's length") }
-        if kind == .bring { return .bring(group, chunk, Array(try reader.take(reader.remaining))) }
+        if let purpose = kind.purpose { return .bring(group, chunk, Array(try reader.take(reader.remaining)), purpose) }
         let start = Int(try reader.read(UInt32.self))
         let count = Int(try reader.read(UInt32.self))
         guard count > 0, start + count <= Int(length) else { throw MalformedBytes("a range outside of its chunk") }

@@ -23,6 +23,7 @@ final class ChunkPeer: Sendable {
     private let unansweredSince = Mutex<NIODeadline?>(nil)
     /// Beyond it the peer is only waited for where nobody else will do.
     private let maxUnderWay: Int
+    private let isAskedForRoom = Atomic(false)
     private static let pause = TimeAmount.milliseconds(250)
 
     private struct State {
@@ -94,6 +95,17 @@ final class ChunkPeer: Sendable {
             answer.body.readableBytes == names.count
         else { return nil }
         return answer.body.readableBytesView.map { $0 != 0 }
+    }
+
+    /// Nil if it does not answer, or has not answered the last such question. Nobody waits for it, so it is never
+    /// overdue.
+    func room(patience: TimeAmount) async -> DiskRoom? {
+        guard !self.isAskedForRoom.exchange(true, ordering: .relaxed) else { return nil }
+        defer { self.isAskedForRoom.store(false, ordering: .relaxed) }
+        let answer = try? await self.loop.flatSubmit {
+            self.link().flatMap { $0.ask(.room, [], nil, patience: patience) }
+        }.get()
+        return answer.flatMap { $0.kind == .done ? DiskRoom($0.body) : nil }
     }
 
     /// On the loop.

@@ -1,5 +1,4 @@
 import Files
-import NIOCore
 package import Replication
 import Synchronization
 
@@ -23,41 +22,47 @@ extension ChunkStore {
             isWorkLeft = !work.isEmpty
             guard isWorkLeft, let view = try? await client.view() else { continue }
             for (group, next) in work {
-                let now = Instant(nanoseconds: NIODeadline.now().uptimeNanoseconds)
                 let isDue = turns[group, default: PackingTurn()].isDue(
-                    next, at: self.options.member, of: group, view, now: now)
+                    next, at: self.options.member, of: group, view, now: Self.now)
                 guard active.remove(group) != nil || isDue else { continue }
                 if (try? await self.pack(group)) == true { active.insert(group) }
             }
         }
     }
 
-    /// Writes the packs of one entry, and sends it. Returns false if there was nothing to move.
+    /// Merges some sparse packs, and packs some contents. Returns false if there was nothing to move.
     package func pack(_ group: GroupID) async throws -> Bool {
-        let client = try self.client()
+        // First, as it makes room; and also while contents keep coming, or overwritten ones would never leave the
+        // disks.
+        let merged = (try? await self.write(self.draftFromSparsePacks(of: group), in: group, for: .compaction)) == true
         var draft = PackDraft()
-        let loose = try await client.inspect([group]) { $0.looseContents() }
+        let loose = try await self.client().inspect([group]) { $0.looseContents() }
         for contents in loose[group] ?? [] { draft.add(contents.bytes, as: contents.number) }
-        // Also while contents keep coming, or overwritten ones would never leave the disks.
-        let compacted = try await self.draftFromSparsePacks(of: group)
-        for draft in [draft, compacted] where !draft.packs.isEmpty {
-            var packs = draft.packs[...]
-            _ = try await self.write(in: group) { _ in
-                packs.popFirst()?.bytes ?? []
-            } name: { source in
-                guard case .chunks(let chunks, let placement) = source else { throw FilesFailure.unreadable }
-                return try await client.send(draft.command(naming: chunks, placement: placement), to: group)
-            }
+        do { return try await self.write(draft, in: group, for: .accepted) || merged } catch  where merged {
+            return true
         }
-        return !draft.packs.isEmpty || !compacted.packs.isEmpty
+    }
+
+    /// Writes the packs of one entry, and sends it. Returns false if the draft is empty.
+    private func write(_ draft: PackDraft, in group: GroupID, for purpose: ChunkPurpose) async throws -> Bool {
+        guard !draft.packs.isEmpty else { return false }
+        var packs = draft.packs[...]
+        _ = try await self.write(in: group, for: purpose) { _ in
+            packs.popFirst()?.bytes ?? []
+        } name: { source in
+            guard case .chunks(let chunks, let placement) = source else { throw FilesFailure.unreadable }
+            return try await self.client().send(draft.command(naming: chunks, placement: placement), to: group)
+        }
+        return true
     }
 
     /// Goes on where the last call ended, so that packs which cannot be read do not hold up the others.
     private func draftFromSparsePacks(of group: GroupID) async throws -> PackDraft {
+        let isShort = try await self.room(of: group).isShort
         let last = self.withState { $0.spaces[group]?.lastCompacted }
         let sparse = try await self.client().inspect([group]) { machine in
-            let next = machine.sparseContents(after: last)
-            return next.isEmpty ? machine.sparseContents(after: nil) : next
+            let next = machine.sparseContents(after: last, isShortOfRoom: isShort)
+            return next.isEmpty ? machine.sparseContents(after: nil, isShortOfRoom: isShort) : next
         }
         var draft = PackDraft()
         for pieces in sparse[group] ?? [] {

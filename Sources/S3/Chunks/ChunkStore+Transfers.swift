@@ -13,13 +13,15 @@ extension ChunkStore {
     /// - Parameter next: gives up to `blockBytes`, and as much again each time that it asks for more and may have it; at most
     ///   `pieceBytes`.
     package func write<Outcome>(
-        in group: GroupID, _ next: (_ mayHaveMore: () -> Bool) async throws -> [UInt8],
+        in group: GroupID, for purpose: ChunkPurpose = .upload,
+        _ next: (_ mayHaveMore: () -> Bool) async throws -> [UInt8],
         name: (ContentSource) async throws -> Outcome
     ) async throws -> Outcome {
         let written = WrittenChunks()
         defer { self.settle(written.inOrder.map(\.chunk), in: group) }
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             var (count, done) = (0, 0)
+            var demand = ContentsDemand()
             while true {
                 let claim = RoomClaim(self.room, isAhead: count > done)
                 // The block of its own is for a transfer with nothing under way.
@@ -30,11 +32,13 @@ extension ChunkStore {
                 }
                 let bytes = try await next { claim.grow() == 1 }
                 if bytes.isEmpty { break }
+                demand.written += bytes.count
+                if purpose == .upload { try await self.checkQuota(of: group, for: demand) }
                 let place = count
                 count += 1
                 tasks.addTask {
                     defer { withExtendedLifetime(claim) {} }
-                    written.add(try await self.write(bytes, in: group), at: place)
+                    written.add(try await self.write(bytes, in: group, for: purpose), at: place)
                 }
             }
             try await tasks.waitForAll()
@@ -42,7 +46,7 @@ extension ChunkStore {
         for _ in 0..<10 {
             let placement = self.withState { $0.spaces[group]?.placement.version ?? 0 }
             for (at, each) in written.inOrder.enumerated() where each.placement != placement {
-                written.add((each.chunk, try await self.bringAgain(each.chunk, in: group)), at: at)
+                written.add((each.chunk, try await self.bringAgain(each.chunk, in: group, for: purpose)), at: at)
             }
             guard written.inOrder.allSatisfy({ $0.placement == placement }) else { continue }
             do {
@@ -59,9 +63,10 @@ extension ChunkStore {
     }
 
     /// Other nodes keep the space's chunks since it was written.
-    private func bringAgain(_ chunk: Chunk, in group: GroupID) async throws -> UInt64 {
+    private func bringAgain(_ chunk: Chunk, in group: GroupID, for purpose: ChunkPurpose) async throws -> UInt64 {
         let bytes = try await self.read(chunk, 0..<Int(chunk.length), in: group)
-        return try await self.bring(chunk, bytes, bytes.withUnsafeBytes { ChunkFormat.sums(of: $0) }, in: group)
+        let sums = bytes.withUnsafeBytes { ChunkFormat.sums(of: $0) }
+        return try await self.bring(chunk, bytes, sums, in: group, for: purpose)
     }
 
     package func read(_ piece: ContentPiece, in group: GroupID) async throws -> [UInt8] {

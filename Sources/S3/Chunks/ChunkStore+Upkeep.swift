@@ -34,8 +34,7 @@ extension ChunkStore {
 
     package func entriesApplied() {
         self.chunkLoop.execute {
-            self.packingAlarm.ring()
-            self.placementAlarm.ring()
+            for alarm in [self.packingAlarm, self.placementAlarm, self.roomAlarm, self.surveyAlarm] { alarm.ring() }
         }
     }
 
@@ -50,7 +49,8 @@ extension ChunkStore {
             if shared.isEmpty, !spaces.isEmpty {
                 shared = [
                     Task { await self.watchPorts() }, Task { await self.keepPacking() },
-                    Task { await self.watchPlacements() },
+                    Task { await self.watchPlacements() }, Task { await self.watchRooms() },
+                    Task { await self.keepCompacting() },
                 ]
             }
             for space in spaces {
@@ -130,7 +130,9 @@ extension ChunkStore {
         var reported = upkeep.reconciler.withLock { $0.progress }
         while true {
             try Task.checkCancellation()
-            let progress = upkeep.reconciler.withLock { $0.progress }
+            var progress = upkeep.reconciler.withLock { $0.progress }
+            progress.refusesWrites = try await self.room(of: group).refusesWrites
+            progress.diskBytes = self.disk.usage(of: group).bytes
             let name = upkeep.name.withLock { $0 } ?? space.name
             self.log(progress, after: reported, of: name)
             reported = progress
@@ -138,13 +140,13 @@ extension ChunkStore {
             let view = try await client.exchange(progress, of: group)
             let writer = self.withState { state in
                 state.reachable = view.reachable
+                state.agreedVersion = view.agreedVersion
                 return state.spaces[group]?.writer ?? ChunkWriter()
             }
             let step = upkeep.reconciler.withLock { reconciler in
                 if hasRung { reconciler.wake() }
                 if upkeep.isDamaged.exchange(false, ordering: .relaxed) { reconciler.damaged() }
-                let now = Instant(nanoseconds: NIODeadline.now().uptimeNanoseconds)
-                return reconciler.next(view, writer: writer, disk: self.disk, now: now)
+                return reconciler.next(view, writer: writer, disk: self.disk, now: Self.now)
             }
             if case .rest(let pause) = step { return pause }
             do { try await self.carryOut(step, view, in: group, upkeep) } catch {
@@ -164,6 +166,8 @@ extension ChunkStore {
             let reply = try await client.ask(query, in: group)
             guard case .chunks(let page) = reply else { throw FilesFailure.unreadable }
             self.learn(page, of: group)
+            // So that their room is known before the first write.
+            _ = self.peers(of: group)
             upkeep.reconciler.withLock { $0.received(page, disk: self.disk) }
         case .send(let command):
             _ = try await client.send(command, to: group)
@@ -201,15 +205,18 @@ extension ChunkStore {
 
     private func copy(_ transfer: ChunkReconciler.Transfer, in group: GroupID) async -> ChunkReconciler.TransferOutcome
     {
-        guard self.disk.hasRoom else { return .diskFull }
         let (chunk, peers) = (transfer.chunk, self.peers(of: group))
+        let purpose = self.disk.purpose(ofFetching: chunk.name, in: group)
+        guard purpose.fits(ChunkFormat.recordBytes(Int(chunk.length)), in: self.disk.room) else { return .diskFull }
         for source in transfer.sources {
             guard let peer = peers.first(where: { $0.holder.member == source }),
                 let (bytes, sums) = try? await self.fetch(
                     chunk, 0..<Int(chunk.length), in: group, from: peer, timeout: Self.bringPatience)
             else { continue }
             let outcome = await withCheckedContinuation { continuation in
-                self.disk.write(chunk, bytes, sums: sums, in: group) { continuation.resume(returning: $0) }
+                self.disk.write(chunk, bytes, sums: sums, in: group, for: purpose) {
+                    continuation.resume(returning: $0)
+                }
             }
             switch outcome {
             case .durable: return .durable

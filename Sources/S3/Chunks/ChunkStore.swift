@@ -49,7 +49,7 @@ package final class ChunkStore: SpaceServer, Sendable {
     let logger: Logger
     private let loop: any EventLoop
     let chunkLoop: any EventLoop
-    private let readers: NIOThreadPool
+    let readers: NIOThreadPool
     /// For what is on its way. Each block may be here twice, for this node's disk and for others; as much again is for what others
     /// bring, and for holders that lag.
     let room: Room
@@ -59,6 +59,8 @@ package final class ChunkStore: SpaceServer, Sendable {
     /// Rings when the spaces or the view have changed.
     let alarm = Alarm()
     /// These ring when a space has applied entries.
+    let roomAlarm = Alarm()
+    let surveyAlarm = Alarm()
     let packingAlarm = Alarm()
     let placementAlarm = Alarm()
     private let state = Mutex(State())
@@ -72,6 +74,10 @@ package final class ChunkStore: SpaceServer, Sendable {
         var peers: [NodeID: ChunkPeer] = [:]
         /// As the core last said.
         var reachable: [MemberID] = []
+        var agreedVersion: UInt16 = 0
+        var rooms = NodeRooms()
+        /// Grows with each change of `rooms`.
+        var roomChanges: UInt64 = 0
         /// Copies here that were found to be bad, and not put right yet.
         var damaged: Set<DamagedCopy> = []
     }
@@ -83,13 +89,21 @@ package final class ChunkStore: SpaceServer, Sendable {
         var placement = Placement()
         var upkeep: SpaceUpkeep?
         var lastCompacted: ChunkName?
+        /// `NodeRooms.available`, and what it was computed from.
+        var available: (bytes: Int, roomChanges: UInt64)?
+        /// Admitted, and not answered yet.
+        var underWay = ContentsDemand()
     }
+
+    static var now: Instant { Instant(nanoseconds: NIODeadline.now().uptimeNanoseconds) }
 
     /// What contents are cut into, where there is room in memory for that.
     package static let pieceBytes = 1 << 20
     /// What they are cut into where there is not.
     package static let blockBytes = ChunkFormat.blockBytes
     static let bringPatience = TimeAmount.seconds(10)
+    /// Slots that a chunk is tried in, while their holders turn out to be full.
+    private static let maxSlotsTried = 4
     private static let fetchPatience = TimeAmount.seconds(1)
 
     /// To be called off the core loop, whose threads share its descriptors.
@@ -206,6 +220,7 @@ package final class ChunkStore: SpaceServer, Sendable {
         self.withState { state in
             state.spaces[group, default: Space()].holders = page.holders
             state.spaces[group]!.placement = page.placement
+            state.spaces[group]!.available = nil
         }
     }
 
@@ -241,25 +256,35 @@ package final class ChunkStore: SpaceServer, Sendable {
     ///
     /// - Parameter bytes: 1 to `Chunk.maxBytes`.
     /// - Returns: the chunk, and the placement that it was written for.
-    func write(_ bytes: [UInt8], in group: GroupID) async throws -> (chunk: Chunk, placement: UInt64) {
+    func write(
+        _ bytes: [UInt8], in group: GroupID, for purpose: ChunkPurpose
+    ) async throws -> (chunk: Chunk, placement: UInt64) {
         try await self.claim(group)
         let sums = bytes.withUnsafeBytes { ChunkFormat.sums(of: $0) }
+        let check = ChunkFormat.check(sums, length: bytes.count, self.disk.key)
+        let isSpread = self.withState { $0.spaces[group]?.placement.isSpread ?? false }
+        var slotsLeft = isSpread ? Self.maxSlotsTried : 1
+        while true {
+            let name = try self.nextName(in: group, for: purpose, bytes: bytes.count)
+            let chunk = Chunk(name: name, length: UInt32(bytes.count), check: check)
+            do {
+                return (chunk, try await self.bring(chunk, bytes, sums, in: group, for: purpose))
+            } catch {
+                self.settle([chunk], in: group)
+                slotsLeft -= 1
+                guard case FilesFailure.declined(.disksFull) = error, slotsLeft > 0 else { throw error }
+            }
+        }
+    }
+
+    private func nextName(in group: GroupID, for purpose: ChunkPurpose, bytes: Int) throws(ChunkFailure) -> ChunkName {
         let name = self.withState { state in
             let (placement, reachable) = (state.spaces[group]?.placement ?? Placement(), state.reachable)
-            return state.spaces[group]?.writer.nextName(in: placement, reachable: reachable)
+            let full = state.rooms.full(for: purpose, bytes: ChunkFormat.recordBytes(bytes))
+            return state.spaces[group]?.writer.nextName(in: placement, reachable: reachable, full: full)
         }
-        guard let name else {
-            throw ChunkFailure(description: "The node is starting or stopping.")
-        }
-        let chunk = Chunk(
-            name: name, length: UInt32(bytes.count),
-            check: ChunkFormat.check(sums, length: bytes.count, self.disk.key))
-        do {
-            return (chunk, try await self.bring(chunk, bytes, sums, in: group))
-        } catch {
-            self.settle([chunk], in: group)
-            throw error
-        }
+        guard let name else { throw ChunkFailure(description: "The node is starting or stopping.") }
+        return name
     }
 
     /// Their entry has taken effect, or nobody will send one.
@@ -272,8 +297,12 @@ package final class ChunkStore: SpaceServer, Sendable {
     }
 
     /// - Returns: the placement for which there are enough copies now.
-    func bring(_ chunk: Chunk, _ bytes: [UInt8], _ sums: [UInt32], in group: GroupID) async throws -> UInt64 {
+    func bring(_ chunk: Chunk, _ bytes: [UInt8], _ sums: [UInt32], in group: GroupID, for purpose: ChunkPurpose)
+        async throws -> UInt64
+    {
         let contents = ByteBuffer(bytes: bytes)
+        let knowsPurposes = self.withState { $0.agreedVersion >= Feature.chunkRooms.version }
+        let kind = ChunkFrame.Kind(bringing: knowsPurposes ? purpose : .upload)
         var reasons: [CopyFailure] = []
         for attempt in 0..<24 {
             if attempt > 0 {
@@ -290,10 +319,12 @@ package final class ChunkStore: SpaceServer, Sendable {
             let own = placement.keeps(chunk.name, at: me.node) ? [me] : []
             let copies = CopyCount(CopyTally(of: chunk.name, placement, asked: asked.map(\.holder.member) + own))
             if !own.isEmpty {
-                self.disk.write(chunk, bytes, sums: sums, in: group) { outcome in
+                self.disk.write(chunk, bytes, sums: sums, in: group, for: purpose) { outcome in
                     switch outcome {
                     case .durable: copies.made(me)
-                    case .full(let reason): copies.failed(me, CopyFailure("this node: \(reason)", code: .diskFull))
+                    case .full(let reason):
+                        self.noteRefusal(of: purpose, by: me.node)
+                        copies.failed(me, CopyFailure("this node: \(reason)", code: .diskFull))
                     case .failed(let reason): copies.failed(me, CopyFailure("this node: \(reason)"))
                     }
                 }
@@ -303,9 +334,10 @@ package final class ChunkStore: SpaceServer, Sendable {
                 Task {
                     do {
                         let answer = try await peer.ask(
-                            .bring, ChunkQuestion.head(group, chunk), contents, patience: Self.bringPatience)
+                            kind, ChunkQuestion.head(group, chunk), contents, patience: Self.bringPatience)
                         if answer.kind == .done { return copies.made(member) }
                         let failure = CopyFailure(encoded: Array(buffer: answer.body))
+                        if failure.code == .diskFull { self.noteRefusal(of: purpose, by: member.node) }
                         copies.failed(member, CopyFailure("node \(member): \(failure.text)", code: failure.code))
                     } catch { copies.failed(member, CopyFailure("\(error)")) }
                 }

@@ -39,7 +39,7 @@ package struct FilesClient: Sendable {
         self.node = NIOLoopBound((gateway, spaces), eventLoop: loop)
     }
 
-    private func onCore<Answer: Sendable>(
+    func onCore<Answer: Sendable>(
         _ body:
             @escaping @Sendable (
                 (gateway: any SpaceGateway, spaces: any SpaceDirectory), @escaping (Answer) -> Void
@@ -123,40 +123,17 @@ package struct FilesClient: Sendable {
     }
 
     package func ask(_ query: FilesQuery, in group: GroupID) async throws -> FilesReply {
-        try await self.settle(query.encoded, isWrite: false, group)
+        let bytes = query.encoded
+        return try Self.reply(in: await self.onCore { node, answer in node.gateway.read(bytes, in: group, answer) })
     }
 
+    /// For commands without a `demand`. The others go through `ChunkStore.send`.
     package func send(_ command: FilesCommand, to group: GroupID) async throws -> FilesReply {
         let bytes = command.encoded
-        if case .pack = command { return try await self.settle(bytes, isWrite: true, group) }
-        return try await self.settle(bytes, isWrite: true, group, awaitsPacking: bytes.count >= 1024)
+        return try Self.reply(in: await self.onCore { node, answer in node.gateway.write(bytes, to: group, answer) })
     }
 
-    /// Contents must not enter memory faster than they are packed. Where nothing can be packed, they enter after this long.
-    private static let packingPatience = Nanoseconds.milliseconds(500)
-
-    /// On the core loop.
-    private func writeWhenPacked(_ bytes: [UInt8], to group: GroupID, _ answer: @escaping (SpaceAnswer) -> Void) {
-        let (gateway, spaces) = self.node.value
-        let isBehind = { (spaces.appliedState(of: group) as? FilesMachine)?.isPackingBehind == true }
-        guard isBehind(), spaces.contentsView.agreedVersion >= Feature.packs.version else {
-            return gateway.write(bytes, to: group, answer)
-        }
-        spaces.when({ !isBehind() }, atMost: Self.packingPatience) { _ in gateway.write(bytes, to: group, answer) }
-    }
-
-    private func settle(
-        _ bytes: [UInt8], isWrite: Bool, _ group: GroupID, awaitsPacking: Bool = false
-    ) async throws -> FilesReply {
-        let answer: SpaceAnswer = try await self.onCore { node, answer in
-            if awaitsPacking {
-                self.writeWhenPacked(bytes, to: group, answer)
-            } else if isWrite {
-                node.gateway.write(bytes, to: group, answer)
-            } else {
-                node.gateway.read(bytes, in: group, answer)
-            }
-        }
+    static func reply(in answer: SpaceAnswer) throws -> FilesReply {
         switch answer {
         case .reply(let reply):
             guard let reply = try? FilesReply(reply) else { throw FilesFailure.unreadable }

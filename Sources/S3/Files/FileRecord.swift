@@ -38,11 +38,15 @@ enum Key {
     static let names: UInt8 = 0x64
     static func entries(_ directory: UInt64) -> [UInt8] { [Self.names] + bigEndian(directory) }
     static func entry(_ directory: UInt64, _ name: ArraySlice<UInt8>) -> [UInt8] { Self.entries(directory) + name }
-    static func file(_ file: UInt64) -> [UInt8] { [0x69] + bigEndian(file) }
-    static func extent(_ file: UInt64, end: UInt64) -> [UInt8] { [0x65] + bigEndian(file) + bigEndian(end) }
+    static let files: [UInt8] = [0x69]
+    static func file(_ file: UInt64) -> [UInt8] { Self.files + bigEndian(file) }
+    static let extents: [UInt8] = [0x65]
+    static func extent(_ file: UInt64, end: UInt64) -> [UInt8] { Self.extents + bigEndian(file) + bigEndian(end) }
     static func references(_ chunk: UInt64) -> [UInt8] { [0x72] + bigEndian(chunk) }
-    static func chunk(_ name: UInt64) -> [UInt8] { [0x63] + bigEndian(name) }
-    static func handles(node: UInt32) -> [UInt8] { [0x73] + bigEndian(node) }
+    static let chunks: [UInt8] = [0x63]
+    static func chunk(_ name: UInt64) -> [UInt8] { Self.chunks + bigEndian(name) }
+    static let handles: [UInt8] = [0x73]
+    static func handles(node: UInt32) -> [UInt8] { Self.handles + bigEndian(node) }
     static func handle(_ handle: Handle) -> [UInt8] {
         Self.handles(node: handle.node) + bigEndian(handle.run) + bigEndian(handle.number)
     }
@@ -153,7 +157,7 @@ struct DirectoryEntry {
 }
 
 /// A piece of a file: of a chunk, or of contents that came by the log.
-struct Extent {
+struct Extent: Hashable, Sendable {
     /// `ChunkName`, a number of `Contents`, or `hole`.
     var chunk: UInt64
     var start: UInt32
@@ -312,6 +316,8 @@ struct ChunkRecord {
     var encoded: [UInt8] {
         [UInt8](words: UInt64(self.length) | UInt64(self.references) << 32, self.check.low, self.check.high)
     }
+
+    static func length(in bytes: [UInt8]) -> Int { Int(UInt32(truncatingIfNeeded: bytes.word(at: 0))) }
 
     func chunk(_ name: ChunkName) -> Chunk { Chunk(name: name, length: self.length, check: self.check) }
 }

@@ -133,6 +133,8 @@ package enum FilesCommand: Hashable, Sendable {
     case settle(node: UInt32, writer: UInt32, below: UInt32)
     /// Moves small contents into chunks that were written for this placement.
     case pack([Pack], placement: UInt64)
+    /// Moves extents into a chunk that was written for this placement.
+    case relocate(Relocation, placement: UInt64)
     /// Each chunk is to be on so many nodes.
     case spread(copies: UInt8)
     case locate(NodeID, ChunkSite)
@@ -188,6 +190,7 @@ package enum FilesCommand: Hashable, Sendable {
     var version: UInt16 {
         switch self {
         case .pack: Feature.packs.version
+        case .relocate: Feature.relocations.version
         case .spread, .locate: Feature.spreadChunks.version
         case .leased: Feature.inodes.version
         case .write(let source, _, _, _) where source.needsInodes: Feature.inodes.version

@@ -8,7 +8,7 @@ package import Replication
 /// otherwise pick keys that never end a leaf.
 ///
 /// A copy costs O(1), and each change after it what it touches. A look-up or a change is O(log count).
-package struct OrderedMap {
+package struct OrderedMap: Sendable {
     /// Keys beyond it have no place in a leaf's format.
     package static let maxKeyLength = Int(UInt16.max)
 
@@ -53,6 +53,12 @@ package struct OrderedMap {
         let leaf = self.runs[place.run][place.leaf]
         let at = leaf.position(of: key)
         return (leaf.key(at: at), leaf.value(at: at))
+    }
+
+    /// Entries whose keys begin with `prefix`, in order, from `start` on, until `body` says false.
+    func forEach(in prefix: [UInt8], from start: [UInt8]? = nil, _ body: ([UInt8], [UInt8]) -> Bool) {
+        var next = start ?? prefix
+        while let (key, value) = self.first(from: next), key.starts(with: prefix), body(key, value) { next = key + [0] }
     }
 
     /// The leaf that has the first key not before `key`.

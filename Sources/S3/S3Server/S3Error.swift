@@ -126,7 +126,7 @@ struct S3Error: Error {
         case .outOfMemory:
             self.init(
                 .insufficientStorage, "InsufficientStorage",
-                "The space is full: it has reached its quota or its share of max-memory.")
+                "The space is full: it has reached its quota of memory or disk, or its share of max-memory.")
         case .disksFull:
             self.init(
                 .insufficientStorage, "InsufficientStorage",

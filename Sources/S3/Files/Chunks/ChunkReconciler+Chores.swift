@@ -26,9 +26,7 @@ extension ChunkReconciler {
         if let site, reported?.isClose(to: site) != true {
             // Before `whole`, so that no move is done that was planned without this node's zone.
             steps.append(.send(.locate(self.me.node, site)))
-        } else if self.recovery == nil, self.recovered.placement == placement.version, placement.next.contains(self.me),
-            !placement.whole.contains(self.me)
-        {
+        } else if self.isWhole(for: placement), placement.next.contains(self.me), !placement.whole.contains(self.me) {
             steps.append(.send(.whole(self.me, version: placement.version)))
         }
         steps += self.commandsForAbsentWriters(header, view, disk, now).map { .send($0) }

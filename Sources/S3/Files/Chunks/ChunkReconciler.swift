@@ -117,6 +117,10 @@ package struct ChunkReconciler: Sendable {
     private var plannedFor: UInt64 = 0
     /// For this node's `ChunkSite`, by the last comparison.
     private(set) var maxSlots: Int?
+    /// What the disk seemed to have room for when a move found it full. It takes no slots until it has clearly more.
+    private var refusedSlots: Int?
+    /// Missing when the move under way was first compared, and in its way. Nil before that comparison.
+    private var blockingMove: Set<ChunkName>?
     /// No node had them. They are lost if a later comparison finds them still named; otherwise they were deleted meanwhile.
     private var unfound: Set<ChunkName> = []
     private var lost: Set<ChunkName> = []
@@ -145,6 +149,13 @@ package struct ChunkReconciler: Sendable {
         return progress
     }
 
+    /// Whether this node has done its part of the placement's move. A full disk does not hold that up for chunks that
+    /// enough others have.
+    func isWhole(for placement: Placement) -> Bool {
+        if self.recovery == nil { return self.recovered.placement == placement.version }
+        return self.isDiskFull && self.plannedFor == placement.version && self.blockingMove?.isEmpty == true
+    }
+
     // MARK: Events
 
     /// The view has changed.
@@ -158,6 +169,7 @@ package struct ChunkReconciler: Sendable {
     package mutating func damaged() {
         self.comparison = nil
         self.recovery?.owed = nil
+        self.blockingMove = nil
         self.isRecoveryDue = true
         self.wake()
     }
@@ -256,6 +268,7 @@ package struct ChunkReconciler: Sendable {
             self.plannedFor = placement.version
             self.comparison = nil
             self.surplus = []
+            self.blockingMove = nil
             self.recovery?.owed = nil
             if self.header != nil { self.wake() }
         }
@@ -279,7 +292,7 @@ package struct ChunkReconciler: Sendable {
         }
         comparison.after = page.through
         guard page.isLast else { return self.comparison = comparison }
-        let maxSlots = Self.maxSlots(for: comparison.bytes, free: disk.freeBytes)
+        let maxSlots = self.offeredSlots(for: comparison.bytes, free: disk.freeBytes, placement)
         defer { self.maxSlots = maxSlots }
         if let site = placement.spread?.sites[self.me.node], !placement.next.isEmpty, maxSlots != self.maxSlots,
             !site.isClose(toMaxSlots: maxSlots)
@@ -296,10 +309,28 @@ package struct ChunkReconciler: Sendable {
         return (bytes.named - bytes.elsewhere + room) * SlotTable.count / bytes.named
     }
 
+    /// The estimate takes slots for equal. Where they are not, it must not be believed again:
+    ///
+    /// 1. The node is given slots, and its disk fills before it has them. The move is planned without it.
+    /// 2. It deletes what it had fetched, has room again, and is given the same slots.
+    private mutating func offeredSlots(for bytes: (named: Int, elsewhere: Int), free: Int?, _ placement: Placement)
+        -> Int
+    {
+        let estimate = Self.maxSlots(for: bytes, free: free)
+        if self.isProbingDisk, free ?? .max < ChunkPurpose.headroom, placement.isSpread, !placement.next.isEmpty {
+            self.refusedSlots = self.refusedSlots ?? estimate
+        }
+        if let refused = self.refusedSlots, estimate > refused + refused / 8 || estimate == SlotTable.count {
+            self.refusedSlots = nil
+        }
+        return self.refusedSlots == nil ? estimate : 0
+    }
+
     private mutating func finish(_ comparison: Comparison) {
         let missing = Set(comparison.missing.map(\.name))
         self.unfound.formIntersection(missing)
         self.lost = self.unfound
+        self.blockingMove = (self.blockingMove ?? missing).intersection(missing).subtracting(self.lost)
         if var recovery = self.recovery {
             let owed = (recovery.owed ?? missing).intersection(missing).subtracting(self.lost)
             (recovery.owed, recovery.total) = (owed, max(recovery.total, owed.count))
@@ -347,6 +378,9 @@ package struct ChunkReconciler: Sendable {
         }
         for (at, chunk) in chunks.enumerated() {
             let sources = answers.filter { $0.has[at] }.map(\.member)
+            if placement.mayEnd(without: self.me, having: chunk.name, copies: Set(sources)) {
+                self.blockingMove?.remove(chunk.name)
+            }
             guard !sources.isEmpty else {
                 if isComplete { self.unfound.insert(chunk.name) }
                 continue
@@ -380,6 +414,11 @@ package struct ChunkReconciler: Sendable {
             || view.votersVersion >= placement.votersVersion && !view.expected.contains(member.node)
     }
 
+    private var isAwaitedByMove: Bool {
+        guard let placement = self.header?.placement, placement.isSpread else { return false }
+        return placement.next.contains(self.me) && !placement.whole.contains(self.me)
+    }
+
     package mutating func fetched(_ outcomes: [(name: ChunkName, outcome: TransferOutcome)]) {
         for (name, outcome) in outcomes where outcome == .durable {
             self.missed.remove(name)
@@ -389,7 +428,8 @@ package struct ChunkReconciler: Sendable {
         if self.isProbingDisk {
             self.isDiskFull = true
             self.transfers = []
-            self.unsurveyed = []
+            // A move still has to learn who has the others.
+            if !self.isAwaitedByMove { self.unsurveyed = [] }
             if self.recovery == nil {
                 self.recovery = self.recovered
                 self.recovery!.owed = self.missed.subtracting(self.lost)

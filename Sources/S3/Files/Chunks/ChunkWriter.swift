@@ -17,15 +17,28 @@ package struct ChunkWriter: Sendable {
         return ChunkName(writer: writer, number: number)
     }
 
-    /// Skips slots whose holders are away, so that writes go on as long as any slot has a majority.
-    package mutating func nextName(in placement: Placement, reachable: [MemberID]) -> ChunkName? {
-        let reachable = Set(reachable)
-        for _ in 0..<(placement.isSpread ? SlotTable.count : 0) {
+    /// Skips slots whose holders are away or full, so that writes go on as long as any slot has a majority. A full
+    /// holder would not fetch the chunk later either, so slots without one come first.
+    package mutating func nextName(
+        in placement: Placement, reachable: [MemberID], full: Set<NodeID> = []
+    ) -> ChunkName? {
+        guard placement.isSpread else { return self.nextName() }
+        let able = Set(reachable.filter { !full.contains($0.node) })
+        let best = self.nextName { name in
+            placement.isEnough(able, for: name) && !placement.members(for: name).contains { full.contains($0.node) }
+        }
+        if best != nil || full.isEmpty { return best ?? self.nextName() }
+        return self.nextName { placement.isEnough(able, for: $0) } ?? self.nextName()
+    }
+
+    /// Tries each slot once.
+    private mutating func nextName(where isGood: (ChunkName) -> Bool) -> ChunkName? {
+        for _ in 0..<SlotTable.count {
             guard let name = self.nextName() else { return nil }
-            if placement.isEnough(reachable, for: name) { return name }
+            if isGood(name) { return name }
             self.settle(name)
         }
-        return self.nextName()
+        return nil
     }
 
     /// The entry that names the chunk has been answered, or none will be sent.

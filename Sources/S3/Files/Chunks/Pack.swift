@@ -80,12 +80,19 @@ package struct PackingTurn: Sendable {
         guard let work, view.agreedVersion >= Feature.packs.version else { return false }
         guard let waiting = self.waiting, waiting.work == work else {
             self.waiting = (work, now)
-            let nodes = view.voters.filter(view.reachable.contains)
-            return !nodes.isEmpty && nodes[Int(group.rawValue >> 32) % nodes.count] == me
+            return view.packer(of: group) == me
         }
         guard now - waiting.since >= Self.patience else { return false }
         self.waiting = (work, now)
         return true
+    }
+}
+
+extension ContentsView {
+    /// The node that packs and compacts a space, unless it fails to.
+    package func packer(of group: GroupID) -> MemberID? {
+        let nodes = self.voters.filter(self.reachable.contains)
+        return nodes.isEmpty ? nil : nodes[Int(group.rawValue >> 32) % nodes.count]
     }
 }
 

@@ -57,10 +57,12 @@ package struct Placement: Hashable, Sendable {
 
     // MARK: Of one chunk
 
-    /// The holders of its slot, and during a move also those that are to take over.
-    private func quorums(of name: ChunkName) -> [[MemberID]] {
+    private func quorums(of name: ChunkName) -> [[MemberID]] { self.quorums(ofSlot: SlotTable.slot(of: name)) }
+
+    /// The holders of a slot, and during a move also those that are to take over.
+    func quorums(ofSlot slot: Int) -> [[MemberID]] {
         func select(_ members: [MemberID], by table: SlotTable?) -> [MemberID] {
-            guard let nodes = table?[SlotTable.slot(of: name)] else { return members }
+            guard let nodes = table?[slot] else { return members }
             return members.filter { nodes.contains($0.node) }
         }
         return [select(self.holders, by: self.spread?.slots)]
@@ -80,6 +82,14 @@ package struct Placement: Hashable, Sendable {
     /// Whether an entry may name a chunk that these have.
     package func isEnough(_ copies: Set<MemberID>, for name: ChunkName) -> Bool {
         self.quorums(of: name).allSatisfy { $0.count(where: copies.contains) * 2 > $0.count }
+    }
+
+    /// Whether the move under way may end although a member lacks a chunk that these have. It must leave the chunk with
+    /// a majority, as any write does, and must not be what gave the chunk to that member.
+    func mayEnd(without member: MemberID, having name: ChunkName, copies: Set<MemberID>) -> Bool {
+        let quorums = self.quorums(of: name)
+        guard !self.next.isEmpty, let old = quorums.first, let new = quorums.last else { return false }
+        return !new.contains(member) || old.contains(member) && new.count(where: copies.contains) * 2 > new.count
     }
 
     // MARK: Changes

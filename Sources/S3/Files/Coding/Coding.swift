@@ -193,6 +193,7 @@ extension FilesCommand {
     private static let restoreKind: UInt8 = 22
     private static let configureKind: UInt8 = 23
     static let amendKind: UInt8 = 26
+    private static let relocateKind: UInt8 = 103
 
     /// The first byte of the command, or of the one inside it if it is numbered.
     private static func kind(of command: UnsafeRawBufferPointer) -> UInt8? {
@@ -206,7 +207,7 @@ extension FilesCommand {
     /// settings, which are bounded: a full bucket can be made private, or given lifecycle rules.
     static func onlyFrees(_ command: UnsafeRawBufferPointer) -> Bool {
         switch Self.kind(of: command) {
-        case 1, 2, 3, 6, 9, 11, 12, 14, 15, 16, 18, 19, 20, 23, 24, 25, 100, 101, 102: true
+        case 1, 2, 3, 6, 9, 11, 12, 14, 15, 16, 18, 19, 20, 23, 24, 25, 100, 101, 102, Self.relocateKind: true
         case let kind: kind.flatMap(InodeCommand.Kind.init(rawValue:))?.isTakenWhenFull ?? false
         }
     }
@@ -241,6 +242,10 @@ extension FilesCommand {
         case .pack(let packs, let placement):
             out.append(100)
             out.append(all: packs) { $0.append(pack: $1) }
+            out.append(littleEndian: placement)
+        case .relocate(let relocation, let placement):
+            out.append(Self.relocateKind)
+            out.append(relocation: relocation)
             out.append(littleEndian: placement)
         case .spread(let copies): out = [101, copies]
         case .locate(let node, let site):
@@ -495,6 +500,7 @@ extension FilesCommand {
         case 102:
             let (node, site) = try reader.site()
             self = .locate(node, site)
+        case Self.relocateKind: self = .relocate(try reader.relocation(), placement: try reader.read(UInt64.self))
         case let other:
             guard let kind = InodeCommand.Kind(rawValue: other) else { throw MalformedBytes("an unknown command") }
             self = .leased(try reader.read(UInt64.self), try InodeCommand(kind, &reader))

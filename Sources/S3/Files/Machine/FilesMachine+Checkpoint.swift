@@ -97,6 +97,7 @@ extension FilesMachine {
         if isLast {
             guard bytes.isEmpty, self.restored.part == .contents else { throw MalformedBytes("files end early") }
             self.decodeSettings()
+            self.wear = ChunkWear(origin: self.lastNumber)
         }
     }
 
@@ -126,6 +127,7 @@ extension FilesMachine {
                 self.names.map[key] = value
             } else {
                 self.map[key] = value
+                if key.starts(with: Key.chunks), value.count >= 8 { self.chunkBytes += ChunkRecord.length(in: value) }
             }
         case .snapshots:
             guard reader.remaining >= 8 else { return false }

@@ -22,7 +22,9 @@ extension FilesMachine {
         if record.references == 0 {
             self.map[Key.chunk(name.rawValue)] = nil
             self.chunkChanges += 1
+            self.chunkBytes -= Int(record.length)
         } else {
+            self.wear.releases += 1
             record.references -= 1
             self.map[Key.chunk(name.rawValue)] = record.encoded
         }
@@ -44,6 +46,7 @@ extension FilesMachine {
         self.chunkChanges += UInt64(chunks.count)
         return chunks.map { chunk in
             self.map[Key.chunk(chunk.name.rawValue)] = ChunkRecord(chunk).encoded
+            self.chunkBytes += Int(chunk.length)
             return Extent(chunk: chunk.name.rawValue, start: 0, length: chunk.length)
         }
     }
@@ -124,7 +127,7 @@ extension FilesMachine {
             lastWriter: self.lastWriter,
             changes: self.chunkChanges, isReleasing: self.hasFilesToRelease)
         guard after < .max else { return page }
-        self.forEach(in: Array(Key.chunk(0).prefix(1)), from: Key.chunk(after + 1)) { key, value in
+        self.forEach(in: Key.chunks, from: Key.chunk(after + 1)) { key, value in
             guard let name = ChunkName(rawValue: Key.number(in: key, from: 1)) else { return true }
             guard page.named.count < limit else {
                 page.through = page.named.last?.name.rawValue ?? after

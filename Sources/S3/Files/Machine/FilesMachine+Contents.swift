@@ -29,6 +29,7 @@ extension FilesMachine {
         guard chunk != Extent.hole else { return }
         if let name = ChunkName(rawValue: chunk) { return self.release(name) }
         let key = Key.references(chunk)
+        self.wear.releases += 1
         switch self.map[key]?.word(at: 0) {
         case nil: self.discardContents(chunk)
         case 1: self.map[key] = nil
@@ -144,6 +145,7 @@ extension FilesMachine {
             let begin = extentEnd - UInt64(extent.length)
             let first = max(offset, begin) - begin
             let last = min(offset + length, extentEnd) - begin
+            if last - first < UInt64(extent.length) { self.wear.cuts += 1 }
             extents.append(
                 Extent(chunk: extent.chunk, start: extent.start + UInt32(first), length: UInt32(last - first)))
             return extentEnd < offset + length
@@ -262,6 +264,9 @@ extension FilesMachine {
     func hold(_ source: ContentSource, by handle: Handle, _ record: FileRecord) throws(FilesReply.Refusal) -> FilesReply
     {
         guard self.holder(handle.node)?.run == handle.run, self.map[Key.handle(handle)] == nil else { throw .notHeld }
+        // A reader of a range is soon done, and no reason for a survey.
+        let cuts = self.wear.cuts
+        defer { self.wear.cuts = cuts }
         let extents = try self.take(source)
         let file = self.newFile()
         self.map[Key.handle(handle)] = [UInt8](words: file)

@@ -11,13 +11,13 @@ internal import Replication
 extension Key {
     private static func bytes(_ word: UInt64) -> [UInt8] { [UInt8](words: word.byteSwapped) }
 
-    fileprivate static func packed(_ number: UInt64) -> [UInt8] { [0xf0] + Self.bytes(number) }
-    fileprivate static func pack(_ chunk: UInt64) -> [UInt8] { [0xf1] + Self.bytes(chunk) }
+    static func packed(_ number: UInt64) -> [UInt8] { [0xf0] + Self.bytes(number) }
+    static func pack(_ chunk: UInt64) -> [UInt8] { [0xf1] + Self.bytes(chunk) }
     fileprivate static func item(_ number: UInt64, in chunk: UInt64) -> [UInt8] {
         Self.pack(chunk) + Self.bytes(number)
     }
     fileprivate static let sparsePacks: [UInt8] = [0xf2]
-    fileprivate static func sparsePack(_ chunk: UInt64) -> [UInt8] { Self.sparsePacks + Self.bytes(chunk) }
+    static func sparsePack(_ chunk: UInt64) -> [UInt8] { Self.sparsePacks + Self.bytes(chunk) }
 }
 
 /// Small contents on their way from memory into packs, and from sparse packs into full ones.
@@ -81,6 +81,7 @@ extension FilesMachine {
     }
 
     private func setUse(of pack: ChunkName, to bytes: UInt64) {
+        self.wear.releases += 1
         let isSparse = bytes > 0 && bytes * 2 < UInt64(self.record(pack).length)
         self.map[Key.pack(pack.rawValue)] = bytes > 0 ? [UInt8](words: bytes) : nil
         self.map[Key.sparsePack(pack.rawValue)] = isSparse ? [1] : nil
@@ -111,13 +112,13 @@ extension FilesMachine {
 
     // MARK: Planning
 
-    /// Whether writers of small contents should wait for the packing.
-    package var isPackingBehind: Bool { self.contents.byteCount >= 16 * Pack.bytes }
+    /// Of small contents that are in no pack yet.
+    package var looseBytes: Int { self.contents.byteCount }
 
     /// Nil if there is nothing to pack; otherwise a number that changes when the work advances.
     package func nextToPack(packBytes: Int = Pack.bytes) -> UInt64? {
         if self.contents.byteCount > packBytes { return self.contents.first(from: 0)?.chunk }
-        let sparse = self.sparsePacks(after: 0, limit: 2)
+        let sparse = self.map.sparsePacks(after: 0, limit: 2)
         return sparse.count == 2 ? sparse[0] : nil
     }
 
@@ -143,8 +144,10 @@ extension FilesMachine {
     }
 
     /// What is still in use in the next sparse packs, by pack. A single one is not worth rewriting.
-    package func sparseContents(after pack: ChunkName?) -> [[PackedPiece]] {
-        let sparse = self.sparsePacks(after: pack?.rawValue ?? 0, limit: 2 * Self.packsAtOnce)
+    ///
+    /// - Parameter isShortOfRoom: no more than fills one pack.
+    package func sparseContents(after pack: ChunkName?, isShortOfRoom: Bool = false) -> [[PackedPiece]] {
+        let sparse = self.map.sparsePacks(after: pack?.rawValue ?? 0, limit: 2 * (isShortOfRoom ? 1 : Self.packsAtOnce))
         guard sparse.count > 1 else { return [] }
         var (packs, count): ([[PackedPiece]], Int) = ([], 0)
         for chunk in sparse {
@@ -159,8 +162,10 @@ extension FilesMachine {
         }
         return packs
     }
+}
 
-    private func sparsePacks(after chunk: UInt64, limit: Int) -> [UInt64] {
+extension OrderedMap {
+    func sparsePacks(after chunk: UInt64, limit: Int) -> [UInt64] {
         var packs: [UInt64] = []
         self.forEach(in: Key.sparsePacks, from: Key.sparsePack(chunk) + [0]) { key, _ in
             packs.append(Key.number(in: key, from: 1))

@@ -27,6 +27,9 @@ package final class FilesMachine: StateMachine {
     var lifecycle = Lifecycle()
     /// The time of the change that is being applied; nil if its version has no inodes. Not part of the state.
     var inodeTime: WallTime?
+    /// The sum of the lengths of the chunks in `map`.
+    package internal(set) var chunkBytes = 0
+    package internal(set) var wear = ChunkWear()
 
     var checkpoint: Checkpoint?
     /// Of a state that is being restored: bytes that do not make a record yet.
@@ -141,6 +144,7 @@ package final class FilesMachine: StateMachine {
         case .settle(let node, let writer, let below):
             return self.settle(node: node, writer: writer, below: below)
         case .pack(let packs, let placement): return try self.name(packs, placement: placement)
+        case .relocate(let relocation, let placement): return try self.relocate(relocation, placement: placement)
         case .place(let members, let version):
             guard (1...Placement.maxMembers).contains(members.count) else { throw .malformed }
             self.placement.begin(members, version: version)
@@ -289,7 +293,7 @@ package final class FilesMachine: StateMachine {
         }
     }
 
-    /// Entries whose keys begin with `prefix`, in order, from `start` on, until `body` says false.
+    /// As `OrderedMap.forEach`, but `body` may change the map.
     func forEach(in prefix: [UInt8], from start: [UInt8]? = nil, _ body: ([UInt8], [UInt8]) -> Bool) {
         var next = start ?? prefix
         while let (key, value) = self.map.first(from: next), key.starts(with: prefix), body(key, value) {

@@ -69,6 +69,7 @@ struct ExtentEditor {
         self.set(Extent(chunk: extent.chunk, start: extent.start, length: head), end: offset)
         self.set(Extent(chunk: extent.chunk, start: extent.start + head, length: extent.length - head), end: end)
         self.machine.retain(extent.chunk)
+        self.machine.wear.cuts += 1
     }
 
     /// The first that ends after `offset`.

@@ -31,7 +31,8 @@ extension Exchange {
         _ source: ContentSource, to destination: ContentDestination, _ tag: EntityTag, _ metadata: [UInt8],
         in group: GroupID
     ) async throws -> FileDescription {
-        let reply = try await self.node.send(.write(source, to: destination, tag, metadata: metadata), to: group)
+        let command = FilesCommand.write(source, to: destination, tag, metadata: metadata)
+        let reply = try await self.server.chunks.send(command, to: group)
         return try self.written(reply)
     }
 

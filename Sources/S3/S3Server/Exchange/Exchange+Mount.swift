@@ -40,7 +40,7 @@ extension Exchange {
         _ request: MountRequest, as ticket: MountTicket? = nil, in group: GroupID
     ) async throws -> FilesReply {
         func send(_ command: FilesCommand) async throws -> FilesReply {
-            try await self.node.send(ticket.map { .numbered($0, command) } ?? command, to: group)
+            try await self.server.chunks.send(ticket.map { .numbered($0, command) } ?? command, to: group)
         }
         switch request {
         case .numbered(let ticket, let request): return try await self.carryOut(request, as: ticket, in: group)
@@ -48,7 +48,7 @@ extension Exchange {
         case .send(let command): return try await send(command)
         case .capacity:
             guard try await self.node.hasAgreed(on: .inodes) else { return .refused(.malformed) }
-            let (free, total) = self.server.chunks.capacity
+            let (free, total) = try await self.server.chunks.capacity(of: group)
             return .inode(.capacity(free: UInt64(clamping: free), total: UInt64(clamping: total)))
         case .patch(let lease, var patch):
             return try await self.receive(in: group) { data in

@@ -18,7 +18,7 @@ extension Exchange {
         let type = try UploadCompletion.checksumType(in: self.request, of: algorithm)
         metadata[ObjectMetadata.checksum] = algorithm?.header
         metadata[ObjectMetadata.checksumType] = type
-        let reply = try await self.node.send(
+        let reply = try await self.server.chunks.send(
             .beginUpload(key: self.request.key, metadata: metadata.encoded), to: bucket.group)
         guard case .begun(let upload) = reply else { throw S3Error.internalError }
         var document = XMLText()
