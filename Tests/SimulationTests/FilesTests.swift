@@ -15,6 +15,12 @@ import Testing
         #expect(objects > sweep.share(of: 10 * 5))
     }
 
+    /// These seeds have small disks for chunks (`World+FullBuckets`).
+    @Test func deletingObjectsLeadsBackToAcceptedWrites() throws {
+        let reports = try Sweep(0...21).map { try World.run(SimulationOptions(token: "\(8 * $0 + 5)+workload=files")) }
+        #expect(reports.contains { $0.bucketRefusals > 0 } && reports.contains { $0.relocations > 0 })
+    }
+
     @Test func everyDiskIsReplacedInTurn() throws {
         for seed in Sweep(1...4) {
             let report = try World.run(

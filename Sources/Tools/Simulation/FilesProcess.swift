@@ -11,8 +11,10 @@ final class FilesProcess {
     let group: GroupID
     private let life: Int
     private var writer = ChunkWriter()
-    private var header: ChunkPage?
+    private(set) var header: ChunkPage?
     var packingTurn = PackingTurn()
+    var surveyTurn = SurveyTurn()
+    var rooms = NodeRooms()
     /// The version of the first placement that this process read.
     private(set) var firstPlacement: UInt64?
     private var reconciler: ChunkReconciler
@@ -38,9 +40,11 @@ final class FilesProcess {
         self.life = node.life
         self.reconciler = ChunkReconciler(group, me: node.member, run: node.run.run, timing: Self.timing)
         self.keepPacking()
+        self.watchRooms()
     }
 
     var core: NodeCore { self.node.core! }
+    var now: Instant { self.node.instant(at: self.world.now) }
     var bug: PlantedBug? { self.world.options.bug }
 
     /// Runs `body` in this process: late if it is frozen, and never if it has ended.
@@ -81,10 +85,15 @@ final class FilesProcess {
 
     // MARK: Disks and peers
 
-    private func store(_ chunk: Chunk, _ done: @escaping (ChunkReconciler.TransferOutcome) -> Void) {
+    private func store(
+        _ chunk: Chunk, for purpose: ChunkPurpose, _ done: @escaping (ChunkReconciler.TransferOutcome) -> Void
+    ) {
         self.after(self.world.syncLatency(self.node, isNewFile: false)) {
             if case .full = self.node.disk.condition { return done(.diskFull) }
             guard self.node.disk.condition == .well else { return done(.failed) }
+            guard purpose.fits(Int(chunk.length) * BucketCleanup.scale, in: self.disk.room) else {
+                return done(.diskFull)
+            }
             self.disk.write(chunk)
             self.world.files!.stored[chunk, default: []].insert(self.node.member)
             done(.durable)
@@ -98,7 +107,7 @@ final class FilesProcess {
     }
 
     /// Has the run that the state names for a member do `work`. `done` gets nil if no answer comes in time.
-    private func call<Answer>(
+    func call<Answer>(
         _ member: MemberID, _ work: @escaping (FilesProcess, @escaping (Answer) -> Void) -> Void,
         done: @escaping (Answer?) -> Void
     ) {
@@ -128,20 +137,26 @@ final class FilesProcess {
         chunks count: Int, name: @escaping ([Chunk], ContentSource) -> FilesCommand,
         done: @escaping (FilesReply?) throws -> Void
     ) throws {
+        let length = self.world.hasSmallChunkDisks ? BucketCleanup.chunkBytes : 1
         try self.write(
-            lengths: Array(repeating: 1, count: count), name: { name($0, .chunks($0, placement: $1)) }, done: done)
+            lengths: Array(repeating: length, count: count), for: .upload,
+            name: { name($0, .chunks($0, placement: $1)) }, done: done)
     }
 
     /// - Parameter awaitsCopies: false is a planted bug: the chunks reach the disks some time after their entry.
     func write(
-        lengths: [Int], awaitsCopies: Bool = true, name: @escaping ([Chunk], _ placement: UInt64) -> FilesCommand,
+        lengths: [Int], for purpose: ChunkPurpose, awaitsCopies: Bool = true,
+        name: @escaping ([Chunk], _ placement: UInt64) -> FilesCommand,
         done: @escaping (FilesReply?) throws -> Void
     ) throws {
         let chunks = lengths.compactMap { length in
-            self.writer.nextName(in: self.header?.placement ?? Placement(), reachable: self.core.contentsView.reachable)
-                .map {
-                    Chunk(name: $0, length: UInt32(length), check: Hash128(low: self.world.random.next(), high: 0))
-                }
+            self.writer.nextName(
+                in: self.header?.placement ?? Placement(), reachable: self.core.contentsView.reachable,
+                full: self.rooms.full(for: purpose)
+            )
+            .map {
+                Chunk(name: $0, length: UInt32(length), check: Hash128(low: self.world.random.next(), high: 0))
+            }
         }
         let finish = { (reply: FilesReply?) in
             for chunk in chunks { self.writer.settle(chunk.name) }
@@ -150,12 +165,12 @@ final class FilesProcess {
         }
         guard let placement = self.header?.placement, !chunks.isEmpty else { return try finish(nil) }
         guard awaitsCopies else {
-            self.after(.milliseconds(5)) { for chunk in chunks { self.bring(chunk, placement) { _ in } } }
+            self.after(.milliseconds(5)) { for chunk in chunks { self.bring(chunk, placement, for: purpose) { _ in } } }
             return self.submit(.write, name(chunks, placement.version).encoded, finish)
         }
         var outcomes: [Bool] = []
         for chunk in chunks {
-            self.bring(chunk, placement) { isEnough in
+            self.bring(chunk, placement, for: purpose) { isEnough in
                 outcomes.append(isEnough)
                 guard outcomes.count == chunks.count else { return }
                 // The rest of an upload can take long.
@@ -168,12 +183,18 @@ final class FilesProcess {
         }
     }
 
-    private func bring(_ chunk: Chunk, _ placement: Placement, _ done: @escaping (Bool) -> Void) {
+    private func bring(
+        _ chunk: Chunk, _ placement: Placement, for purpose: ChunkPurpose, _ done: @escaping (Bool) -> Void
+    ) {
         let me = self.node.member
         let own = placement.keeps(chunk.name, at: me.node) ? [me] : []
         let others = placement.members(for: chunk.name).filter { $0.node != me.node }
         var tally = CopyTally(of: chunk.name, placement, asked: others + own)
         func answered(_ member: MemberID, _ outcome: ChunkReconciler.TransferOutcome?) {
+            if outcome == .diskFull, self.world.hasSmallChunkDisks {
+                self.rooms.refused(purpose, by: member.node, now: self.now)
+                self.world.files!.cleanup.refusals += 1
+            }
             guard tally.isEnough == nil else { return }
             tally.answered(by: member, isDurable: outcome == .durable)
             if self.bug == .namesOneCopy, outcome == .durable {
@@ -182,9 +203,10 @@ final class FilesProcess {
             if let isEnough = tally.isEnough { done(isEnough) }
         }
         if let isEnough = tally.isEnough { return done(isEnough) }
-        if !own.isEmpty { self.store(chunk) { answered(me, $0) } }
+        if !own.isEmpty { self.store(chunk, for: purpose) { answered(me, $0) } }
         for member in others {
-            self.call(member, { peer, answer in peer.store(chunk, answer) }, done: { answered(member, $0) })
+            self.call(
+                member, { peer, answer in peer.store(chunk, for: purpose, answer) }, done: { answered(member, $0) })
         }
     }
 
@@ -205,8 +227,7 @@ final class FilesProcess {
         if self.isWoken { self.reconciler.wake() }
         if self.isDamaged { self.reconciler.damaged() }
         (self.isWoken, self.isDamaged) = (false, false)
-        let now = self.node.instant(at: self.world.now)
-        self.carryOut(self.reconciler.next(view, writer: self.writer, disk: self.disk, now: now), view)
+        self.carryOut(self.reconciler.next(view, writer: self.writer, disk: self.disk, now: self.now), view)
     }
 
     private func carryOut(_ step: ChunkReconciler.Step, _ view: ContentsView) {
@@ -293,7 +314,8 @@ final class FilesProcess {
             let copying = peer.world.options.seed % 2 == 0 ? 0 : peer.world.random.below(.milliseconds(100))
             peer.after(copying) { answer(peer.disk.holds(chunk)) }
         } done: { isFound in
-            if isFound == true { self.store(chunk, done) } else { self.fetch(chunk, from: sources.dropFirst(), done) }
+            guard isFound == true else { return self.fetch(chunk, from: sources.dropFirst(), done) }
+            self.store(chunk, for: self.disk.purpose(ofFetching: chunk.name), done)
         }
     }
 }

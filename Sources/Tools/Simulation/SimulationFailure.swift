@@ -207,6 +207,9 @@ package struct SimulationReport: Sendable {
     package var transactions = 0
     /// Objects of files that were acknowledged.
     package var objects = 0
+    /// Writes that a bucket refused for lack of room, and entries that moved extents out of sparse chunks.
+    package var bucketRefusals = 0
+    package var relocations = 0
     package var evictedKeys = 0
     package var answeredWithoutCopy = 0
     /// Changes of users that returned, and rotations of the key that ended.

@@ -262,6 +262,8 @@ package final class World {
             recovery: self.recoveredAt - self.healedAt)
         report.transactions = self.database?.history.count ?? 0
         report.objects = self.files?.objects.count { $0.state != .sent } ?? 0
+        report.bucketRefusals = self.files?.cleanup.refusals ?? 0
+        report.relocations = self.files?.cleanup.relocations ?? 0
         report.evictedKeys = self.evicting?.evictedKeys ?? 0
         report.revocations = self.access?.revocations ?? 0
         report.keyRotations = self.access?.rotations ?? 0

@@ -58,7 +58,7 @@ extension World {
     /// Since the healing every node and every mount has served a write, and no node knows of chunks to fetch or to remove.
     var areFilesSettled: Bool {
         guard let load = self.files else { return true }
-        guard let group = load.group, self.nodesWithoutPut.isEmpty,
+        guard let group = load.group, self.nodesWithoutPut.isEmpty, !self.needsBucketRoom,
             !self.hasMountSessions || load.mounts.allSatisfy(\.unserved.isEmpty)
         else { return false }
         return self.present.allSatisfy { node in

@@ -16,16 +16,31 @@ final class SimulatedChunks: ChunkInventory {
     private var copies: [ChunkName: (chunk: Chunk, condition: Condition)] = [:]
     private(set) var changes: UInt64 = 0
 
-    init(of node: SimulatedNode) {
+    private let isSmall: Bool
+
+    init(of node: SimulatedNode, isSmall: Bool) {
+        self.isSmall = isSmall
         self.owner = node.member
         self.medium = node.disk
     }
 
     // MARK: What the node believes
 
+    /// In bytes of a real disk. Small ones differ by a pack or two.
+    var room: DiskRoom {
+        guard self.isSmall else { return .unlimited }
+        let used = self.copies.values.reduce(0) { $0 + Int($1.chunk.length) } * BucketCleanup.scale
+        let free = BucketCleanup.free + Int(self.owner.node.rawValue % 3) * Pack.bytes - used
+        return DiskRoom(free: free, total: 8 * BucketCleanup.margin, wantedMargin: BucketCleanup.margin)
+    }
+
+    /// Of large disks, the fourth node's is given no more slots than it has.
+    var freeBytes: Int? {
+        if self.isSmall { return self.room.available(for: .contents) / BucketCleanup.scale }
+        return self.owner.node.rawValue == 4 ? 0 : nil
+    }
+
     /// Disks differ.
-    /// A fourth node is given no more slots than it has.
-    var freeBytes: Int? { self.owner.node.rawValue == 4 ? 0 : nil }
     var megabytes: UInt32 { 1000 * (1 + self.owner.node.rawValue % 3) }
 
     func stored(in group: GroupID) -> [ChunkName]? { self.copies.keys.sorted() }
@@ -35,6 +50,8 @@ final class SimulatedChunks: ChunkInventory {
     }
 
     func has(_ name: ChunkName) -> Bool { self.copies[name].map { $0.condition != .damaged } ?? false }
+
+    func purpose(ofFetching name: ChunkName) -> ChunkPurpose { self.copies[name] == nil ? .accepted : .compaction }
 
     func write(_ chunk: Chunk) {
         self.copies[chunk.name] = (chunk, .good)

@@ -32,6 +32,7 @@ final class FilesLoad {
     /// Each has its index as its key, and is put once.
     var objects: [Object] = []
     let small = SmallObjects()
+    let cleanup = BucketCleanup()
     /// The version of the register at which a drain down to two voters was requested.
     var lastDrainToTwo: UInt64?
     /// The disks that have ever had each chunk.
@@ -99,7 +100,7 @@ extension World {
         if let disk = self.files!.disks[node.index], disk.owner == node.member, disk.medium === node.disk {
             return disk
         }
-        let disk = SimulatedChunks(of: node)
+        let disk = SimulatedChunks(of: node, isSmall: self.hasSmallChunkDisks)
         self.files!.disks[node.index] = disk
         return disk
     }
@@ -121,14 +122,15 @@ extension World {
         self.objectClientActs()
         self.smallObjectClientActs()
         self.spreadingOperatorActs()
+        self.cleanerActs()
     }
 
     private func objectClientActs() {
         guard self.phase != .done, let load = self.files else { return }
         self.after(self.random.below(.milliseconds(60))) { $0.objectClientActs() }
         guard self.phase == .faults else {
-            if let node = self.nodesWithoutPut.first, let process = load.processes[node.index] { self.put(at: process) }
-            return
+            guard let node = self.nodesWithoutPut.first, let process = load.processes[node.index] else { return }
+            return self.hasSmallChunkDisks ? self.putAgain(at: process) : self.put(at: process)
         }
         guard let process = load.processes[self.anyNode(&self.random).index] else { return }
         let object = Int(self.random.below(UInt64(load.objects.count + 1)))
@@ -155,7 +157,7 @@ extension World {
                 load.objects[object].chunks = chunks
                 return .write(source, to: .object(key: FilesLoad.key(object), .none), .none, metadata: [])
             } done: { reply in
-                guard case .written? = reply else { return }
+                guard case .written? = reply, load.objects[object].state == .sent else { return }
                 load.objects[object].state = .acknowledged
                 if isHealed { load.served.insert(process.node.index) }
             }

@@ -13,6 +13,8 @@ final class SmallObjects {
     var packs: [Chunk: [UInt8]] = [:]
     /// By the number of contents: the packs that they were written to.
     var written: [UInt64: [Chunk]] = [:]
+    /// The chunks that extents were to move to, from each sparse one.
+    var successors: [Chunk: [Chunk]] = [:]
     /// Packs whose entries were acknowledged.
     var named: [Chunk] = []
 
@@ -28,6 +30,9 @@ final class SmallObjects {
     func bytes(of piece: ContentPiece) -> [UInt8]? {
         if case .packed(let piece) = piece { return self.packs[piece.chunk].map { Array($0[piece.range]) } }
         if case .bytes(let bytes) = piece { return bytes }
+        if case .chunk(let chunk, let start, let length) = piece {
+            return self.packs[chunk].map { Array($0.dropFirst(Int(start)).prefix(Int(length))) }
+        }
         return nil
     }
 
@@ -53,7 +58,10 @@ extension World {
                 .bytes(SmallObjects.contents(object)), to: .object(key: SmallObjects.key(object), .none), .none,
                 metadata: [])
             return process.after(100_000) {
-                process.submit(.write, put.encoded) { if case .written? = $0 { small.states[object] = .acknowledged } }
+                guard process.admits(put) else { return }
+                process.submit(.write, put.encoded) { reply in
+                    if case .written? = reply, small.states[object] == .sent { small.states[object] = .acknowledged }
+                }
             }
         }
         guard choice == 3 else {
@@ -74,13 +82,18 @@ extension World {
             return
         }
         let disks = self.present.map(self.chunks)
+        func isKept(_ chunk: Chunk) -> Bool {
+            disks.contains { $0.holds(chunk) } || small.successors[chunk, default: []].contains(where: isKept)
+        }
         for object in small.acknowledged {
-            guard case .object(_, _, _, let pieces)? = self.ask(SmallObjects.query(object), at: node),
-                case .packed(let piece)? = pieces.first
-            else { continue }
-            guard
-                small.written[piece.number, default: []].contains(where: { pack in disks.contains { $0.holds(pack) } })
-            else {
+            guard case .object(_, _, _, let pieces)? = self.ask(SmallObjects.query(object), at: node) else { continue }
+            let homes: [Chunk]
+            switch pieces.first {
+            case .packed(let piece): homes = small.written[piece.number, default: []]
+            case .chunk(let chunk, _, _): homes = [chunk]
+            case .bytes, nil: continue
+            }
+            guard homes.contains(where: isKept) else {
                 throw Violation(.objectsReadable, "no node has a pack with small object \(object)")
             }
         }
