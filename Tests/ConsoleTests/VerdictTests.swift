@@ -41,6 +41,7 @@ import Testing
             ("valid only until", { $0.status.certificate = .init(expires: "2027", is_due: true) }),
             ("no node has 2 chunks", { $0.status.chunks = .init(missing: 0, total: 0, lost: 2, disk_full: false) }),
             ("corrupt data", { $0.scrub.open = 1 }),
+            ("default has no room", { $0.full_spaces = ["default"] }),
             (
                 "has only 9 B left",
                 {

@@ -72,6 +72,8 @@ package struct NodeReport: Codable, Equatable, Sendable {
     /// It still follows some incident. One whose observers have lost their disks stays open in the ledger for ever.
     package var follows_incidents: Bool?
     package var backups: Backups?
+    /// The buckets that refuse new contents, for lack of disk space or at their `max-disk`.
+    package var full_spaces: [String]?
     /// True while the cluster's old key is still accepted, and otherwise missing.
     package var rotates_key: Bool?
     package var resources = Resources()

@@ -176,7 +176,8 @@ extension NodeCore {
     /// a copy goes by the size of the state.
     package func diskBytes(of id: GroupID) -> Int? {
         guard self.guests[id] == nil, let group = self.groups[id] else { return self.guests[id]?.size?.bytes }
-        return group.paged?.size ?? group.checkpoint.durableSize + group.replica.logBytes
+        let contents = self.contentsProgress(of: id)?.diskBytes ?? 0
+        return group.paged?.size ?? group.checkpoint.durableSize + group.replica.logBytes + contents
     }
 
     /// By the copy that answers here, else by the catalog.

@@ -126,6 +126,14 @@ extension PrometheusText {
         self.histogram(snapshot.syncs)
         self.family("space_bytes", .gauge, "Size of a space's state, without chunks of files.")
         for space in snapshot.report.spaces { self.sample(space.bytes, ["space": space.name]) }
+        self.family("space_disk_bytes", .gauge, "What a space takes on the disk of a node with a copy.")
+        for space in snapshot.report.spaces {
+            if let bytes = space.disk_bytes { self.sample(bytes, ["space": space.name]) }
+        }
+        self.family("space_disk_limit_bytes", .gauge, "The max-disk of a space that has one.")
+        for space in snapshot.report.spaces {
+            if let bytes = space.max_disk { self.sample(bytes, ["space": space.name]) }
+        }
         self.gauge("memory_state_bytes", resources.memory_bytes, "Memory that counts towards max-memory.")
         self.gauge("memory_pinned_bytes", resources.memory_pinned_bytes ?? 0, "State that cannot be evicted.")
         self.gauge("memory_limit_bytes", resources.memory_limit_bytes, "The setting max-memory.")

@@ -45,11 +45,12 @@ extension Overview {
     }
 
     private var spaceLines: [String] {
-        var rows: [[String?]] = [["space", "kind", "strategy", "leader", "size", "tolerates"]]
+        var rows: [[String?]] = [["space", "kind", "strategy", "leader", "size", "on disk", "tolerates"]]
         for space in self.spaces {
             let tolerates = space.failures_tolerated < 0 ? "unavailable" : counted(space.failures_tolerated, "failure")
             rows.append([
-                space.name, space.kind, space.strategy, space.leader?.description, size(space.bytes), tolerates,
+                space.name, space.kind, space.strategy, space.leader?.description, size(space.bytes),
+                space.disk_bytes.map(size), tolerates,
             ])
         }
         return Self.table(rows)

@@ -25,6 +25,8 @@ package struct Overview: Encodable, Sendable {
         var leader: Int?
         var keys: Int?
         var bytes: Int
+        var disk_bytes: Int?
+        var max_disk: Int?
         var failures_tolerated: Int
         var critical_zones: [String]?
         /// Of a space of kind `postgres`.
@@ -105,7 +107,7 @@ package struct Overview: Encodable, Sendable {
         return report.spaces.map { space in
             Space(
                 name: space.name, kind: space.kind, strategy: space.strategy, nodes: space.nodes, leader: space.leader,
-                keys: space.keys, bytes: space.bytes,
+                keys: space.keys, bytes: space.bytes, disk_bytes: space.disk_bytes, max_disk: space.max_disk,
                 failures_tolerated: unserved.contains(space.name) ? -1 : space.survives,
                 critical_zones: space.critical_zones, standbys: space.postgres?.copies.compactMap(Standby.init))
         }

@@ -85,7 +85,7 @@ extension Situation {
         } else if let free = report.resources.disk_free_bytes, free < report.resources.disk_margin_bytes ?? 0 {
             add(
                 "the disk of \(node) has only \(size(free)) left", "Free disk space on",
-                "Its log needs the rest, and buckets can no longer grow on it.")
+                "Its log needs the rest. It takes no new objects or copies, and its databases soon stop growing.")
         }
         if let chunks = status.chunks, chunks.missing > 0 {
             findings.append(Finding("\(node) lacks \(counted(chunks.missing, "chunk")) of files"))
@@ -134,6 +134,19 @@ extension Situation {
 
     private func findingsOnSpace(_ space: SpaceInfo) -> [Finding] {
         var findings: [Finding] = []
+        if let limit = space.max_disk, let used = space.disk_bytes, used >= limit - limit / 20 {
+            let remedy = Answer(
+                title: "Make room in \(space.name)", detail: "Delete data, or raise its limit.",
+                command: "kintsugi space alter \(space.name) --max-disk SIZE")
+            findings.append(
+                Finding("the space \(space.name) takes \(size(used)) of its max-disk of \(size(limit))", remedy: remedy)
+            )
+        } else if self.fullSpaces.contains(space.name) {
+            let remedy = Answer(
+                title: "Make room in \(space.name)", detail: "Delete objects, or enlarge the disks.",
+                command: "kintsugi files df")
+            findings.append(Finding("the space \(space.name) has no room for new objects", remedy: remedy))
+        }
         if let (used, quota, shard) = space.exhaustedQuota {
             let name = shard.map { "the shard \($0)" } ?? "the space \(space.name)"
             let remedy = Answer(

@@ -23,6 +23,8 @@ struct Situation {
         return self.spaces.map(\.name).filter { !served.contains($0) }
     }
 
+    var fullSpaces: [String] { Set(self.reports.flatMap { $0.full_spaces ?? [] }).sorted() }
+
     var open: [LedgerEntry] {
         let isFollowed = self.witnesses.contains { $0.follows_incidents != false }
         return isFollowed ? self.incidents.filter { !$0.isClosed } : []
@@ -68,6 +70,9 @@ struct Situation {
             return Answer(
                 title: self.unserved.count < self.spaces.count ? "Partly served" : "Not served",
                 detail: "Writes to \(listed(self.unserved)) wait or fail.")
+        }
+        guard self.fullSpaces.isEmpty else {
+            return Answer(title: "Partly served", detail: "Writes that add data to \(listed(self.fullSpaces)) fail.")
         }
         let delay = self.open.flatMap(\.delay_ms.values).max()
         return Answer(

@@ -71,6 +71,7 @@ extension NodeCore {
             reachable: [self.configuration.me] + self.peers.map(\.member).filter { self.isUp($0.node) },
             expected: [self.configuration.me.node] + expected.map(\.member.node), agreedVersion: self.agreedVersion)
         view.zone = self.configuration.zone
+        for id in self.contents.groups { view.diskQuotas[id] = self.catalog.spaces[id]?.diskQuota }
         return view
     }
 
@@ -92,7 +93,9 @@ extension NodeCore {
         if files > 0 { self.contentsRotten() }
     }
 
-    /// The sums over all spaces; `round` is not set.
+    package func contentsProgress(of id: GroupID) -> ContentsProgress? { self.contents.progress[id] }
+
+    /// The chunks of all spaces, and whether the disk lacks room for them.
     package var contentsProgress: ContentsProgress {
         var sum = ContentsProgress()
         for progress in self.contents.progress.values {
@@ -198,8 +201,17 @@ extension NodeCore {
         return self.contents.round
     }
 
+    /// Whether this node's disk is too full for one of the spaces to grow. A supervisor reports on its own.
+    private var stopsGrowth: Bool {
+        self.room.isShort(for: .contents)
+            && self.spaces.contains { space in
+                !space.rules.isSupervised && self.groups[space.group.id] != nil
+                    && self.room.isShort(for: space.rules.diskUse)
+            }
+    }
+
     private func noteRoomForContents() {
-        let isFull = self.contents.progress.values.contains(where: \.isDiskFull)
+        let isFull = self.contents.progress.values.contains(where: \.isDiskFull) || self.stopsGrowth
         guard isFull != self.contents.isDiskFull else { return }
         self.contents.isDiskFull = isFull
         guard isFull else { return self.incidents.repairedAll(.diskFull, now: self.now) }

@@ -208,6 +208,8 @@ components:
         leader: {type: integer}
         keys: {type: integer}
         bytes: {type: integer}
+        disk_bytes: {type: integer, description: On the disk of a node with a copy}
+        max_disk: {type: integer, description: The limit on that}
         failures_tolerated: {type: integer, description: Negative if this node cannot serve it}
         critical_zones: {type: array, items: {type: string}, description: The zones whose loss would stop it}
         standbys:

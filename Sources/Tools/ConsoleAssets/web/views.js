@@ -228,6 +228,7 @@ function spacesPage({ spaces, node }) {
       ["Leader", "r", (s) => s.leader ?? "none"],
       ["Keys", "r wide", (s) => number(s.keys)],
       ["Size", "r wide", (s) => size(s.bytes)],
+      ["On disk", "r wide", (s) => s.disk_bytes == null ? "unknown" : size(s.disk_bytes) + (s.max_disk ? ` of ${size(s.max_disk)}` : "")],
       ...(spaces.some((s) => s.standbys) ? [["Standbys' flush / replay lag", "r wide", (s) => (s.standbys ?? []).map((standby) =>
         html`node ${standby.node}: ${size(standby.flush_lag_bytes)} / ${size(standby.replay_lag_bytes)}<br>`)]] : []),
       ["Failures tolerated", "r", (s) => s.failures_tolerated < 0 ? state("unavailable", true) : s.failures_tolerated],
