@@ -92,6 +92,18 @@ import Testing
         #expect(self.overview(incidents).verdict.level == .healthy)
     }
 
+    @Test func whatCouldNotBeFetchedIsNotCalledWell() {
+        let withoutLedger = Overview(self.reports[0], peers: self.reports, incidents: nil, time: 0)
+        #expect(withoutLedger.verdict.reason.hasSuffix("the incidents could not be checked"))
+        self.reports[1].cluster = ""
+        self.expect(.healthy, "node 2 could not be checked")
+    }
+
+    @Test func anUnfinishedKeyRotationNeedsAttention() {
+        for at in 0..<3 { self.reports[at].rotates_key = true }
+        self.expect(.degraded, "the old key still works")
+    }
+
     @Test func aNodeWithoutAReportIsNotCalledWell() {
         let overview = Overview(self.reports[0], peers: [self.reports[1]], incidents: [], time: 0)
         #expect(overview.summary.headline.hasSuffix("node 3 could not be checked."))

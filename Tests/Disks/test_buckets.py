@@ -11,9 +11,10 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+import redis
 from botocore.exceptions import ClientError
 
-from harness.nodes import NODES, Cluster, eventually
+from harness.nodes import HOST, NODES, Cluster, eventually
 from harness.spaces import Bucket, Cache
 from harness.testing import BINARY, PORT, space
 
@@ -37,8 +38,8 @@ def mounted(*command):
 
 
 @contextlib.contextmanager
-def on_small_disks(folder, nodes=NODES):
-    flags = ["--max-memory", "64mb", "--checkpoint-bytes", "4mb", "--journal-segment-bytes", "4mb"]
+def on_small_disks(folder, nodes=NODES, checkpoint="4mb", segment="4mb"):
+    flags = ["--max-memory", "64mb", "--checkpoint-bytes", checkpoint, "--journal-segment-bytes", segment]
     with contextlib.ExitStack() as stack:
         for node in nodes:
             options = f"size={DISK_BYTES},mode=700"
@@ -126,6 +127,20 @@ def test_thumbnails_leave_the_margin_and_give_their_room_back(tmp_path, deleted_
         eventually("room", lambda: put(s3, "new", MIB) == 200)
         for key in set(stored) - set(doomed):
             assert s3.get_object(Bucket="photos", Key=str(key))["Body"].read() == body(key)
+
+
+def test_a_bucket_takes_objects_after_the_journal_has_grown(tmp_path):
+    with on_small_disks(tmp_path, checkpoint="64mb", segment="16mb") as cluster:
+        space(cluster, "create photos --kind files")
+        s3 = Bucket(cluster, "photos").client(1)
+        for node in NODES:
+            fill(cluster, node, leaving=MARGIN + 8 * MIB)
+        before = free(cluster, 1)
+        with redis.Redis(HOST, cluster.port(1, "redis")) as cache:
+            for _ in range(10):
+                cache.set("blob", os.urandom(MIB))
+        eventually("another segment", lambda: all(free(cluster, node) < before - 15 * MIB for node in NODES))
+        eventually("room", lambda: all(put(s3, "new", MIB) == 200 for _ in range(2)))
 
 
 def test_a_mount_gives_back_room_and_works_at_the_quota(tmp_path):

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+from concurrent.futures import ThreadPoolExecutor, wait
 
 import psycopg
 import pytest
@@ -10,6 +11,7 @@ import redis
 from harness.nodes import HOST, Cluster, eventually
 from harness.postgres import Space as Postgres
 from harness.sickness import Disk
+from harness.spaces import Bucket
 from harness.testing import BINARY, PASSWORD, PORT, refusal, space
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="mounts file systems")
@@ -127,6 +129,42 @@ def test_a_database_leaves_the_margin_and_deleting_makes_room(cluster, disks):
         shop.execute("delete from t")
         assert all(accepts(shop, ROW) for _ in range(rows // 2))
         shop.execute("drop table t")
+
+
+def test_a_rewrite_does_not_take_the_margin(cluster, disks):
+    space(cluster, "create shop --kind database")
+    with contextlib.ExitStack() as stack:
+        shop = stack.enter_context(connect(cluster, "shop"))
+        shop.execute("create table t (line text)")
+        assert all(accepts(shop, ROW) for _ in range(40))
+        for disk in disks.values():
+            stack.enter_context(disk.filled(leaving=MARGIN // 2))
+        eventually("the margin to be known", lambda: "has only" in cluster.say("status"))
+        eventually("the refusal", lambda: not accepts(shop, "update t set line = repeat(md5(random()::text), 6250)"))
+        assert shop.execute("select count(*) from t").fetchone() == (40,)
+        assert accepts(shop, "delete from t")
+
+
+def test_a_plan_counts_the_chunks_of_a_bucket(cluster, disks):
+    space(cluster, "create photos --kind files --copies 3")
+    s3 = Bucket(cluster, "photos").client(2)
+    for key in range(16):
+        s3.put_object(Bucket="photos", Key=str(key), Body=os.urandom(2 << 20))
+    with disks[4].filled(leaving=MARGIN + 3_000_000):
+        eventually("the figures", lambda: "has no room" in cluster.say("node", "drain", "1", "--dry-run"))
+        assert "the disk of node 4 has no room" in refusal(cluster, "space alter photos --copies 4").lower()
+
+
+def test_a_change_of_strategy_waits_for_a_copy_that_is_behind(cluster, disks):
+    carts = space(cluster, "create carts --strategy in-sync")
+    follower = next(node for node in carts["nodes"] if node not in (1, space(cluster, "show carts")["leader"]))
+    with ThreadPoolExecutor() as pool:
+        with disks[follower].frozen():
+            # It is acknowledged once the frozen copy no longer counts.
+            assert redis.Redis(HOST, cluster.port(1, "redis"), carts["number"], password=PASSWORD).set("cart", 1)
+            change = pool.submit(space, cluster, "alter carts --strategy consensus")
+            wait([change], timeout=1)
+        assert change.result()["strategy"] == "consensus"
 
 
 def test_max_disk_limits_an_embedded_database(cluster):

@@ -133,4 +133,24 @@ import Testing
         #expect(self.core.status(of: self.space("default")).size?.keys == 200)
         #expect(try self.warning(draining: 4, false).hasSuffix("caches would evict"))
     }
+
+    @Test func theLogsOwnGrowthCountsForHalfOfTheMargin() {
+        func available(afterTaking taken: Int) -> Int {
+            DiskRoom(free: 110 - taken, total: 800, wantedMargin: 100, takenByLog: taken).available(for: .contents)
+        }
+        #expect([0, 30, 50, 55].map(available) == [10, 10, 10, 5])
+    }
+
+    @Test func aPlanCountsTheChunksThatEachNodeWouldGet() {
+        let nodes = (UInt32(1)...4).map { NodeID($0) }
+        let present = ChunkShares(bytes: 12_000_000, copies: 3, voters: nodes)
+        let drained = ChunkShares(bytes: 12_000_000, copies: 3, voters: Array(nodes.dropFirst()))
+        func shortage(free: Int) -> String? {
+            let level = DiskLevel(room: DiskRoom(free: free, total: 1 << 30, wantedMargin: 0), isFailing: false)
+            var budgets = [nodes[1]: NodeBudget(nodes[1], maxMemory: 1 << 30, disk: level)]
+            return present.charge(for: drained, to: &budgets)
+        }
+        #expect(shortage(free: 3_000_000) == nil)
+        #expect(shortage(free: 2_900_000)?.contains("they need 3.0 MB") == true)
+    }
 }

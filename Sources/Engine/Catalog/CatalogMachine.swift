@@ -266,7 +266,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
             }
             guard record.isComplete else {
                 throw CatalogRefusal(
-                    "not all copies of '\(space.name)' are in sync: change its strategy when none is down or behind",
+                    "not all copies of '\(space.name)' \(CatalogRefusal.copiesBehind)",
                     formerly:
                         "not all copies of '\(space.name)' count now: its strategy changes only where none is away or behind"
                 )
@@ -460,8 +460,8 @@ package final class CatalogMachine: StateMachine, DigestedState {
         let item = self.tails.item(of: group, term)
         let record = self.records[group].flatMap { $0.strategy.fateOfTail == .quarantined ? $0 : nil }
         guard record != nil || item != nil else {
-            // A change of strategy waits until all is accounted for, and a drop does not. In era 0 the group voted.
-            return term.era > 0 && self.spaces.hasDropped(group) ? .forgotten : .none
+            // A change of strategy waits until all is accounted for, and a drop does not.
+            return self.spaces.hasDropped(group) ? .forgotten : .none
         }
         var loss = DiagnosedFault.Loss(
             writes: item?.writes ?? 0, quarantine: item.flatMap { $0.writes > 0 && !$0.isDropped ? $0.number : nil })

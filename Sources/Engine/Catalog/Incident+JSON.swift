@@ -12,11 +12,11 @@ extension DiagnosedFault {
 
         /// Neither the number nor a bound will ever be known.
         var isUnknown = false
-        /// The space was dropped, and with it the record of what its former primaries had yet to report.
+        /// The space was dropped, and with it the record of its kind and of what its former primaries had yet to report.
         var isForgotten = false
 
         static var none: Loss { Loss(writes: 0) }
-        static var forgotten: Loss { Loss(isForgotten: true) }
+        static var forgotten: Loss { Loss(max: Self.unknown.max, isForgotten: true) }
         /// Programs that read only the bound must not take it for a small loss.
         static var unknown: Loss { Loss(max: UInt64(UInt32.max), isUnknown: true) }
     }

@@ -88,6 +88,8 @@ package struct CatalogRefusal: Error, Equatable, Sendable, CustomStringConvertib
     private var formerWording: String?
 
     static let malformed = CatalogRefusal("cannot parse the command", formerly: "the command does not read")
+    /// Ends a refusal that often passes by itself.
+    package static let copiesBehind = "are in sync: change its strategy when none is down or behind"
 
     /// - Parameter formerly: the text before `Feature.plainRefusals`. Replicas of all versions must compute the same reply.
     package init(_ description: String, formerly: String? = nil) {

@@ -23,11 +23,6 @@ extension DataDirectory {
         return (geteuid() == 0 ? status.f_bfree : status.f_bavail) < max(1, (1 << 20) / status.f_frsize)
     }
 
-    package func room(wantedMargin: Int) -> DiskRoom {
-        guard let space = Files.space(around: self.path), space.total > 0 else { return .unlimited }
-        return DiskRoom(free: space.free, total: space.total, wantedMargin: wantedMargin)
-    }
-
     /// The small files that are missing or corrupt. Call it before the directory is opened, which repairs most of them.
     package static func damagedFiles(at path: String) -> [Rot] {
         func exists(_ file: NodeFile) -> Bool { access(path + "/" + file.rawValue, F_OK) == 0 }

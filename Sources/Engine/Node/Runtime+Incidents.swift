@@ -48,9 +48,10 @@ extension Runtime {
     func checkDirectory() {
         guard self.hasServed, !self.isCheckingDirectory else { return }
         self.isCheckingDirectory = true
-        self.snapshots.perform { [directory, inbox, margin = self.configuration.wantedDiskMargin] in
+        self.snapshots.perform { [directory, gauge, inbox, segmentBytes = self.configuration.segmentBytes] in
             directory.markAlive()
-            inbox.checkedDirectory(isFull: directory.isSpaceExhausted, room: directory.room(wantedMargin: margin))
+            gauge.measureJournal(in: directory.journalPath, segmentBytes: segmentBytes)
+            inbox.checkedDirectory(isFull: directory.isSpaceExhausted, room: gauge.room(around: directory.path))
         }
     }
 

@@ -38,6 +38,7 @@ final class Runtime {
     let runs: LatestWriter
     let scrubber: Scrubber
     let directory: DataDirectory
+    let gauge: DiskGauge
     let inbox: Inbox
     let incidents: LatestWriter
     private let isJournalDamaged: Bool
@@ -112,6 +113,7 @@ final class Runtime {
         self.runs = parts.runs
         self.scrubber = parts.scrubber
         self.directory = parts.directory
+        self.gauge = parts.gauge
         self.inbox = parts.inbox
         self.incidents = parts.incidents
         self.contents = parts.contents

@@ -210,8 +210,10 @@ package final class Server: Sendable {
         let peerRuns = PeerRunsFile.read(directory: directory.path, logger: logger)
         let runs = PeerRunsFile.writer(directory: directory.path) { inbox.peerRuns($0, $1) }
         defer { runs.close() }
+        let gauge = DiskGauge(wantedMargin: configuration.wantedDiskMargin)
+        gauge.measureJournal(in: directory.journalPath, segmentBytes: configuration.segmentBytes)
         let context = ServiceContext(
-            configuration: configuration, directory: directory,
+            configuration: configuration, directory: directory, gauge: gauge,
             advertisedHost: Self.advertisedHost(configuration, identity, nodes), loop: loop, serverLoop: servers,
             logger: logger, peerKeys: local.keys, oldestSync: { journal.oldestUnfinishedSync.load(ordering: .relaxed) },
             report: { inbox.contents($0) })
@@ -252,7 +254,7 @@ package final class Server: Sendable {
         var start = StartParts(
             configuration: configuration, identity: identity, nodes: nodes, local: local, peers: peers,
             journal: journal, snapshots: snapshots, heartbeats: heartbeats, groups: groups, logger: logger,
-            runs: runs, peerRuns: peerRuns, scrubber: scrubber, directory: directory, inbox: inbox,
+            runs: runs, peerRuns: peerRuns, scrubber: scrubber, directory: directory, gauge: gauge, inbox: inbox,
             journalBytes: journalBytes, incidents: incidents, openIncidents: openIncidents,
             isJournalDamaged: !recovered.damage.isEmpty, services: services, contents: contents,
             serverLoop: servers)
@@ -412,6 +414,7 @@ struct StartParts: Sendable {
     var peerRuns: PeerRuns
     var scrubber: Scrubber
     var directory: DataDirectory
+    var gauge: DiskGauge
     var inbox: Inbox
     /// What the journal holds.
     var journalBytes: Int

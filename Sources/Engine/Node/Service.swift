@@ -49,6 +49,7 @@ package struct ServicePort: Sendable {
 package struct ServiceContext: Sendable {
     package var configuration: ServerConfiguration
     package var directory: DataDirectory
+    package var gauge: DiskGauge
     /// The host at which the other nodes reach this one.
     package var advertisedHost: String
     /// The core loop.

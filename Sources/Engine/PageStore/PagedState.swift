@@ -20,6 +20,8 @@ package protocol PagedState: StateMachine {
     func occupiedBytes(after command: UnsafeRawBufferPointer) -> Int
     /// `size` after a command. It stays the same while pages that were freed are used again.
     func size(after command: UnsafeRawBufferPointer) -> Int
+    /// Bytes of the pages that a command's commit changes, with its earlier parts. O(that commit).
+    func changedBytes(by command: UnsafeRawBufferPointer) -> Int
 }
 
 /// The pages of a state at one moment, for the thread that writes them. Positions count from 0.

@@ -23,10 +23,13 @@ package struct DiskRoom: Equatable, Sendable {
     package let margin: Int
 
     /// - Parameter wantedMargin: what the log and its checkpoints can take. A small disk gives them an eighth of itself.
-    package init(free: Int, total: Int, wantedMargin: Int) {
+    /// - Parameter takenByLog: what the log has grown by already. It counts for up to half of the margin. Otherwise a
+    ///   bucket could stay full when it is empty, as the log keeps its files.
+    package init(free: Int, total: Int, wantedMargin: Int, takenByLog: Int = 0) {
         self.free = min(max(0, free), Self.largestDisk)
         self.total = min(max(0, total), Self.largestDisk)
-        self.margin = min(wantedMargin, self.total / 8)
+        let whole = min(wantedMargin, self.total / 8)
+        self.margin = whole - min(takenByLog, whole / 2)
     }
 
     /// For a disk that does not tell its size.

@@ -2,6 +2,8 @@
 package protocol SpreadContents: StateMachine {
     /// Nil while every node keeps everything.
     var spread: ContentsSpread? { get }
+    /// Of one copy of the contents.
+    var chunkBytes: Int { get }
     func command(settingCopies copies: UInt8) -> [UInt8]
 }
 

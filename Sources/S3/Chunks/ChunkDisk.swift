@@ -135,7 +135,7 @@ package final class ChunkDisk: Sendable {
         self.directory = directory
         self.key = key
         self.segmentBytes = segmentBytes
-        self.measure = room ?? { Self.room(around: directory, wantedMargin: 0) }
+        self.measure = room ?? { .unlimited }
         self.oldestSync = oldestSync
         self.list = list
         self.missingAtStart = (list?.read() ?? []).count { access(directory + "/" + Self.name(of: $0), F_OK) != 0 }
@@ -180,11 +180,6 @@ package final class ChunkDisk: Sendable {
     /// Chunks, and the bytes that they take.
     package func usage(of group: GroupID) -> (chunks: Int, bytes: Int) {
         self.state.withLock { ($0.index[group]?.count ?? 0, $0.bytes[group] ?? 0) }
-    }
-
-    package static func room(around directory: String, wantedMargin: Int) -> DiskRoom {
-        guard let (free, total) = Files.space(around: directory), total > 0 else { return .unlimited }
-        return DiskRoom(free: free, total: total, wantedMargin: wantedMargin)
     }
 
     var room: DiskRoom { self.measure() }

@@ -45,11 +45,11 @@ package struct FilesService: Service {
 
     private func openChunks(_ context: ServiceContext) throws -> ChunkStore {
         let (configuration, identity) = (context.configuration, context.directory.identity)
-        let (directory, margin) = (context.directory.chunksPath, configuration.wantedDiskMargin)
+        let directory = context.directory.chunksPath
         let disk = try ChunkDisk(
             directory: directory, key: HashKey(identity.cluster),
             list: SegmentList(path: context.directory.chunkListPath, of: identity.member),
-            oldestSync: context.oldestSync, room: { ChunkDisk.room(around: directory, wantedMargin: margin) })
+            oldestSync: context.oldestSync, room: { context.gauge.room(around: directory) })
         var options = ChunkStoreOptions(
             cluster: identity.cluster, member: identity.member, run: identity.run, key: context.directory.seed.key,
             host: context.advertisedHost,

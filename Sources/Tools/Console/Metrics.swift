@@ -35,6 +35,9 @@ extension PrometheusText {
             case .unavailable: 2
             }
         self.gauge("health", level, "The verdict of kintsugi status: 0 healthy, 1 degraded, 2 unavailable.")
+        self.gauge(
+            "nodes_unchecked", overview.verdict.unchecked.count,
+            "Nodes that are up, and that the verdict could not check.")
         self.family("space_served", .gauge, "1 if some node serves the space.")
         for space in overview.spaces {
             self.sample(overview.verdict.unserved.contains(space.name) ? 0 : 1, ["space": space.name])

@@ -70,7 +70,7 @@ package struct Overview: Encodable, Sendable {
     ///   - outdated: the last reports of nodes that no longer answer.
     ///   - time: in seconds since 1970.
     package init(
-        _ own: NodeReport, peers: [NodeReport], outdated: [NodeReport] = [], incidents: [LedgerEntry], time: Int
+        _ own: NodeReport, peers: [NodeReport], outdated: [NodeReport] = [], incidents: [LedgerEntry]?, time: Int
     ) {
         let peers = peers.filter { $0.status.id != own.status.id }
         let up = (own.status.peers ?? []).filter(\.up).map(\.id)
@@ -97,7 +97,7 @@ package struct Overview: Encodable, Sendable {
         self.zoneTolerance = own.spaces.zoneTolerance
         let situation = Situation(
             own: own, reports: current, witnesses: [own] + peers, nodes: self.nodes, spaces: self.spaces,
-            incidents: incidents.withDistinctFailovers)
+            incidents: incidents?.withDistinctFailovers ?? [], knowsLedger: incidents != nil)
         self.verdict = situation.verdict
         self.summary = situation.summary(with: self.verdict)
     }
@@ -141,8 +141,13 @@ extension Overview.Node {
         guard let report else { return }
         if report.status.state != "up" { self.state = report.status.state }
         self.behind_entries = report.status.groups.map { $0.commit - min($0.commit, $0.applied) }.max()
-        self.resources = report.resources
+        if !report.isInferred { self.resources = report.resources }
         self.progress = report.progress
         self.certificate_expires = report.status.certificate?.expires
     }
+}
+
+extension NodeReport {
+    /// A command made it from the node's status, so it knows nothing of disk, memory or backups.
+    package var isInferred: Bool { self.cluster.isEmpty }
 }

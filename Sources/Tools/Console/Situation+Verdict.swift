@@ -11,7 +11,8 @@ extension Situation {
         ]
         return Verdict(
             unserved: self.unserved, findings: findings.flatMap { $0 },
-            unchecked: self.nodes(in: "up").filter { $0.resources == nil }.map(\.id))
+            unchecked: self.nodes(in: "up").filter { $0.resources == nil }.map(\.id),
+            isLedgerChecked: self.knowsLedger)
     }
 
     // MARK: Nodes

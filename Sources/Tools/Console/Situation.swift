@@ -12,6 +12,8 @@ struct Situation {
     var nodes: [Overview.Node]
     var spaces: [Overview.Space]
     var incidents: [LedgerEntry]
+    /// False if no node sent the incidents.
+    var knowsLedger: Bool
 
     var servingPeers: [Int] {
         self.witnesses.filter { $0.not_ready == nil }.map(\.status.id).filter { $0 != self.own.status.id }.sorted()
@@ -93,7 +95,8 @@ struct Situation {
                 title: "Unknown", detail: "The cluster continued from older disks in incident \(rollback.id).")
         }
         let known = self.incidents.reduce(0) { $0 + $1.writesLost }
-        let possible = self.incidents.flatMap(\.groups).filter { $0.writes_lost == nil }.reduce(0) {
+        let failovers = self.incidents.flatMap(\.groups)
+        let possible = failovers.filter { $0.writes_lost == nil && $0.space_dropped != true }.reduce(0) {
             $0 + $1.writes_lost_max
         }
         if possible > 0 {
@@ -115,8 +118,9 @@ struct Situation {
         let mayHaveLost =
             !self.nodes(in: "down").isEmpty && self.incidents.contains { $0.cause == "all down" }
             && self.own.spaces.contains { $0.strategy == "primary-backup" }
+        let scope = failovers.contains { $0.space_dropped == true } ? " of a space that still exists" : ""
         return self.own.has_majority && self.unserved.isEmpty && !mayHaveLost
-            ? Answer(title: "Nothing", detail: "No listed incident lost an acknowledged write.")
+            ? Answer(title: "Nothing", detail: "No listed incident lost an acknowledged write\(scope).")
             : Answer(title: "Nothing so far", detail: "Absent nodes may hold the newest writes. Keep their disks.")
     }
 

@@ -29,6 +29,10 @@ package struct Verdict: Equatable, Sendable {
     let findings: [Finding]
     /// Nodes that are up, and of which nothing else is known.
     let unchecked: [Int]
+    let isLedgerChecked: Bool
+
+    /// Whether all that the verdict covers is known.
+    var isComplete: Bool { self.unchecked.isEmpty && self.isLedgerChecked }
 
     package var level: Level {
         guard self.unserved.isEmpty else { return .unavailable }
@@ -39,14 +43,15 @@ package struct Verdict: Equatable, Sendable {
     package var reason: String {
         guard self.unserved.isEmpty else { return "no node can serve \(listed(self.unserved))" }
         if let gravest = self.findings.first { return gravest.problem }
-        let reservation = self.unchecked.isEmpty ? "" : ", but \(named(self.unchecked)) could not be checked"
+        let unknown = self.unchecked.isEmpty ? "the incidents" : named(self.unchecked)
+        let reservation = self.isComplete ? "" : ", but \(unknown) could not be checked"
         return "every node is up, and every space is served" + reservation
     }
 
     /// For the console and `top`.
     var headline: String {
         switch self.level {
-        case .healthy: self.unchecked.isEmpty ? "All is well." : "Serving: \(self.reason)."
+        case .healthy: self.isComplete ? "All is well." : "Serving: \(self.reason)."
         case .degraded: "Serving, but \(self.reason)."
         case .unavailable: "Not serving \(listed(self.unserved))."
         }

@@ -38,6 +38,7 @@ extension FilesProcess {
 
     /// Returns false if there is nothing to move. Otherwise `done` is called in the end.
     func compact(_ done: @escaping () -> Void) throws -> Bool {
+        guard self.bug != .keepsSparsePacks else { return false }
         guard self.world.hasSmallChunkDisks, self.core.agreedVersion >= Feature.relocations.version,
             let machine = self.core.appliedState(of: self.group) as? FilesMachine
         else { return false }

@@ -55,19 +55,19 @@ extension AdminService {
                 )
             }
             let kind = self.core.spaces.first { $0.name == name }?.kind ?? .standard
-            if self.spreads(settings, kind) { change.copies = nil }
+            let chunkCopies = self.spreads(settings, kind) ? change.copies.take() : nil
             if let refusal = self.core.refusal(of: change) ?? self.refusal(ofLimits: settings, for: kind)
                 ?? self.refusal(ofSpread: settings, for: kind)
             {
                 return completion(.failure(.refused(refusal)))
             }
-            if settings.isForced != true, let shortage = self.core.lackOfRoom(for: change) {
+            if settings.isForced != true, let shortage = self.core.lackOfRoom(for: change, chunkCopies: chunkCopies) {
                 return completion(.failure(.refused("\(shortage): add a node first, or pass --force")))
             }
             if let shard = self.leaderlessShard(of: name, setting: settings) {
                 return completion(.failure(.timedOut("the shard '\(shard.name)' has no leader: nothing was changed")))
             }
-            self.node.change(self.core.command(for: change)) { setLimits(settings, after: $0) }
+            self.alter(change, until: Clock.monotonic + Self.patienceForCopies) { setLimits(settings, after: $0) }
         case .create(let name, let kind, let settings):
             guard let chosen = SpaceTable.Change(name, settings),
                 let kind = SpaceKind(name: kind ?? "\(SpaceKind.standard)")
@@ -89,6 +89,23 @@ extension AdminService {
                 create()
             } else {
                 self.withAgreedAccounts(completion) { _ in create() }
+            }
+        }
+    }
+
+    private static let patienceForCopies = Nanoseconds.seconds(5)
+
+    /// Under load a copy falls behind for a moment now and then. A change of strategy waits for it.
+    private func alter(
+        _ change: SpaceTable.Change, until deadline: Instant, _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void
+    ) {
+        self.node.change(self.core.command(for: change)) { outcome in
+            let now = Clock.monotonic
+            guard case .failure(let refusal) = outcome, refusal.description.hasSuffix(CatalogRefusal.copiesBehind),
+                now < deadline
+            else { return answer(outcome) }
+            self.node.when({ self.core.areCopiesInSync(of: change.name) }, atMost: deadline - now) { isMet in
+                if isMet { self.alter(change, until: deadline, answer) } else { answer(outcome) }
             }
         }
     }

@@ -87,9 +87,10 @@ extension NodeCore {
 
     /// Bytes of journal from one checkpoint to the next: small batches take several times their log's bytes. As much as the
     /// last snapshot: so a data directory stays within about twice its snapshot, and segments are used again rather than
-    /// made, which others' syncs wait for.
+    /// made, which others' syncs wait for. On a disk that is down to its margin, the journal has to stay within that.
     private func journalDistance(of group: Group) -> Int {
-        max(self.configuration.checkpointBytes, group.checkpoint.durableSize)
+        let affordable = self.room.isShort(for: .contents) ? self.room.margin / 4 : .max
+        return max(min(self.configuration.checkpointBytes, affordable), group.checkpoint.durableSize)
     }
 
     private func journalSince(_ group: Group) -> Int { self.journalBytes - group.checkpoint.journalBytes }

@@ -88,6 +88,12 @@ extension NodeCore {
             let moves = self.moves(of: self.spaces, by: next)
             plan.budgets = moves.budgets
             plan.warning = moves.shortage
+            for shares in self.spaces.compactMap({ self.chunkShares(of: $0, on: voters) }) {
+                var later = shares
+                later.voters = rest
+                let shortage = shares.charge(for: later, to: &plan.budgets)
+                plan.warning = plan.warning ?? shortage
+            }
         }
         if let successor, !voters.contains(successor.node) {
             plan.warning = plan.warning ?? self.harm(ofPromoting: successor.node, beside: voters, plan.budgets)
@@ -126,6 +132,13 @@ extension NodeCore {
         let (before, after) = (voters.count { self.takesWrites($0) }, rest.count { self.takesWrites($0) })
         guard after < before, let space = self.spaces.first(where: { Int($0.minCopies) > after }) else { return nil }
         return "'\(space.name)' would have \(after) copies that take writes, and its min-copies is \(space.minCopies)"
+    }
+
+    /// Nil if every node keeps all that the space has, spares too.
+    private func chunkShares(of space: Space, on voters: [NodeID]) -> ChunkShares? {
+        guard let contents = self.inspectMachine(space.group.id) as? any SpreadContents, let spread = contents.spread
+        else { return nil }
+        return ChunkShares(bytes: contents.chunkBytes, copies: spread.copies, voters: voters)
     }
 
     /// Of all nodes, with the copies that are on their way.
@@ -197,10 +210,16 @@ extension NodeCore {
     }
 
     /// A clause about a node that has no room for the copies that a change would give it.
-    package func lackOfRoom(for change: SpaceTable.Change) -> String? {
-        guard let space = self.catalog.spaces[change.name], let copies = change.copies, copies > space.copies else {
-            return nil
+    /// - Parameter chunkCopies: a bucket's new number of copies, which is not in the catalog.
+    package func lackOfRoom(for change: SpaceTable.Change, chunkCopies: UInt8? = nil) -> String? {
+        guard let space = self.catalog.spaces[change.name] else { return nil }
+        if let chunkCopies, let shares = self.chunkShares(of: space, on: self.nodes.map(\.node)) {
+            var later = shares
+            later.copies = Int(chunkCopies)
+            var budgets = self.budgets
+            return shares.charge(for: later, to: &budgets)
         }
+        guard let copies = change.copies, copies > space.copies else { return nil }
         var spaces = self.spaces
         for at in spaces.indices where spaces[at].parent == space.parent { spaces[at].copies = copies }
         return self.moves(of: spaces, by: self.register).shortage

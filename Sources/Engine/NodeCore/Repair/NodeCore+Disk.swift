@@ -124,21 +124,39 @@ extension NodeCore {
         self.send(.disk(level), of: .system, to: peer.member.node)
     }
 
+    /// A commit that changes no more than this, and adds no page, is always taken. Most deletions are such.
+    private static let smallCommitBytes = 1 << 20
+
     /// A database grows only within its `max-disk`, and while enough of its copies have room for what its next
     /// checkpoint will write. Pages that were freed are on the disks already, so deleting rows makes room for others.
     func checkDisks(for command: UnsafeRawBufferPointer, in entrance: Entrance) throws(Refusal) {
-        guard let paged = entrance.paged, try paged.growth(by: command) > 0 else { return }
-        if let quota = entrance.diskQuota, paged.occupiedBytes(after: command) > quota { throw .disksFull }
-        let added = paged.size(after: command) - paged.size
-        guard added > 0 else { return }
+        guard let paged = entrance.paged else { return }
+        if try paged.growth(by: command) > 0 {
+            if let quota = entrance.diskQuota, paged.occupiedBytes(after: command) > quota { throw .disksFull }
+            let added = paged.size(after: command) - paged.size
+            if added > 0, self.lacksRoom(in: entrance, for: .tables, bytes: added + paged.checkpointBytes) {
+                throw .disksFull
+            }
+        }
+        // A rewrite, such as VACUUM, is in the log and then beside the old pages. Few disks need it counted.
+        guard self.lacksRoom(in: entrance, for: .compaction, bytes: 2 * paged.size + paged.checkpointBytes) else {
+            return
+        }
+        let changed = paged.changedBytes(by: command)
+        guard changed > Self.smallCommitBytes else { return }
+        if self.lacksRoom(in: entrance, for: .compaction, bytes: 2 * changed + paged.checkpointBytes) {
+            throw .disksFull
+        }
+    }
+
+    /// Whether too few copies would be left without those whose disks do not take so many bytes.
+    private func lacksRoom(in entrance: Entrance, for use: DiskRoom.Use, bytes: Int) -> Bool {
         let voters = self.members(of: entrance.id).voters.map(\.node)
         let present = voters.filter(self.isUp)
-        let short = present.count {
-            self.diskLevel(of: $0).room.available(for: .tables) < added + paged.checkpointBytes
-        }
-        guard short > 0 else { return }
+        let short = present.count { self.diskLevel(of: $0).room.available(for: use) < bytes }
+        guard short > 0 else { return false }
         let needed = self.copies(of: entrance.id)?.needed ?? self.space(of: entrance.id)?.needed(of: voters.count)
-        if present.count - short < needed ?? 1 { throw .disksFull }
+        return present.count - short < needed ?? 1
     }
 
     // MARK: The account

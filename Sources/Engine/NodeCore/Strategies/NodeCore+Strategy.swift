@@ -59,6 +59,12 @@ extension NodeCore {
         return (members.voters + members.learners).first { self.isAway($0) }?.node
     }
 
+    /// Whether all copies of a space are in sync, as the catalog demands for a change of strategy.
+    package func areCopiesInSync(of name: String) -> Bool {
+        let parts = self.catalog.spaces[name].map(self.parts) ?? []
+        return parts.allSatisfy { self.catalog.records[$0.group.id]?.isComplete ?? true }
+    }
+
     /// All members are there, and nearly abreast.
     private func mayConvert(_ group: Group, _ record: GroupRecord) -> Bool {
         let members = group.replica.membership

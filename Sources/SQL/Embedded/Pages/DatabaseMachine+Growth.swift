@@ -14,11 +14,19 @@ extension DatabaseMachine {
         Self.field(.pages, of: self.firstPage(after: command)) * Page.size
     }
 
+    package func changedBytes(by command: UnsafeRawBufferPointer) -> Int {
+        guard let command = try? DatabaseCommand(command), command.changesPages else { return 0 }
+        let earlier = command.basis.parts == 0 ? [] : self.state.parts
+        let pages = earlier.reduce(PageChanges.pageCount(in: command.changes)) { count, part in
+            count + part.withUnsafeBytes(PageChanges.pageCount)
+        }
+        return pages * Page.size
+    }
+
     /// The first part of a commit begins with the first page, and so decides for all parts.
     private func firstPage(after command: UnsafeRawBufferPointer) -> Page? {
         let first = self.state.pages.first
-        guard let command = try? DatabaseCommand(command),
-            command.action == .part || command.action == .commit || command.action == .commitAndRelease,
+        guard let command = try? DatabaseCommand(command), command.changesPages,
             let ranges = try? PageChanges.rangesOfFirstPage(in: command.changes)
         else { return first }
         let changed = Page(bytes: (first ?? .zeros).bytes)
@@ -40,5 +48,11 @@ extension DatabaseMachine {
         guard let first else { return 0 }
         defer { withExtendedLifetime(first) {} }
         return Int(UInt32(bigEndian: first.bytes.load(fromByteOffset: field.rawValue, as: UInt32.self)))
+    }
+}
+
+extension DatabaseCommand {
+    fileprivate var changesPages: Bool {
+        self.action == .part || self.action == .commit || self.action == .commitAndRelease
     }
 }

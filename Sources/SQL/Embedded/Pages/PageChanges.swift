@@ -72,6 +72,13 @@ package enum PageChanges {
         return try PageRanges(&reader)
     }
 
+    /// Up to the first that is malformed.
+    static func pageCount(in changes: UnsafeRawBufferPointer) -> Int {
+        var count = 0
+        try? Self.read(changes) { _, _, _ in count += 1 }
+        return count
+    }
+
     /// Whether `apply` would take all of it.
     static func parses(_ changes: UnsafeRawBufferPointer) -> Bool { (try? Self.read(changes) { _, _, _ in }) != nil }
 

@@ -1,6 +1,7 @@
 import ByteText
 import FoundationEssentials
 import Glibc
+import Journal
 import Platform
 import PostgresFailover
 import PostgresRelay
@@ -17,15 +18,14 @@ struct CopyDirectory: Sendable {
 
     let parent: String
     let path: String
-    /// See `DiskRoom`.
-    private let wantedMargin: Int
+    private let gauge: DiskGauge
     var data: String { self.path + "/data" }
     var log: String { self.path + "/postgres.log" }
     /// Within the node's directory.
     var relativePath: String { self.path.fields("/").suffix(2).joined(separator: "/") }
 
-    init(of group: GroupID, in parent: String, wantedMargin: Int = 0) {
-        self.wantedMargin = wantedMargin
+    init(of group: GroupID, in parent: String, gauge: DiskGauge = DiskGauge(wantedMargin: 0)) {
+        self.gauge = gauge
         self.parent = parent
         self.path = "\(parent)/\(group.rawValue >> 32)"
     }
@@ -104,11 +104,10 @@ struct CopyDirectory: Sendable {
         return Files.list("\(self.path)/\(name)").reduce(0) { $0 + self.bytes(in: "\(name)/\($1)") }
     }
 
+    /// Before the copy's directory is made, the disk is that of its parent.
     var budget: DiskBudget {
-        guard let space = Files.space(around: self.path) ?? Files.space(around: self.parent), space.total > 0 else {
-            return .unlimited
-        }
-        return DiskBudget(DiskRoom(free: space.free, total: space.total, wantedMargin: self.wantedMargin))
+        let room = self.gauge.room(around: self.path)
+        return DiskBudget(room == .unlimited ? self.gauge.room(around: self.parent) : room)
     }
 
     // MARK: The server's log

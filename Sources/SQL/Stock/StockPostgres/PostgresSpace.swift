@@ -53,8 +53,7 @@ final class PostgresSpace: Sendable {
         self.group = group
         self.name = name
         self.node = node
-        self.directory = CopyDirectory(
-            of: group, in: node.directory, wantedMargin: node.context.configuration.wantedDiskMargin)
+        self.directory = CopyDirectory(of: group, in: node.directory, gauge: node.context.gauge)
         var logger = node.context.logger
         logger[metadataKey: "space"] = "\(name)"
         self.logger = logger

@@ -169,7 +169,8 @@ struct ClusterCommand: ParsableCommand {
         /// the cluster.
         private func awaitVote(of node: Int, _ cluster: LocalCluster) throws {
             var view = ClusterView(cluster)
-            for _ in 0..<600 {
+            let deadline = monotonicNow() + 60_000_000_000
+            while monotonicNow() < deadline {
                 let statuses = view.statuses()
                 guard !view.wantsPassword else { return }
                 let state = statuses.first { $0.id == node }?.state

@@ -7,7 +7,7 @@ extension ClusterView {
     /// What the console of a serving node would show, or else that of any node. Nil if none has answered.
     ///
     /// - Parameter statuses: from this view's last call of `statuses`.
-    func overview(of statuses: [NodeStatus], ledger: [LedgerEntry]) -> Overview? {
+    func overview(of statuses: [NodeStatus], ledger: [LedgerEntry]?) -> Overview? {
         let fetched = self.reports()
         let reports = statuses.filter { !$0.groups.isEmpty || $0.peers != nil }.map { status in
             guard var report = fetched.first(where: { $0.status.id == status.id }) else {
@@ -17,7 +17,7 @@ extension ClusterView {
             report.status = status
             return report
         }
-        let byDetail = reports.filter { !$0.cluster.isEmpty } + reports.filter(\.cluster.isEmpty)
+        let byDetail = reports.filter { !$0.isInferred } + reports.filter(\.isInferred)
         guard let own = byDetail.first(where: { $0.not_ready == nil }) ?? byDetail.first else { return nil }
         return Overview(own, peers: reports, incidents: ledger, time: time(nil))
     }

@@ -55,7 +55,7 @@ struct StatusCommand: ParsableCommand {
             guard self.watch || !isSilent else {
                 throw self.check ? CommandFailure(code: 1, message: view.silence.message) : view.silence
             }
-            let overview = view.overview(of: statuses, ledger: view.ledger(by: statuses) ?? [])
+            let overview = view.overview(of: statuses, ledger: view.ledger(by: statuses))
             if self.target.json {
                 print(encoded(Output(statuses, verdict: overview?.verdict)))
             } else {

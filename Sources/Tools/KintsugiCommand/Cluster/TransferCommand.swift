@@ -2,6 +2,7 @@ import AdminAPI
 import ArgumentParser
 import Client
 import Glibc
+import Platform
 import Terminal
 
 struct TransferCommand: ParsableCommand {
@@ -16,6 +17,8 @@ struct TransferCommand: ParsableCommand {
     @Option(help: "A space's name, or system.") var group = "default"
     @Option(help: "The new leader. Default: the most up-to-date node.") var to: Int?
     @OptionGroup var target: Target
+
+    private static let patience: UInt64 = 10_000_000_000
 
     func run() throws {
         var view = try self.target.view()
@@ -32,7 +35,8 @@ struct TransferCommand: ParsableCommand {
         default: break
         }
         if let to, to == before { return self.show(from: before, to: to) }
-        for _ in 0..<100 {
+        let deadline = monotonicNow() + Self.patience
+        while monotonicNow() < deadline {
             if let now = ClusterView.leader(of: self.group, in: view.statuses()), now != before, self.to ?? now == now {
                 return self.show(from: before, to: now)
             }

@@ -41,6 +41,9 @@ extension World {
             if let ballast, self.phase != .recovering, self.hasUnfinishedBallast {
                 throw Violation(.deletionMakesRoom, "the database is at \(ballast.stage); \(self.stateOfAffairs)")
             }
+            if self.phase == .settling, self.needsBucketRoom {
+                throw Violation(.deletionMakesRoom, "the bucket stays full; \(self.stateOfAffairs)")
+            }
             if self.phase == .settling, !self.isBalanceAtRest { throw Violation(.balanced, self.stateOfAffairs) }
             if self.phase == .settling, self.isSettled, !self.isClean {
                 throw Violation(.nothingRotten, self.stateOfAffairs)

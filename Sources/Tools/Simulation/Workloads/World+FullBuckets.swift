@@ -29,7 +29,10 @@ final class BucketCleanup {
 /// In an eighth of the runs with files, the disks for chunks are small. Deleting objects must always lead back to
 /// accepted writes.
 extension World {
-    var hasSmallChunkDisks: Bool { self.files != nil && self.options.bug == nil && self.options.seed % 8 == 5 }
+    var hasSmallChunkDisks: Bool {
+        let isDrawn = self.options.bug == nil && self.options.seed % 8 == 5
+        return self.files != nil && (isDrawn || self.options.bug == .keepsSparsePacks)
+    }
 
     /// Until the objects are deleted, and every node has taken a small and a large one since.
     var needsBucketRoom: Bool {

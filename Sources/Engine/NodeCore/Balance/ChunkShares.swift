@@ -1,0 +1,20 @@
+import Replication
+
+/// How a bucket's chunks lie on the voters, as far as a plan can know: evenly.
+struct ChunkShares {
+    /// Of one copy.
+    let bytes: Int
+    var copies: Int
+    var voters: [NodeID]
+
+    private func bytes(at node: NodeID) -> Int {
+        self.voters.contains(node) ? self.bytes / self.voters.count * min(self.copies, self.voters.count) : 0
+    }
+
+    /// Counts what each node would get with `next`. Returns a clause about the first that lacks the room.
+    func charge(for next: ChunkShares, to budgets: inout [NodeID: NodeBudget]) -> String? {
+        let receivers = next.voters.filter { next.bytes(at: $0) > self.bytes(at: $0) }
+        for node in receivers { budgets[node]?.add(Footprint(disk: next.bytes(at: node) - self.bytes(at: node))) }
+        return receivers.compactMap { budgets[$0]?.diskShortage }.first
+    }
+}
