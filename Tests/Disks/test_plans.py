@@ -148,10 +148,10 @@ def test_a_rewrite_does_not_take_the_margin(cluster, disks):
 def test_a_plan_counts_the_chunks_of_a_bucket(cluster, disks):
     space(cluster, "create photos --kind files --copies 3")
     s3 = Bucket(cluster, "photos").client(2)
-    for key in range(16):
-        s3.put_object(Bucket="photos", Key=str(key), Body=os.urandom(2 << 20))
-    with disks[4].filled(leaving=MARGIN + 3_000_000):
-        eventually("the figures", lambda: "has no room" in cluster.say("node", "drain", "1", "--dry-run"))
+    for key in range(4):
+        s3.put_object(Bucket="photos", Key=str(key), Body=os.urandom(1 << 20))
+    with disks[4].filled(leaving=MARGIN // 2):
+        eventually("the figures", lambda: "they need 1.0 MB" in cluster.say("node", "drain", "1", "--dry-run"))
         assert "the disk of node 4 has no room" in refusal(cluster, "space alter photos --copies 4").lower()
 
 

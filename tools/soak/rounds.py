@@ -154,6 +154,9 @@ class Rounds:
         with operator.under_way() if operator else nullcontext():
             began = time.monotonic()
             with scene.fault.inject(scene):
+                # So that every kind meets even a fault that is shorter than its clients' pauses.
+                for writer in self._writers:
+                    writer.hurry()
                 time.sleep(seconds)
                 span = Span(began, time.monotonic())
         pause, kind = max((writer.longest_pause(span), writer.kind) for writer in self._writers if writer.moves)

@@ -41,6 +41,10 @@ class Writer:
     def go_home(self) -> None:
         """And writes there without a pause."""
         self.node = self.client.home
+        self.hurry()
+
+    def hurry(self) -> None:
+        """Begins the next write at once."""
         self._is_due.set()
 
     def writes(self, since: float) -> list[Write]:
