@@ -143,6 +143,32 @@ def test_a_bucket_takes_objects_after_the_journal_has_grown(tmp_path):
         eventually("room", lambda: all(put(s3, "new", MIB) == 200 for _ in range(2)))
 
 
+def test_uploads_that_keep_failing_are_one_incident_and_never_healthy(tmp_path):
+    with on_small_disks(tmp_path) as cluster:
+        space(cluster, "create photos --kind files")
+        s3 = Bucket(cluster, "photos").client(1)
+        for node in NODES:
+            fill(cluster, node, leaving=MARGIN + 7 * MIB)
+        eventually("the verdict", lambda: put(s3, "film", 12 * MIB) == 507 and "photos" in cluster.say("status"))
+        for _ in range(3):
+            eventually("the upload to be cleared away", lambda: disk_bytes(cluster) < MIB)
+            assert not cluster.say("status").startswith("Healthy")
+            assert put(s3, "film", 12 * MIB) == 507
+        nodes = [each["node"] for each in cluster.ask("incidents")["incidents"] if each["cause"] == "disk full"]
+        assert len(nodes) == len(set(nodes))
+
+
+def test_a_bucket_is_full_if_only_a_node_that_is_down_could_complete_its_majority(tmp_path):
+    with on_small_disks(tmp_path) as cluster:
+        space(cluster, "create photos --kind files")
+        s3 = Bucket(cluster, "photos").client(2)
+        assert put(s3, "first", MIB) == 200
+        fill(cluster, 3, leaving=MARGIN // 2)
+        cluster.kill(1)
+        eventually("the verdict", lambda: "photos has no room" in cluster.say("status"))
+        assert put(s3, "second", MIB) == 507
+
+
 def test_a_mount_gives_back_room_and_works_at_the_quota(tmp_path):
     with Cluster(BINARY, tmp_path, PORT) as cluster:
         cluster.start(*NODES)

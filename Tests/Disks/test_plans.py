@@ -176,6 +176,10 @@ def test_max_disk_limits_an_embedded_database(cluster):
         assert 1_000_000 < space(cluster, "show shop")["disk_bytes"] <= 1 << 20
         assert "max-disk 1048576" in cluster.say("space", "list")
         shop.execute("delete from t")
+        assert accepts(shop, ROW) and accepts(shop, ROW) and accepts(shop, ROW)
+        assert not accepts(shop, "insert into t values (repeat('x', 600000))")
+        assert cluster.say("status").startswith("Degraded")
+        shop.execute("delete from t")
         assert rows_until_refused(shop, 10) == 5
         assert "max_disk" not in space(cluster, "alter shop --max-disk 0")
         eventually("the write", lambda: accepts(shop, ROW))

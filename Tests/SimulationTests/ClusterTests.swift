@@ -184,7 +184,7 @@ import Testing
             [.leaderCompleteness, .committedEntriesStay, .noAcknowledgedWriteLost, .oneLeaderATerm, .liveness]
         case .leasesFromTheAnswer: [.revocationsHold]
         case .confirmsUnsavedKeys: [.nodesShareAKey]
-        case .fillsTheMargin, .keepsSparsePacks: [.deletionMakesRoom]
+        case .fillsTheMargin, .remembersFullDisks: [.deletionMakesRoom]
         case .evictsLocally: [.equalStates]
         case .evictsChangedKeys: [.evictionsFollowPolicy]
         case .evictsByAmounts, .outrunsEviction: [.cachesStayNearLimit]

@@ -141,6 +141,19 @@ import Testing
         #expect([0, 30, 50, 55].map(available) == [10, 10, 10, 5])
     }
 
+    @Test func aDiskThatFillsAgainAndAgainIsOneIncident() {
+        var episode = FullDiskEpisode()
+        func hasEnded(isFull: Bool, megabytes: Int, second: UInt64) -> Bool {
+            let room = DiskRoom(free: megabytes << 20, total: 1 << 30, wantedMargin: 0)
+            return episode.hasEnded(isFull: isFull, room: room, now: Instant(nanoseconds: .seconds(second)))
+        }
+        for second in UInt64(0)...60 { #expect(!hasEnded(isFull: second % 10 == 0, megabytes: 5, second: second)) }
+        #expect(hasEnded(isFull: false, megabytes: 5, second: 90))
+        #expect(!hasEnded(isFull: true, megabytes: 0, second: 91))
+        #expect(hasEnded(isFull: false, megabytes: 500, second: 92))
+        #expect(!hasEnded(isFull: false, megabytes: 500, second: 93), "it ends once")
+    }
+
     @Test func aPlanCountsTheChunksThatEachNodeWouldGet() {
         let nodes = (UInt32(1)...4).map { NodeID($0) }
         let present = ChunkShares(bytes: 12_000_000, copies: 3, voters: nodes)

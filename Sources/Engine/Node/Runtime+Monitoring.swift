@@ -106,8 +106,7 @@ extension Runtime {
         report.resources.disk_free_bytes = disk?.free
         report.resources.disk_size_bytes = disk?.total
         report.resources.disk_margin_bytes = self.core.room.margin
-        let full = self.core.spaces.filter { self.core.contentsProgress(of: $0.group.id)?.refusesWrites == true }
-        report.full_spaces = full.map(\.name)
+        report.full_spaces = self.core.spaces.filter { self.core.isFull($0.group.id) }.map(\.name)
         if self.core.accounts.keys.isRotating { report.rotates_key = true }
         report.follows_incidents = self.core.hasOpenIncidents
         report.resources.sync_p99_ms = self.monitoring.syncs.milliseconds(atQuantile: 0.99)

@@ -16,7 +16,8 @@ package protocol PagedState: StateMachine {
     var grownBytes: Int { get }
     /// Bytes of all pages, wherever they are.
     var size: Int { get }
-    /// Bytes of the pages that would be in use after a command. This is what a quota limits.
+    /// Bytes of the pages that are in use, now and after a command. This is what a quota limits.
+    var occupiedBytes: Int { get }
     func occupiedBytes(after command: UnsafeRawBufferPointer) -> Int
     /// `size` after a command. It stays the same while pages that were freed are used again.
     func size(after command: UnsafeRawBufferPointer) -> Int

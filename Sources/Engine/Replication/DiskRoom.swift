@@ -47,6 +47,11 @@ package struct DiskRoom: Equatable, Sendable {
 
     package func available(for use: Use) -> Int { max(0, self.free - self.floor(for: use)) }
 
+    /// With so much available, a use has no `RoomShortage`.
+    package var ampleBytes: Int { RoomShortage.ampleBytes(of: self.total / 8) }
+
+    package func isAmple(for use: Use) -> Bool { self.available(for: use) >= self.ampleBytes }
+
     /// So little is left for this use that its ordinary writes are refused, or are about to be.
     package func isShort(for use: Use) -> Bool {
         use != .log && self.available(for: use) < min(Self.ordinaryWrite, self.margin / 8)

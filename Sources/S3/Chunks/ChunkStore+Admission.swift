@@ -18,8 +18,14 @@ extension ChunkStore {
             // A peer that hangs must not delay the news of the others.
             Task { await self.askForRooms() }
             try? await Task.sleep(for: Self.busyRoomInterval)
+            for upkeep in self.upkeepsWithNews() { upkeep.alarm.ring() }
             await self.roomAlarm.wait(atMost: Self.idleRoomInterval)
         }
+    }
+
+    /// Those that have a shortage to report, or may have to end one.
+    private func upkeepsWithNews() -> [SpaceUpkeep] {
+        self.withState { $0.spaces.values.filter(\.shortage.isOpen).compactMap(\.upkeep) }
     }
 
     /// Measures this node's disk, and asks the others for theirs.
@@ -72,8 +78,8 @@ extension ChunkStore {
     private func room(of group: GroupID, _ spaces: any SpaceDirectory, _ view: ContentsView) -> BucketRoom {
         var room = self.withState { state in
             let cached = state.spaces[group]?.available.flatMap { $0.roomChanges == state.roomChanges ? $0.bytes : nil }
-            var room = BucketRoom(
-                available: cached ?? state.rooms.available(in: state.spaces[group]?.placement ?? Placement()))
+            let placement = state.spaces[group]?.placement ?? Placement()
+            var room = BucketRoom(available: cached ?? state.rooms.available(in: placement, reachable: view.reachable))
             room.underWay = state.spaces[group]?.underWay ?? ContentsDemand()
             let available = (room.available, state.roomChanges)
             state.spaces[group]?.available = available
@@ -87,6 +93,19 @@ extension ChunkStore {
         return room
     }
 
+    /// A client's write was refused for lack of room. On any thread.
+    func noteShortage(in group: GroupID) {
+        self.withState { $0.spaces[group]?.shortage.notice(now: Self.now) }
+        self.chunkLoop.execute { self.roomAlarm.ring() }
+    }
+
+    /// Whether the bucket refuses new objects, or has lately refused one here and has little more room now.
+    func isFull(_ group: GroupID) async throws -> Bool {
+        let room = try await self.room(of: group)
+        let isShort = self.withState { $0.spaces[group]?.shortage.lasts(now: Self.now, isAmple: room.isAmple) }
+        return room.refusesWrites || isShort == true
+    }
+
     /// Bytes that the space may still take of this node's disk, and all that it could.
     package func capacity(of group: GroupID) async throws -> (free: Int, total: Int) {
         let (disk, bucket) = (self.disk.room, try await self.room(of: group))
@@ -98,6 +117,7 @@ extension ChunkStore {
     /// Ends an upload as soon as it has outgrown the quota.
     func checkQuota(of group: GroupID, for demand: ContentsDemand) async throws {
         if try await self.room(of: group).verdict(on: demand) == .overQuota {
+            self.noteShortage(in: group)
             throw FilesFailure.declined(.outOfMemory)
         }
     }
@@ -153,9 +173,11 @@ extension ChunkStore {
                 if isMet { self.admit(entry, gateway, spaces, answer) } else { answer(.refused(.busy)) }
             }
         case .disksFull:
-            self.chunkLoop.execute { self.roomAlarm.ring() }
+            self.noteShortage(in: entry.group)
             answer(.refused(.disksFull))
-        case .overQuota: answer(.refused(.outOfMemory))
+        case .overQuota:
+            self.noteShortage(in: entry.group)
+            answer(.refused(.outOfMemory))
         }
     }
 

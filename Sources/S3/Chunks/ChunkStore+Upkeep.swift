@@ -131,7 +131,7 @@ extension ChunkStore {
         while true {
             try Task.checkCancellation()
             var progress = upkeep.reconciler.withLock { $0.progress }
-            progress.refusesWrites = try await self.room(of: group).refusesWrites
+            progress.refusesWrites = try await self.isFull(group)
             progress.diskBytes = self.disk.usage(of: group).bytes
             let name = upkeep.name.withLock { $0 } ?? space.name
             self.log(progress, after: reported, of: name)

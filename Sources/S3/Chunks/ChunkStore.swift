@@ -93,6 +93,7 @@ package final class ChunkStore: SpaceServer, Sendable {
         var available: (bytes: Int, roomChanges: UInt64)?
         /// Admitted, and not answered yet.
         var underWay = ContentsDemand()
+        var shortage = RoomShortage()
     }
 
     static var now: Instant { Instant(nanoseconds: NIODeadline.now().uptimeNanoseconds) }
@@ -272,7 +273,10 @@ package final class ChunkStore: SpaceServer, Sendable {
             } catch {
                 self.settle([chunk], in: group)
                 slotsLeft -= 1
-                guard case FilesFailure.declined(.disksFull) = error, slotsLeft > 0 else { throw error }
+                guard case FilesFailure.declined(.disksFull) = error else { throw error }
+                if slotsLeft > 0 { continue }
+                if purpose == .upload { self.noteShortage(in: group) }
+                throw error
             }
         }
     }
@@ -311,6 +315,10 @@ package final class ChunkStore: SpaceServer, Sendable {
                 try await self.lookForHolders(of: group)
             }
             let placement = self.withState { $0.spaces[group]?.placement ?? Placement() }
+            let lacksRoom = self.withState {
+                $0.rooms.needsAbsentHolder(for: chunk, purpose, in: placement, reachable: $0.reachable)
+            }
+            if lacksRoom { throw FilesFailure.declined(.disksFull) }
             // The copies of others, such as of a disk that is not among the cluster's yet, count for nothing.
             let members = placement.members(for: chunk.name)
             let peers = self.peers(of: group).filter { members.contains($0.holder.member) }

@@ -82,7 +82,10 @@ extension Situation {
             add("the disk of \(node) is an older copy", "Resume", "It keeps its files: \(advice).")
         }
         if status.state == "sick" {
-            add("the disk of \(node) is \(status.disk ?? "failed")", "Fix the disk of", "The node resumes by itself.")
+            let adjectives = ["disk full": "full", "stuck disk": "stuck", "read-only": "read-only"]
+            add(
+                "the disk of \(node) is \(adjectives[status.disk ?? ""] ?? "failing")", "Fix the disk of",
+                "The node resumes by itself.")
         } else if let free = report.resources.disk_free_bytes, free < report.resources.disk_margin_bytes ?? 0 {
             add(
                 "the disk of \(node) has only \(size(free)) left", "Free disk space on",
@@ -144,9 +147,10 @@ extension Situation {
             )
         } else if self.fullSpaces.contains(space.name) {
             let remedy = Answer(
-                title: "Make room in \(space.name)", detail: "Delete objects, or enlarge the disks.",
-                command: "kintsugi files df")
-            findings.append(Finding("the space \(space.name) has no room for new objects", remedy: remedy))
+                title: "Make room in \(space.name)",
+                detail: "Delete data, enlarge the disks" + (space.max_disk == nil ? "." : ", or raise its max-disk."),
+                command: "kintsugi space list")
+            findings.append(Finding("the space \(space.name) has no room for its clients' new data", remedy: remedy))
         }
         if let (used, quota, shard) = space.exhaustedQuota {
             let name = shard.map { "the shard \($0)" } ?? "the space \(space.name)"

@@ -6,6 +6,7 @@ import Replication
 extension FilesProcess {
     func watchRooms() {
         guard self.world.hasSmallChunkDisks else { return }
+        if self.bug == .remembersFullDisks, self.bucketRoom.refusesWrites { return }
         self.after(.milliseconds(100)) {
             self.rooms.forgetOldReports(now: self.now)
             self.rooms.report(self.disk.room, of: self.node.member.node, now: self.now)
@@ -22,7 +23,9 @@ extension FilesProcess {
 
     var bucketRoom: BucketRoom {
         guard self.world.hasSmallChunkDisks else { return BucketRoom(available: .max) }
-        var room = BucketRoom(available: self.rooms.available(in: self.header?.placement ?? Placement()))
+        let placement = self.header?.placement ?? Placement()
+        var room = BucketRoom(
+            available: self.rooms.available(in: placement, reachable: self.core.contentsView.reachable))
         guard let machine = self.core.appliedState(of: self.group) as? FilesMachine else { return room }
         room.loose = machine.looseBytes * BucketCleanup.scale
         room.packs = self.core.agreedVersion >= Feature.packs.version
@@ -38,7 +41,6 @@ extension FilesProcess {
 
     /// Returns false if there is nothing to move. Otherwise `done` is called in the end.
     func compact(_ done: @escaping () -> Void) throws -> Bool {
-        guard self.bug != .keepsSparsePacks else { return false }
         guard self.world.hasSmallChunkDisks, self.core.agreedVersion >= Feature.relocations.version,
             let machine = self.core.appliedState(of: self.group) as? FilesMachine
         else { return false }

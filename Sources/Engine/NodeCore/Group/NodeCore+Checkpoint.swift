@@ -32,6 +32,7 @@ extension NodeCore {
         else { return false }
         let isDue =
             group.bytesSinceCheckpoint >= self.logDistance(of: group)
+            || self.now - group.checkpoint.lastAt >= Self.intervalForRoom && self.givesRoomBack(group)
             || self.now - group.checkpoint.lastAt >= self.configuration.checkpointInterval && self.isWorthWriting(group)
         let hasNews = group.lastEffectiveIndex > group.checkpoint.lastIndex
         // A quiet group's few entries, whatever they are, keep every segment since from being used again, as all groups
@@ -43,6 +44,18 @@ extension NodeCore {
             group.checkpoint.isWanted && self.now - group.checkpoint.lastAt >= self.pauseBeforeWanted(of: group)
         let isLong = self.now - group.checkpoint.lastAt >= self.configuration.comparisonInterval
         return holdsJournal || (isDue && hasNews) || isWanted || isLong
+    }
+
+    private static let intervalForRoom = Nanoseconds.seconds(5)
+    private static let noteworthyShrinking = 4 << 20
+
+    /// The state has shrunk on its disk only after a checkpoint. Until one, room is also kept for a database's changed pages.
+    private func givesRoomBack(_ group: Group) -> Bool {
+        guard let paged = group.paged else {
+            return group.machine.usedMemory + Self.noteworthyShrinking < group.checkpoint.durableSize / 2
+        }
+        let storedBytes = (paged.stored?.count ?? 0) * PageName.pageBytes
+        return paged.size + Self.noteworthyShrinking < storedBytes || !self.room.isAmple(for: .tables)
     }
 
     /// Time alone does not have a large state written again: one row a minute would cost a gigabyte a minute.

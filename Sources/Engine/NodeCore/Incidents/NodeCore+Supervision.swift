@@ -35,6 +35,7 @@ extension NodeCore {
         let led = self.supervisedGroups(ledBy: self.configuration.me.node).filter {
             $0.group == group && (cause == .postgresFailed || cause == .diskFull)
         }
+        if cause == .diskFull { self.contents.fullDisk.starvesSupervised = true }
         self.incidents.damaged(
             cause, run: self.configuration.run, window: window, led: led, now: self.now, wall: self.wall)
     }
@@ -43,7 +44,10 @@ extension NodeCore {
         self.incidents.repaired(cause, bytes: 0, action: action)
     }
 
-    package func supervisedCopyRepaired(_ cause: Incident.Cause) { self.incidents.repairedAll(cause, now: self.now) }
+    package func supervisedCopyRepaired(_ cause: Incident.Cause) {
+        guard cause == .diskFull else { return self.incidents.repairedAll(cause, now: self.now) }
+        self.contents.fullDisk.starvesSupervised = false
+    }
 
     func supervisedGroups(ledBy node: NodeID) -> [(group: GroupID, term: Term)] {
         self.supervised.filter { $0.value.primary == node }.sorted { $0.key < $1.key }.map { ($0.key, $0.value.term) }

@@ -31,7 +31,7 @@ struct ContentsRecovery {
     /// The earliest round that each space has not completed.
     var owed: [GroupID: UInt64] = [:]
     var progress: [GroupID: ContentsProgress] = [:]
-    var isDiskFull = false
+    var fullDisk = FullDiskEpisode()
     /// Files of chunks that the start missed, until their chunks are back.
     var missingFiles = 0
     /// At most one of each peer.
@@ -212,9 +212,10 @@ extension NodeCore {
 
     private func noteRoomForContents() {
         let isFull = self.contents.progress.values.contains(where: \.isDiskFull) || self.stopsGrowth
-        guard isFull != self.contents.isDiskFull else { return }
-        self.contents.isDiskFull = isFull
-        guard isFull else { return self.incidents.repairedAll(.diskFull, now: self.now) }
+        if self.contents.fullDisk.hasEnded(isFull: isFull, room: self.room, now: self.now) {
+            self.incidents.repairedAll(.diskFull, now: self.now)
+        }
+        guard isFull else { return }
         self.incidents.damaged(.diskFull, run: self.configuration.run, window: 0, now: self.now, wall: self.wall)
     }
 

@@ -131,12 +131,9 @@ extension NodeCore {
     /// checkpoint will write. Pages that were freed are on the disks already, so deleting rows makes room for others.
     func checkDisks(for command: UnsafeRawBufferPointer, in entrance: Entrance) throws(Refusal) {
         guard let paged = entrance.paged else { return }
-        if try paged.growth(by: command) > 0 {
-            if let quota = entrance.diskQuota, paged.occupiedBytes(after: command) > quota { throw .disksFull }
-            let added = paged.size(after: command) - paged.size
-            if added > 0, self.lacksRoom(in: entrance, for: .tables, bytes: added + paged.checkpointBytes) {
-                throw .disksFull
-            }
+        if try paged.growth(by: command) > 0, !self.mayGrow(paged, by: command, in: entrance) {
+            entrance.shortage.notice(now: self.now)
+            throw .disksFull
         }
         // A rewrite, such as VACUUM, is in the log and then beside the old pages. Few disks need it counted.
         guard self.lacksRoom(in: entrance, for: .compaction, bytes: 2 * paged.size + paged.checkpointBytes) else {
@@ -147,6 +144,26 @@ extension NodeCore {
         if self.lacksRoom(in: entrance, for: .compaction, bytes: 2 * changed + paged.checkpointBytes) {
             throw .disksFull
         }
+    }
+
+    private func mayGrow(_ paged: any PagedState, by command: UnsafeRawBufferPointer, in entrance: Entrance) -> Bool {
+        if let quota = entrance.diskQuota, paged.occupiedBytes(after: command) > quota { return false }
+        let added = paged.size(after: command) - paged.size
+        return added <= 0 || !self.lacksRoom(in: entrance, for: .tables, bytes: added + paged.checkpointBytes)
+    }
+
+    /// Whether a space refuses writes that add data, or has lately done so here and has little more room now.
+    package func isFull(_ id: GroupID) -> Bool {
+        guard let group = self.groups[id], let paged = group.paged else {
+            return self.contentsProgress(of: id)?.refusesWrites == true
+        }
+        func isAmple() -> Bool {
+            if let quota = group.diskQuota, quota - paged.occupiedBytes < RoomShortage.ampleBytes(of: quota) {
+                return false
+            }
+            return !self.lacksRoom(in: group, for: .tables, bytes: self.room.ampleBytes + paged.checkpointBytes)
+        }
+        return group.shortage.lasts(now: self.now, isAmple: isAmple())
     }
 
     /// Whether too few copies would be left without those whose disks do not take so many bytes.

@@ -47,6 +47,8 @@ class Entrance {
     /// Commands are not sent again until the catalog knows that they had no answer (`NodeCore+Tails`).
     final var awaitsStreamEnd = false
     final var bound = LogBound()
+    /// Of the writes that came in at this node.
+    final var shortage = RoomShortage()
     /// Since when fewer copies are there than writes need.
     final var shortSince: Instant?
     /// Of a database: the version of its placement at which each node has said that it has no SQL sessions.

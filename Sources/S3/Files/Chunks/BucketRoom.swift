@@ -1,3 +1,5 @@
+import Replication
+
 /// What a command would add to a bucket's contents.
 package struct ContentsDemand: Equatable, Sendable {
     /// Bytes that come in the entry, and are packed later.
@@ -84,10 +86,17 @@ package struct BucketRoom: Equatable, Sendable {
         self.available < 2 * ChunkPurpose.headroom || self.quota.map { self.stored >= $0 - $0 / 8 } ?? false
     }
 
+    /// See `RoomShortage`.
+    package var isAmple: Bool {
+        self.available >= RoomShortage.ampleBytes(of: .max)
+            && self.quota.map { $0 - self.stored >= RoomShortage.ampleBytes(of: $0) } ?? true
+    }
+
     /// The write that reaches the quota is the last, and exceeds it by at most one piece.
     package func verdict(on demand: ContentsDemand) -> Verdict {
         let promised = self.underWay.inline + self.underWay.written + max(0, demand.written - Pack.bytes)
         if let quota = self.quota, self.stored + promised >= quota { return .overQuota }
+        if let quota = self.quota, demand.inline + demand.written > quota { return .overQuota }
         guard demand.written == 0 else { return .admit }
         let spare = self.available - ChunkPurpose.headroom
         guard spare >= 0 else { return .disksFull }

@@ -25,11 +25,25 @@ package struct NodeRooms: Sendable {
         Set(self.reports.filter { !purpose.fits(bytes, in: $0.value.room) }.keys)
     }
 
+    /// Whether a chunk would have to wait for a holder that is away, because others are full.
+    package func needsAbsentHolder(
+        for chunk: Chunk, _ purpose: ChunkPurpose, in placement: Placement, reachable: [MemberID]
+    ) -> Bool {
+        let full = self.full(for: purpose, bytes: Int(chunk.length))
+        func areEnough(_ members: [MemberID]) -> Bool { placement.isEnough(Set(members), for: chunk.name) }
+        func withRoom(_ members: [MemberID]) -> [MemberID] { members.filter { !full.contains($0.node) } }
+        return areEnough(reachable) && !areEnough(withRoom(reachable))
+            && !placement.members(for: chunk.name).allSatisfy(reachable.contains)
+    }
+
     /// The bytes of contents that enough holders of one slot can take: of the best slot, as writers choose theirs.
-    package func available(in placement: Placement) -> Int {
+    /// Holders that are not reachable take nothing, unless the others are no majority: then it is not room that lacks.
+    package func available(in placement: Placement, reachable: [MemberID] = []) -> Int {
         func ofMajority(_ members: [MemberID]) -> Int {
-            let rooms = members.map { (self.reports[$0.node]?.room ?? .unlimited).available(for: .contents) }
-            return rooms.isEmpty ? .max : rooms.sorted(by: >)[rooms.count / 2]
+            let present = members.filter(reachable.contains)
+            let counted = present.count * 2 > members.count ? present : members
+            let rooms = counted.map { (self.reports[$0.node]?.room ?? .unlimited).available(for: .contents) }
+            return rooms.isEmpty ? .max : rooms.sorted(by: >)[members.count / 2]
         }
         let slots = 0..<(placement.isSpread ? SlotTable.count : 1)
         return slots.compactMap { placement.quorums(ofSlot: $0).map(ofMajority).min() }.max() ?? .max

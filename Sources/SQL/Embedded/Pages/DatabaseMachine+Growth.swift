@@ -3,8 +3,10 @@ import Formats
 /// A database grows when it has more pages in use. So DELETE, DROP and taking the write lock pass when memory is full.
 extension DatabaseMachine {
     package func growth(by command: UnsafeRawBufferPointer) -> Int {
-        self.occupiedBytes(after: command) > Self.occupiedBytes(self.state.pages.first) ? command.count : 0
+        self.occupiedBytes(after: command) > self.occupiedBytes ? command.count : 0
     }
+
+    package var occupiedBytes: Int { Self.occupiedBytes(self.state.pages.first) }
 
     package func occupiedBytes(after command: UnsafeRawBufferPointer) -> Int {
         Self.occupiedBytes(self.firstPage(after: command))

@@ -65,7 +65,7 @@ extension PlantedBug {
         case .keepsConnections: ["workload=database", "faults=held-log,transfer,connection-drop,every=150"]
 
         // Files.
-        case .keepsSparsePacks: ["workload=files", "faults=none"]
+        case .remembersFullDisks: ["workload=files", "faults=none"]
         case .countsWithoutChunks, .namesUnsyncedPacks, .freesPacksEarly, .retriesWithoutSession: ["workload=files"]
         case .trustsDeletedChunks: ["workload=files", "faults=deleted-chunks,every=1000"]
         case .namesOneCopy: ["workload=files", "faults=full-disk=10,slow-disk,deleted-chunks=20,every=40", "ticks=400"]

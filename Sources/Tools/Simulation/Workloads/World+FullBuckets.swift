@@ -11,7 +11,7 @@ final class BucketCleanup {
     /// A disk for chunks has room for about eight packs above its margin and the headroom.
     static let margin = 8 * Pack.bytes
     static let free = margin + ChunkPurpose.headroom + 8 * Pack.bytes
-    /// Of the small objects every fourth stays, up to so many. They keep more packs than a disk has room for.
+    /// Of the small objects every fourth stays, up to so many. They leave sparse packs.
     static let survivors = 12
 
     /// Of the objects that show that writes are taken again.
@@ -31,7 +31,7 @@ final class BucketCleanup {
 extension World {
     var hasSmallChunkDisks: Bool {
         let isDrawn = self.options.bug == nil && self.options.seed % 8 == 5
-        return self.files != nil && (isDrawn || self.options.bug == .keepsSparsePacks)
+        return self.files != nil && (isDrawn || self.options.bug == .remembersFullDisks)
     }
 
     /// Until the objects are deleted, and every node has taken a small and a large one since.

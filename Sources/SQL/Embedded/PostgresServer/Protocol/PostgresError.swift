@@ -71,6 +71,7 @@ struct PostgresError: Error {
                     + "or the database has reached its `max-disk`; reads still work",
                 hint:
                     "DELETE or DROP makes room, unless other programs have filled the disks. "
+                    + "VACUUM, or a change of many rows at once, needs room for twice what it rewrites. "
                     + "See `kintsugi status` and `kintsugi space list`."
             )
         case .memoryFull:
