@@ -82,6 +82,12 @@ def space(cluster: Cluster, words: str) -> Any:
     return answer["spaces"][0] if "spaces" in answer else answer.get("space")
 
 
+def margin(cluster: Cluster, node: int) -> int:
+    """What a node keeps of its disk for the log now. It shrinks as the journal grows."""
+    reports = {each["id"]: each for each in cluster.ask("top")["nodes"]}
+    return int(reports[node]["resources"]["disk_margin_bytes"])
+
+
 def refusal(cluster: Cluster, words: str) -> str:
     """What a command says when it fails."""
     with pytest.raises(subprocess.CalledProcessError) as failure:

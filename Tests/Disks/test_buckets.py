@@ -16,11 +16,11 @@ from botocore.exceptions import ClientError
 
 from harness.nodes import HOST, NODES, Cluster, eventually
 from harness.spaces import Bucket, Cache
-from harness.testing import BINARY, PORT, space
+from harness.testing import BINARY, PORT, margin, space
 
 MIB = 1 << 20
 DISK_BYTES = 320 * MIB
-# Four segments and max-memory, at most an eighth of the disk.
+# Four segments and max-memory, at most an eighth of the disk. The journal may take half of it.
 MARGIN = DISK_BYTES // 8
 THUMBNAIL_BYTES = 60_000
 
@@ -106,13 +106,13 @@ def test_thumbnails_leave_the_margin_and_give_their_room_back(tmp_path, deleted_
         for node in (2, 3):
             fill(cluster, node, leaving=MARGIN + 36 * MIB)
         stored = put_until_full(s3)
-        assert min(free(cluster, node) for node in NODES) > MARGIN * 3 // 4
+        assert min(free(cluster, node) for node in NODES) > MARGIN // 2
         assert cluster.ask("space", "list")["spaces"][-1]["bytes"] < 5 * MIB
         Cache(cluster).write(1, 1)
 
         for node in (2, 3):
             (cluster.folder / str(node) / "filler").unlink()
-            fill(cluster, node, leaving=MARGIN)
+            fill(cluster, node, leaving=margin(cluster, node))
         eventually("a refusal", lambda: put(s3, "more") == 507)
         with mount(cluster, "photos") as folder:
             assert (folder / str(stored[0])).read_bytes() == body(stored[0])
@@ -202,7 +202,7 @@ def test_writers_and_moves_go_around_two_full_disks_of_five(tmp_path):
         s3 = Bucket(cluster, "photos").client(1)
         eventually("the first object", lambda: put(s3, "first", MIB) == 200)
         for node in (4, 5):
-            fill(cluster, node, leaving=MARGIN - MIB)
+            fill(cluster, node, leaving=margin(cluster, node) - MIB)
         assert [put(s3, key, 4 * MIB) for key in range(4)] == [200] * 4
         assert put(s3, "small") == 200
 

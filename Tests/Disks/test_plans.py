@@ -12,7 +12,7 @@ from harness.nodes import HOST, Cluster, eventually
 from harness.postgres import Space as Postgres
 from harness.sickness import Disk
 from harness.spaces import Bucket
-from harness.testing import BINARY, PASSWORD, PORT, refusal, space
+from harness.testing import BINARY, PASSWORD, PORT, margin, refusal, space
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="mounts file systems")
 
@@ -101,7 +101,7 @@ def test_a_plan_sums_its_copies_and_refuses_unless_it_is_forced(cluster, disks):
         cache(cluster, pages).set(key, os.urandom(50_000))
     eventually("the size", lambda: space(cluster, "show pages")["bytes"] > 5_000_000)
     # Enough for any one shard.
-    with disks[4].filled(leaving=MARGIN + 3_000_000):
+    with disks[4].filled(leaving=margin(cluster, 4) + 3_000_000):
         eventually("the figures", lambda: "they need 10." in cluster.say("node", "drain", "1", "--dry-run"))
         assert "the disk of node 4 has no room" in refusal(cluster, "node drain 1").lower()
         assert "--force" in refusal(cluster, "space alter pages --copies 4")

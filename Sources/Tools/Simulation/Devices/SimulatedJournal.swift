@@ -224,16 +224,18 @@ struct SimulatedJournal {
         _ plan: JournalWriter.Plan, _ disk: SimulatedDisk, _ identity: JournalIdentity
     ) -> SimulatedDisk.File {
         let name = Self.name(of: plan.file)
-        invariant(
-            plan.fileBlocks * JournalFormat.blockBytes <= Self.segmentBytes, "a batch of \(plan.bytes.count) bytes")
+        // One large entry has a larger segment of its own.
+        let bytes = max(Self.segmentBytes, plan.fileBlocks * JournalFormat.blockBytes)
         // A free one that was cut short is made anew.
-        if let file = disk.file(name), plan.offset > 0 || file.bytes.count >= Self.segmentBytes { return file }
-        return Self.make(name, disk, identity)
+        if let file = disk.file(name), plan.offset > 0 || file.bytes.count >= bytes { return file }
+        return Self.make(name, disk, identity, bytes: bytes)
     }
 
     @discardableResult
-    static func make(_ name: String, _ disk: SimulatedDisk, _ identity: JournalIdentity) -> SimulatedDisk.File {
-        let file = Self.fill(name, Self.segmentBytes / JournalFormat.blockBytes, disk, identity)
+    static func make(_ name: String, _ disk: SimulatedDisk, _ identity: JournalIdentity, bytes: Int = Self.segmentBytes)
+        -> SimulatedDisk.File
+    {
+        let file = Self.fill(name, bytes / JournalFormat.blockBytes, disk, identity)
         disk.syncUnfailing(file)
         disk.rename(name + Self.unfinished, name)
         disk.syncDirectory()
