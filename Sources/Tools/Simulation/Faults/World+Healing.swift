@@ -37,7 +37,7 @@ extension World {
         case .faults, .done:
             break
         }
-        guard self.now - self.healedAt < self.options.recoveryBound else {
+        guard self.now - self.healedAt < self.options.recoveryBound + self.timeForRoom else {
             if let ballast, self.phase != .recovering, self.hasUnfinishedBallast {
                 throw Violation(.deletionMakesRoom, "the database is at \(ballast.stage); \(self.stateOfAffairs)")
             }

@@ -30,6 +30,9 @@ struct Ballast {
 extension World {
     var hasUnfinishedBallast: Bool { self.ballast.map { $0.stage != .done } ?? false }
 
+    /// The disks stay nearly full, so their incidents outlast the deletion (`RoomShortage`).
+    var timeForRoom: Nanoseconds { self.ballast?.stage == .done ? .seconds(30) : 0 }
+
     /// Gives the disk its size, also after it was replaced, and tells the core how much of it is left.
     func measureRoom(of node: SimulatedNode) {
         guard self.ballast != nil else { return }
