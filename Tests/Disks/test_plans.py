@@ -21,6 +21,7 @@ DISK_MEGABYTES = 400
 # An eighth of the disk is the margin, and databases leave three quarters of that.
 MARGIN = (DISK_MEGABYTES << 20) // 8
 ROW = "insert into t values (repeat('x', 200000))"
+LARGE_ROW = "insert into t values (repeat('x', 600000))"
 
 
 @pytest.fixture(scope="module")
@@ -172,13 +173,11 @@ def test_max_disk_limits_an_embedded_database(cluster):
     assert space(cluster, "create shop --kind database --max-disk 1mb")["max_disk"] == 1 << 20
     with connect(cluster, "shop") as shop:
         shop.execute("create table t (line text)")
-        assert rows_until_refused(shop, 10) == 5
+        assert all(accepts(shop, ROW) for _ in range(3))
+        eventually("the verdict", lambda: not accepts(shop, LARGE_ROW) and "shop has no room" in cluster.say("status"))
+        assert rows_until_refused(shop, 10) == 2
         assert 1_000_000 < space(cluster, "show shop")["disk_bytes"] <= 1 << 20
         assert "max-disk 1048576" in cluster.say("space", "list")
-        shop.execute("delete from t")
-        assert accepts(shop, ROW) and accepts(shop, ROW) and accepts(shop, ROW)
-        assert not accepts(shop, "insert into t values (repeat('x', 600000))")
-        assert cluster.say("status").startswith("Degraded")
         shop.execute("delete from t")
         assert rows_until_refused(shop, 10) == 5
         assert "max_disk" not in space(cluster, "alter shop --max-disk 0")

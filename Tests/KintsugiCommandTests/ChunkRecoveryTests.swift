@@ -121,7 +121,7 @@ struct ChunkRecoveryTests {
         let cluster = try TestCluster()
         let disk = cluster.path + "/3/chunks"
         defer { withExtendedLifetime(cluster) { _ = umount2(disk, Int32(MNT_DETACH)) } }
-        try #require(mount("tmpfs", disk, "tmpfs", 0, "size=4m") == 0)
+        try #require(mount("tmpfs", disk, "tmpfs", 0, "size=256k") == 0)
         let photos = try Photos(cluster)
         try photos.put("film", at: 1)
         try eventually(every: .milliseconds(200)) { try photos.incidents("disk full") == ["open"] }
