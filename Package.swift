@@ -56,17 +56,19 @@ let engine = folder(
         layer("PageStore", ["Formats", "Replication"]),
         layer("Accounts", ["Digests"]),
         layer("Catalog", ["Accounts", "Replication"]),
-        layer("NodeCore", ["Accounts", "Catalog", "Formats", "PageStore", "Replication"] + collections),
+        layer("Archiving", ["Formats", "Replication"]),
+        layer("NodeCore", ["Accounts", "Archiving", "Catalog", "Formats", "PageStore", "Replication"] + collections),
         layer("AdminAPI", []),
         layer("Platform", ["CKintsugi", "Replication"]),
         layer("Authentication", ["Accounts", "Platform"]),
         layer("Telemetry", ["AdminAPI", "Platform"]),
-        layer("Journal", ["CKintsugi", "Formats", "PageStore", "Platform", "Replication"]),
+        layer("Journal", ["Archiving", "CKintsugi", "Formats", "PageStore", "Platform", "Replication"]),
         layer("Transport", ["CKintsugi", "Digests", "Formats", "Listening", "Platform", "Replication", logging] + nio),
         layer(
             "Node",
             [
-                "Accounts", "AdminAPI", "Authentication", "ByteText", "CKintsugi", "Catalog", "Digests", "Formats",
+                "Accounts", "AdminAPI", "Archiving", "Authentication", "ByteText", "CKintsugi", "Catalog", "Digests",
+                "Formats",
                 "Journal", "Listening", "NodeCore", "PageStore", "Platform", "Replication", "TLS", "Telemetry",
                 "Transport", logging,
             ] + nio),
@@ -216,7 +218,8 @@ let tools = folder(
         layer(
             "Simulation",
             [
-                "Accounts", "Cache", "Catalog", "Database", "Files", "Formats", "Linearizability", "NodeCore",
+                "Accounts", "Archiving", "Cache", "Catalog", "Database", "Files", "Formats", "Linearizability",
+                "NodeCore",
                 "PageStore", "Pages",
                 "Platform", "Replication", "Sharding",
             ] + collections),

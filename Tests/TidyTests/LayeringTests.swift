@@ -9,6 +9,7 @@ import Testing
     private static let pure: [String: Set<String>] = [
         "Accounts": ["Digests"],
         "AdminAPI": ["FoundationEssentials"],
+        "Archiving": [],
         "BackupFormat": ["COpenSSL", "Digests"],
         "ByteText": [],
         "Cache": ["CArithmetic", "CKintsugi", "CScripts", "Digests", "Glibc"],

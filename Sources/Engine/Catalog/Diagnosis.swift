@@ -148,7 +148,7 @@ struct LedgerRecord {
             return isSameRun && [.killed, .restarted, .stopped].contains(other.cause)
                 && self.span.starts(with: other.span) && self.span.gap(to: other.span) < .milliseconds(100)
         case .silent, .rot, .diverged, .rolledBack, .diskReadOnly, .diskError, .clock, .noAnswer, .slowLink, .chunkPort,
-            .postgresFailed, .corruptPage:
+            .postgresFailed, .corruptPage, .archiveGap, .restored:
             return false
         }
     }

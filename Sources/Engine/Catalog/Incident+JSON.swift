@@ -85,6 +85,7 @@ extension Incident.Cause {
         case .clock: "wrong clock"
         case .postgresFailed: "postgres failed"
         case .corruptPage: "corrupt page"
+        case .archiveGap: "archive gap"
         default: "\(self)"
         }
     }

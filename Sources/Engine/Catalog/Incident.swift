@@ -44,6 +44,11 @@ package struct Incident: Sendable, Equatable {
         // Of its copy of a space of kind `postgres`.
         case postgresFailed = 40
         case corruptPage = 41
+        // Of the continuous archive, from version 8 on.
+        /// It lacks changes of a space, which cannot be restored to those moments.
+        case archiveGap = 48
+        /// An operator has restored a space from it.
+        case restored = 49
     }
 
     package struct GroupChange: Sendable, Equatable, BitwiseCopyable {

@@ -72,7 +72,7 @@ extension Salvage.Draft {
     /// Brings an empty machine to the state that the new node will have before the draft's decisions.
     package func replay(_ id: GroupID, into machine: any StateMachine) throws {
         guard let group = self.groups.first(where: { $0.group == id }) else { return }
-        var replay = try LogReplay(machine, snapshot: self.snapshot(of: group))
-        for entry in group.readable where entry.index > group.snapshot?.index ?? 0 { replay.apply(entry) }
+        var replay = try LogReplay(machine, snapshot: self.snapshot(of: group), at: group.snapshot)
+        for entry in group.readable where entry.index > group.snapshot?.index ?? 0 { try replay.apply(entry) }
     }
 }

@@ -4,6 +4,10 @@ package import Replication
 
 /// What a node's core needs to know of itself before its first event. Immutable for the life of a run.
 package struct NodeConfiguration: Sendable {
+    /// Both shape the replicated state or its digest, so every node has the same.
+    package static let standardKeptReplyBytes = 32 << 20
+    package static let standardSnapshotBlockBytes = 64 << 10
+
     package var cluster: ClusterID
     package var me: MemberID
     package var run: Run { self.history.last.run }
@@ -51,7 +55,7 @@ package struct NodeConfiguration: Sendable {
     package var journalBytes = 0
     /// Bytes of replies that a session keeps, beyond which no command is applied whose reply may be large. The same on all nodes. The
     /// origin keeps far below: it waits with what may bring large replies (`OriginStream.maxReplyBytes`).
-    package var maxKeptReplyBytes = 32 << 20
+    package var maxKeptReplyBytes = Self.standardKeptReplyBytes
     /// Time after which it does, where there is anything new.
     package var checkpointInterval: Nanoseconds = .seconds(60)
     /// Bytes of state past which growing writes are refused.
@@ -76,7 +80,7 @@ package struct NodeConfiguration: Sendable {
     /// Blocks of a snapshot handed to the disk and not yet written.
     package var maxSnapshotBlocksInFlight = 8
     /// Serialised in one turn: half a millisecond, which others wait for.
-    package var snapshotBlockBytes = 64 << 10
+    package var snapshotBlockBytes = Self.standardSnapshotBlockBytes
     /// So often states are compared also where nothing is written: memory rots all the same.
     package var comparisonInterval: Nanoseconds = .seconds(3600)
 

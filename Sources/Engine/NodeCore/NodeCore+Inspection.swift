@@ -76,13 +76,8 @@ extension NodeCore {
     /// read back. O(sessions), and for the catalog O(state).
     package func stateDigest(_ id: GroupID) -> Hash128? {
         guard let group = self.groups[id], group.hasState, !group.isMidEntry else { return nil }
-        var hasher = SipHasher128(key: HashKey(self.configuration.cluster))
-        var bytes: [UInt8] = []
-        group.sessions.encode(into: &bytes)
-        if let state = group.machine as? any DigestedState { bytes.append(state.digest) }
-        bytes.append(littleEndian: group.appliedTime.nanoseconds)
-        bytes.withUnsafeBytes { hasher.combine($0) }
-        return hasher.finalize()
+        return group.sessions.digest(
+            with: group.machine, at: group.appliedTime, key: HashKey(self.configuration.cluster))
     }
 
     /// Answers a read from what is applied here, however old that is. Never for a client.

@@ -52,6 +52,10 @@ package final class NodeCore {
     package var relayAddress: (host: String, port: UInt16) = ("", 0)
     /// Set by the shell, about once a second.
     package var room = DiskRoom.unlimited
+    /// The shell sets it from the catalog's record of backups.
+    package var archive = ArchiveDemand() {
+        didSet { if self.archive.isFenced != oldValue.isFenced { self.superviseOutage() } }
+    }
     /// What the peers were last told of this node's disk.
     var toldDiskLevel: DiskLevel?
     var catalogQuestion = CatalogQuestion.none

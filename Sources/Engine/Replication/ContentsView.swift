@@ -12,6 +12,9 @@ package struct ContentsView: Sendable {
     package var agreedVersion: UInt16
     /// Of this node.
     package var zone = Zone.unnamed
+    /// Changes from this instant on may not be archived yet, so chunks that lost their names since are kept. Nil without an
+    /// archive, or without the room.
+    package var unarchivedSince: Instant?
     /// The bytes that one copy of a space's contents may take, for the spaces that have such a limit.
     package var diskQuotas: [GroupID: Int] = [:]
 

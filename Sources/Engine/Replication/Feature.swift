@@ -31,6 +31,8 @@ package enum Feature: Sendable {
     case sickPostgres, spaceSwaps, backupOptions, plainRefusals
     /// Nodes tell each other their `DiskRoom`, and a space can have a limit on the disk.
     case diskLevels, diskQuotas
+    /// The continuous archive, and its incidents.
+    case archives
 
     /// The protocol version that introduced it.
     @inlinable
@@ -46,7 +48,7 @@ package enum Feature: Sendable {
             .bucketSettings, .reservedSequences, .heartbeatChallenges, .provedRefusals:
             7
         case .sickPostgres, .spaceSwaps, .backupOptions, .plainRefusals, .relayedReports, .diskLevels, .diskQuotas,
-            .chunkRooms, .relocations:
+            .chunkRooms, .relocations, .archives:
             8
         }
     }

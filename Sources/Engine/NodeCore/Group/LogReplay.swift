@@ -1,53 +1,166 @@
+package import Archiving
 import Formats
+package import PageStore
 package import Replication
 
-/// Rebuilds a group's state from its snapshot and log, without a running node. Only for machines whose commands never pause.
+/// Rebuilds a group's state from a snapshot and the entries after it, without a node. It reaches the digests of the replicas.
 package struct LogReplay {
-    private let machine: any StateMachine
+    package let machine: any StateMachine
+    /// Of the last entry that was applied. Nil before the group's first.
+    package private(set) var mark: SnapshotMark?
+    /// As the replicas have them configured.
+    package var maxKeptReplyBytes = NodeConfiguration.standardKeptReplyBytes
+    package var snapshotBlockBytes = NodeConfiguration.standardSnapshotBlockBytes
+    /// Called while a command runs on a thread of its own.
+    package var pause: () -> Void = {}
     private var sessions = SessionTable()
+    /// The first blocks of a snapshot, until its sessions are whole.
+    private var sessionBytes: [UInt8]? = []
+    private var call = Call()
+
+    /// - Parameter machine: an empty one.
+    package init(_ machine: any StateMachine) { self.machine = machine }
 
     /// - Parameter snapshot: its blocks; empty if the log begins with the group.
-    package init(_ machine: any StateMachine, snapshot: [[UInt8]]) throws {
-        self.machine = machine
-        guard !snapshot.isEmpty else { return }
-        var blocks = SessionTable.Blocks()
-        let sessions = snapshot.prefix { blocks.areSessions($0) }
-        guard case .whole(let table) = Array(sessions.joined()).withUnsafeBytes(SessionTable.decode) else {
-            throw MalformedBytes("a snapshot's sessions are malformed")
+    package init(_ machine: any StateMachine, snapshot: [[UInt8]], at mark: SnapshotMark?) throws {
+        self.init(machine)
+        guard let mark else { return }
+        for block in snapshot { try self.load(block) }
+        try self.endLoading(at: mark, pages: nil)
+    }
+
+    package var position: StreamPosition {
+        StreamPosition(index: self.mark?.index ?? 0, hash: self.mark?.hash ?? .zero)
+    }
+
+    /// The latest start of any node that has written to the group.
+    package var lastRun: Run { self.sessions.sessions.map { OriginStream.nodeRun($0.run) }.max() ?? 0 }
+
+    /// As `NodeCore.stateDigest` gives it.
+    package func stateDigest(key: HashKey) -> Hash128 {
+        self.sessions.digest(with: self.machine, at: self.mark?.time ?? WallTime(nanoseconds: 0), key: key)
+    }
+
+    // MARK: Snapshots
+
+    /// Takes the next block of a snapshot.
+    package mutating func load(_ block: [UInt8]) throws {
+        guard let begun = self.sessionBytes.take() else {
+            return try block.withUnsafeBytes { try self.machine.restore($0, isLast: false) }
         }
-        self.sessions = table
-        for at in sessions.endIndex..<snapshot.endIndex {
-            try snapshot[at].withUnsafeBytes { try machine.restore($0, isLast: at == snapshot.endIndex - 1) }
+        let bytes = begun + block
+        switch bytes.withUnsafeBytes(SessionTable.decode) {
+        case .begun: self.sessionBytes = bytes
+        case .whole(let sessions): self.sessions = sessions
+        case .malformed: throw MalformedBytes("a snapshot's sessions are malformed")
         }
     }
 
-    package mutating func apply(_ entry: Entry) {
-        var call = Call(index: entry.index, time: entry.time)
+    package mutating func endLoading(at mark: SnapshotMark, pages: StoredPages?) throws {
+        guard self.sessionBytes == nil else { throw MalformedBytes("a snapshot is empty") }
+        if let pages { (self.machine as? any PagedState)?.rest(on: pages) }
+        try self.machine.restore(UnsafeRawBufferPointer(start: nil, count: 0), isLast: true)
+        self.mark = mark
+    }
+
+    /// Gives the requests with which a replica would write this state, from the first block to the last.
+    package func serialize(as group: GroupID, _ write: (SnapshotRequest) throws -> Void) rethrows {
+        for block in self.sessions.encodedBlocks() { try write(.block(group, block)) }
+        self.machine.beginCheckpoint()
+        while let pages = (self.machine as? any PagedState)?.nextPages(maxBytes: self.snapshotBlockBytes) {
+            try write(.pages(group, pages))
+        }
+        while true {
+            let block = self.machine.nextBlock(maxBytes: self.snapshotBlockBytes)
+            if !block.bytes.isEmpty { try write(.block(group, block.bytes)) }
+            if block.isLast { return }
+        }
+    }
+
+    // MARK: Entries
+
+    /// False for an entry that was applied already, or is of another history.
+    package func isNext(_ entry: Entry) -> Bool {
+        StreamPosition(index: entry.index &- 1, hash: entry.previousHash) == self.position
+    }
+
+    /// - Parameter applied: called after each command that took effect.
+    /// - Throws: for an entry of a later release, whose effect this program does not know.
+    package mutating func apply(_ entry: Entry, applied: (UnsafeRawBufferPointer) -> Void = { _ in }) throws {
+        var membership = self.mark?.membership ?? Membership(voters: [])
+        self.call.begin(entry)
         switch entry.kind {
         case .empty: if !entry.payload.isEmpty { self.sessions.endStreams() }
-        case .session: if let (node, run) = SessionPayload.decode(entry.payload) { _ = self.sessions.open(node, run) }
-        case .decision: _ = entry.payload.withUnsafeBytes { self.machine.apply($0, &call) }
-        case .commands:
-            entry.payload.withUnsafeBytes { bytes in
-                var cursor = ByteCursor(bytes)
-                (call.stateLimit, call.version) = CommandsPayload.head(&cursor)
-                while let block = CommandsPayload.next(&cursor) { self.apply(block, &call) }
+        case .session:
+            guard let (node, run) = SessionPayload.decode(entry.payload) else { break }
+            _ = self.sessions.open(node, run, in: self.machine, &self.call)
+        case .decision: try self.decide(entry.payload)
+        case .commands: try entry.payload.withUnsafeBytes { try self.apply(commands: $0, applied) }
+        case .membership: membership = Membership(encoded: entry.payload) ?? membership
+        case .time, .checkpoint: break
+        }
+        self.machine.advance(&self.call)
+        self.call.notices.removeAll()
+        self.mark = SnapshotMark(
+            index: entry.index, term: entry.term, hash: entry.hash, time: entry.time, membership: membership)
+    }
+
+    private static let tooNew = MalformedBytes("the log has entries of a later release: upgrade this program")
+
+    private static func knows(_ version: UInt16) -> Bool { version <= WireCodec.highestVersion }
+
+    private mutating func decide(_ payload: [UInt8]) throws {
+        self.call.clearReply()
+        self.call.budget = .max
+        guard let state = self.machine as? any EvictingState else {
+            return payload.withUnsafeBytes { _ = self.machine.apply($0, &self.call) }
+        }
+        guard state.evict(by: payload, &self.call, knows: Self.knows) else { throw Self.tooNew }
+    }
+
+    private mutating func apply(commands bytes: UnsafeRawBufferPointer, _ applied: (UnsafeRawBufferPointer) -> Void)
+        throws
+    {
+        var cursor = ByteCursor(bytes)
+        (self.call.stateLimit, self.call.version) = CommandsPayload.head(&cursor)
+        guard Self.knows(self.call.version) else { throw Self.tooNew }
+        while let block = CommandsPayload.next(&cursor) {
+            guard case .new(let at, var sequence, var commands) = self.sessions.begin(block) else { continue }
+            while sequence < block.end, let command = CommandsPayload.nextCommand(&commands) {
+                self.apply(command, sequence, of: block.run, session: at)
+                if command.baseAddress != nil { applied(command) }
+                sequence += 1
             }
-        case .membership, .time, .checkpoint: break
         }
     }
 
-    /// By the rules of `NodeCore.applyBlock`: only the next command of an open session takes effect.
-    private mutating func apply(_ block: CommandsPayload.Block, _ call: inout Call) {
-        guard let at = self.sessions.index(of: block.origin, run: block.run) else { return }
-        var commands = ByteCursor(block.commands)
-        var sequence = block.firstSequence
-        while let command = CommandsPayload.nextCommand(&commands) {
-            if sequence == self.sessions[at].lastSequence + 1 {
-                if command.baseAddress != nil { _ = self.machine.apply(command, &call) }
-                self.sessions[at].lastSequence = sequence
+    private mutating func apply(_ command: UnsafeRawBufferPointer, _ sequence: UInt64, of run: Run, session at: Int) {
+        let replyLimit = self.sessions[at].replyLimit(keeping: self.maxKeptReplyBytes)
+        while true {
+            self.call.budget = .max
+            self.call.beginCommand(sequence, of: run, replyLimit: replyLimit)
+            switch command.baseAddress == nil ? .done : self.machine.apply(command, &self.call) {
+            case .done, .needsTime:
+                let reply = self.call.reply
+                return reply.withUnsafeBytes { self.sessions[at].remember($0) }
+            case .paused: continue
+            case .working: self.pause()
             }
-            sequence &+= 1
+        }
+    }
+}
+
+extension Entry {
+    /// Includes retries, and commands that took no effect.
+    package func forEachCommand(_ body: (UnsafeRawBufferPointer) -> Void) {
+        guard self.kind == .commands else { return }
+        self.payload.withUnsafeBytes { bytes in
+            var cursor = ByteCursor(bytes)
+            _ = CommandsPayload.head(&cursor)
+            while let block = CommandsPayload.next(&cursor) {
+                var commands = ByteCursor(block.commands)
+                while let command = CommandsPayload.nextCommand(&commands) { body(command) }
+            }
         }
     }
 }

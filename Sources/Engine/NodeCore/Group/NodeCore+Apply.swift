@@ -35,9 +35,7 @@ extension NodeCore {
         group.appliedTime = entry.time
         _ = self.time(of: group)
         group.clock.follow(entry.time)
-        self.call.index = entry.index
-        self.call.time = entry.time
-        self.call.clock = nil
+        self.call.begin(entry)
         switch entry.kind {
         case .empty:
             if !entry.payload.isEmpty { self.endStreams(of: group, at: entry.index) }
@@ -93,12 +91,7 @@ extension NodeCore {
 
     private func applySession(_ entry: Entry, to group: Group) {
         guard let (node, run) = SessionPayload.decode(entry.payload) else { return }
-        let before = group.sessions.run(of: node)
-        let isOpen = group.sessions.open(node, run)
-        if isOpen, OriginStream.nodeRun(before) != OriginStream.nodeRun(run) {
-            group.machine.began(
-                OriginStream.nodeRun(run), of: node, after: OriginStream.nodeRun(before), &self.call)
-        }
+        let isOpen = group.sessions.open(node, run, in: group.machine, &self.call)
         guard node == self.configuration.me.node, run == group.origin.run else { return }
         if isOpen {
             if group.origin.state != .open {
@@ -144,42 +137,29 @@ extension NodeCore {
         }
     }
 
-    /// Applies each command of a block exactly once (docs/fault-model.md, "Exactly once").
+    /// Applies each command of a block exactly once. After a gap, the origin sends again from the first command that is
+    /// missing, when it applies this entry itself.
     ///
-    /// 1. A run that was retired, or never opened, is refused as a whole.
-    /// 2. A sequence at or below the last applied is a retry: it took effect, and its reply is kept or was had.
-    /// 3. A sequence beyond the next means that blocks were lost on the way to the leader: nothing of it takes effect,
-    ///    and the origin, when it applies this entry itself, sends again from the first that is missing.
     /// - Returns: false where the turn's work is done before the block is, or a command is worked on elsewhere.
     private func applyBlock(_ block: CommandsPayload.Block, to group: Group) -> Bool {
         let isOwn = block.origin == self.configuration.me.node && block.run == group.origin.run
-        guard let at = group.sessions.index(of: block.origin, run: block.run) else {
+        switch group.sessions.begin(block) {
+        case .refused:
             self.noteRefusal(of: block.origin, block.run, by: group)
-            return true
-        }
-        let expected = group.sessions[at].lastSequence + 1
-        if block.firstSequence > expected {
+        case .gap(let expected):
             self.effects.events.append(.sequenceGap(group.id, expected: expected, found: block.firstSequence))
             if isOwn { group.origin.resend(toNewLeader: false, now: self.now) }
             // A guest does so when its next visit begins.
             group.visitor(from: block.origin)?.isDismissed = true
-            return true
-        }
-        group.sessions[at].forget(below: min(block.lowestUnanswered, expected))
-        var commands = ByteCursor(block.commands)
-        // A retry's commands that took effect are passed over.
-        var sequence = block.firstSequence
-        let end = sequence + UInt64(block.count)
-        while sequence < end, sequence < group.sessions[at].lastSequence + 1 {
-            guard CommandsPayload.nextCommand(&commands) != nil else { return true }
-            sequence += 1
-        }
-        group.machine.announce(commands.rest, count: Int(end - sequence))
-        defer { group.machine.announcedEnd() }
-        while sequence < end {
-            guard let command = CommandsPayload.nextCommand(&commands) else { return true }
-            guard self.apply(command, sequence, of: block, session: at, isOwn: isOwn, to: group) else { return false }
-            sequence += 1
+        case .new(let at, var sequence, var commands):
+            group.machine.announce(commands.rest, count: Int(block.end - sequence))
+            defer { group.machine.announcedEnd() }
+            while sequence < block.end, let command = CommandsPayload.nextCommand(&commands) {
+                guard self.apply(command, sequence, of: block, session: at, isOwn: isOwn, to: group) else {
+                    return false
+                }
+                sequence += 1
+            }
         }
         return true
     }
@@ -195,10 +175,8 @@ extension NodeCore {
         }
         guard self.fits(group.machine, of: group) else { return false }
         if isOwn { self.answerReads(before: sequence, in: group) }
-        self.call.clearReply()
-        self.call.random =
-            (self.call.index &* 0x9e37_79b9_7f4a_7c15) ^ ((sequence &+ block.run) &* 0xbf58_476d_1ce4_e5b9)
-        self.call.replyLimit = group.sessions[at].replyLimit(keeping: self.configuration.maxKeptReplyBytes)
+        let replyLimit = group.sessions[at].replyLimit(keeping: self.configuration.maxKeptReplyBytes)
+        self.call.beginCommand(sequence, of: block.run, replyLimit: replyLimit)
         if command.baseAddress != nil {
             switch group.machine.apply(command, &self.call) {
             case .done, .needsTime: break

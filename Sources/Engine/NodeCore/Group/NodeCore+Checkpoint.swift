@@ -252,7 +252,7 @@ extension NodeCore {
         group.checkpoint.dropPending { $0 > index }
     }
 
-    /// Bytes of log before a snapshot that are kept for peers at most.
+    /// Bytes of log before a snapshot that are kept for peers and the archive at most.
     private func reach(of group: Group) -> Int {
         min(self.configuration.checkpointBytes * 2, self.maxLogBytes(of: group) / 4)
     }
@@ -265,7 +265,7 @@ extension NodeCore {
 
     /// How far the log may go, with a snapshot at `mark`. A peer that lags a little is served from the log: cheaper than a
     /// snapshot for both. And one that is catching up finds what follows its snapshot, or under load it would need the
-    /// next as soon as it had this one.
+    /// next as soon as it had this one. Every replica keeps what is not archived yet, since any may lead next.
     private func compactionIndex(of group: Group, _ mark: SnapshotMark) -> LogIndex {
         var wanted = mark.index
         if group.isLeader {
@@ -282,8 +282,10 @@ extension NodeCore {
         var index = mark.index
         var bytes = 0
         while index >= group.replica.log.firstIndex {
-            bytes += group.replica.entry(at: index).payload.count + 256
-            guard bytes < little || (index > wanted && bytes < reach) else { break }
+            let entry = group.replica.entry(at: index)
+            bytes += entry.payload.count + 256
+            let isWanted = index > wanted || self.archive.keeps(entry)
+            guard bytes < little || (isWanted && bytes < reach) else { break }
             index -= 1
         }
         return index

@@ -127,16 +127,10 @@ extension NodeCore {
 
     /// The payload is the u16 version, followed by the state's decision. False if this program is too old for it.
     func applyEviction(_ entry: Entry, to state: any EvictingState) -> Bool {
-        entry.payload.withUnsafeBytes { bytes in
-            var cursor = ByteCursor(bytes)
-            guard let version = cursor.u16() else { return true }
-            guard self.knows(version) else { return false }
-            self.call.version = version
-            state.evict(cursor.rest, &self.call)
-            // About half a microsecond for each victim.
-            self.call.budget -= bytes.count * 64
-            return true
-        }
+        guard state.evict(by: entry.payload, &self.call, knows: self.knows) else { return false }
+        // About half a microsecond for each victim.
+        self.call.budget -= entry.payload.count * 64
+        return true
     }
 
     // MARK: Hints

@@ -71,6 +71,10 @@ extension NodeCore {
             reachable: [self.configuration.me] + self.peers.map(\.member).filter { self.isUp($0.node) },
             expected: [self.configuration.me.node] + expected.map(\.member.node), agreedVersion: self.agreedVersion)
         view.zone = self.configuration.zone
+        if let since = self.archive.keepsSince, self.room.isAmple(for: .contents) {
+            let age = self.wall.nanoseconds - min(self.wall, since).nanoseconds
+            view.unarchivedSince = Instant(nanoseconds: self.now.nanoseconds - min(self.now.nanoseconds, age))
+        }
         for id in self.contents.groups { view.diskQuotas[id] = self.catalog.spaces[id]?.diskQuota }
         return view
     }

@@ -31,18 +31,23 @@ extension NodeCore {
         let hasMajority = !isAnyUnreachable || self.canDecide(self.system)
         if hasMajority, self.identity.isProven { self.isolation.hasHadMajority = true }
         self.isolation.since = hasMajority ? nil : self.isolation.since ?? self.now
-        guard self.isolation.hasHadMajority, isAnyUnreachable || self.outage != Outage() else { return }
+        let mayBeOut = self.isolation.hasHadMajority && isAnyUnreachable || self.archive.isFenced
+        guard mayBeOut || self.outage != Outage() else { return }
 
         var outage = Outage()
-        outage.isCutOff = self.hasLasted(self.isolation.since, Self.patienceForMajority)
+        let lacksMajority = self.hasLasted(self.isolation.since, Self.patienceForMajority)
+        outage.isFenced = self.archive.isFenced
+        outage.isCutOff = lacksMajority || outage.isFenced
         let bypassed = self.peers.filter(self.isReachedOnlyByOthers).map(\.member.node)
         guard outage.isCutOff || !bypassed.isEmpty || self.outage != outage else { return }
         for entrance in self.groups as [Entrance] + self.guests {
             // A copy beside a guest is never marked. `outage` would not show that mark, so nothing would clear it,
             // and the copy would refuse the guest's clients once it took them over.
             let hasClients = self.guests[entrance.id].map { $0 === entrance } ?? true
-            entrance.isOutOfReach =
-                hasClients && (outage.isCutOff ? !self.canDecide(entrance) : self.needs(bypassed, entrance))
+            let isUnreachable = lacksMajority ? !self.canDecide(entrance) : self.needs(bypassed, entrance)
+            // The catalog stays in service, for the operator and the uploader.
+            let isFenced = outage.isFenced && entrance.id != .system
+            entrance.isOutOfReach = hasClients && (isUnreachable || isFenced)
             if entrance.isOutOfReach { outage.spaces.insert(entrance.id) }
         }
         guard outage != self.outage else { return }

@@ -84,6 +84,9 @@ enum CommandsPayload {
         var lowestUnanswered: UInt64
         var count: UInt32
         var commands: UnsafeRawBufferPointer
+
+        /// The sequence after its last command.
+        var end: UInt64 { self.firstSequence + UInt64(self.count) }
     }
 
     static func next(_ cursor: inout ByteCursor) -> Block? {

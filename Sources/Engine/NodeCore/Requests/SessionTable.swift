@@ -134,6 +134,17 @@ package struct SessionTable: Sendable {
         for session in self.sessions { session.encode(into: &out) }
     }
 
+    /// Of the sessions and their machine together. Simulations compare it after every entry.
+    func digest(with machine: any StateMachine, at time: WallTime, key: HashKey) -> Hash128 {
+        var hasher = SipHasher128(key: key)
+        var bytes: [UInt8] = []
+        self.encode(into: &bytes)
+        if let state = machine as? any DigestedState { bytes.append(state.digest) }
+        bytes.append(littleEndian: time.nanoseconds)
+        bytes.withUnsafeBytes { hasher.combine($0) }
+        return hasher.finalize()
+    }
+
     /// As blocks of a snapshot. Mostly one, with what `encode` gives; where that is long, the first begins with u32
     /// 0xffffffff and u64 its length, and the rest is in those that follow.
     func encodedBlocks() -> [[UInt8]] {

@@ -107,6 +107,7 @@ package struct ChunkReconciler: Sendable {
     private var comparison: Comparison?
     private var compared: (state: UInt64, disk: UInt64)?
     private var garbage: [ChunkName] = []
+    private var unnamed = GarbageHold()
     /// Named at the last comparison, and not here since.
     private var missed: Set<ChunkName> = []
     private var unsurveyed: ArraySlice<Chunk> = []
@@ -188,6 +189,7 @@ package struct ChunkReconciler: Sendable {
     private mutating func work(
         _ view: ContentsView, _ writer: ChunkWriter, _ disk: some ChunkInventory, _ now: Instant
     ) -> Step? {
+        self.garbage += self.unnamed.release(view, now: now)
         if !self.garbage.isEmpty {
             defer { self.garbage = [] }
             return .remove(self.garbage)
@@ -281,7 +283,7 @@ package struct ChunkReconciler: Sendable {
         guard var comparison = self.comparison.take() else { return }
         let stored = comparison.stored.prefix { $0.rawValue <= page.through }
         comparison.stored.removeFirst(stored.count)
-        self.garbage = page.compare(with: Array(stored)).garbage
+        self.unnamed.add(page.compare(with: Array(stored)).garbage)
         let lacking = disk.lacking(page.named, in: self.group)
         comparison.missing += lacking.filter { placement.keeps($0.name, at: self.me.node) }
         for chunk in page.named { comparison.bytes.named += Int(chunk.length) }

@@ -121,7 +121,7 @@ extension FilesMachine {
         return .done
     }
 
-    func chunkPage(after: UInt64, limit: Int) -> ChunkPage {
+    package func chunkPage(after: UInt64, limit: Int) -> ChunkPage {
         var page = ChunkPage(
             after: after, through: .max, named: [], holders: self.holders, placement: self.placement,
             lastWriter: self.lastWriter,

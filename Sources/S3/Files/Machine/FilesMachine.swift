@@ -18,7 +18,7 @@ package final class FilesMachine: StateMachine {
     /// Of the first entry.
     var created = WallTime(nanoseconds: 0)
     /// With a name, and what they hold.
-    var fileCount: UInt64 = 0
+    package internal(set) var fileCount: UInt64 = 0
     var fileBytes: UInt64 = 0
     /// Oldest first.
     var snapshots: [Snapshot] = []

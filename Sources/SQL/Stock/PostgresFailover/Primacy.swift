@@ -90,6 +90,12 @@ package struct Primacy: Sendable {
         return true
     }
 
+    /// Whether no failover can take back the WAL up to `lsn`. Unlike a reply, the archive allows the quorum no lag.
+    package mutating func mayArchive(_ lsn: LSN) -> Bool {
+        let quorums = [self.quorum, self.change?.quorum].compactMap { $0 }
+        return self.release(lsn) && quorums.allSatisfy { $0.isMet { self.has($0, lsn) } }
+    }
+
     /// Follows the record, and returns the change that it needs next.
     package mutating func next(_ record: FailoverRecord, in surroundings: Surroundings, now: Instant)
         -> FailoverCommand?

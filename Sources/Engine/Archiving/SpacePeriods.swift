@@ -1,0 +1,55 @@
+package import Replication
+
+/// The moments to which one space can be restored. A space that was replaced and its successor are two.
+package struct SpacePeriods: Equatable, Sendable {
+    package typealias Period = ClosedRange<WallTime>
+
+    package let name: String
+    package let kind: SpaceKind?
+    /// Of all its streams, oldest first.
+    package let chains: [Chain]
+    /// In order.
+    package private(set) var periods: [Period]
+
+    package var parent: GroupID { self.chains[0].source.parent }
+    package var isDropped: Bool { self.chains.contains { $0.state == .dropped } }
+    /// The archive follows it, although it may still lack a base.
+    package var isFollowed: Bool { self.chains.contains { $0.state == .open } }
+    /// Each of its streams is followed and has a base.
+    package private(set) var isCurrent: Bool
+
+    /// Of every space but those that a restore has never finished, in the order of their creation.
+    package static func all(in index: ArchiveIndex, bases: [Base]) -> [SpacePeriods] {
+        let basesByStream = Dictionary(grouping: bases, by: \.stream)
+        let spaces = Dictionary(grouping: index.chains.filter { !$0.source.isStaged }, by: \.source.parent)
+        var all = spaces.sorted { $0.key < $1.key }.map { SpacePeriods($0.value, basesByStream) }
+        // A space is restored with the catalog of the same moment.
+        let catalog = all.first { $0.parent == .system }?.periods ?? []
+        for at in all.indices { all[at].periods = Self.common(all[at].periods, catalog) }
+        return all
+    }
+
+    private init(_ chains: [Chain], _ bases: [StreamID: [Base]]) {
+        func period(of chain: Chain) -> Period? {
+            guard let first = bases[chain.source.stream]?.filter({ $0.starts(chain) }).map(\.time).min() else {
+                return nil
+            }
+            let start = max(first, chain.namedSince)
+            return start <= chain.until ? start...chain.until : nil
+        }
+        let source = chains[chains.count - 1].source
+        let streams = Dictionary(grouping: chains, by: \.source.stream).values.map { $0.compactMap(period) }
+        self.name = source.space
+        self.kind = source.kind
+        self.chains = chains
+        self.periods = streams.count == source.parts ? streams.dropFirst().reduce(streams[0], Self.common) : []
+        self.isCurrent = chains.count { $0.state == .open && period(of: $0) != nil } == source.parts
+    }
+
+    private static func common(_ some: [Period], _ others: [Period]) -> [Period] {
+        let overlaps = some.flatMap { one in others.filter(one.overlaps).map(one.clamped) }
+        return overlaps.sorted { $0.lowerBound < $1.lowerBound }
+    }
+
+    package func contains(_ moment: WallTime) -> Bool { self.periods.contains { $0.contains(moment) } }
+}

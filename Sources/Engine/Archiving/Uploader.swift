@@ -1,0 +1,222 @@
+package import Replication
+
+/// Decides what goes into the archive (docs/decisions/0058-continuous-archive.md).
+///
+/// In each round the caller passes the cluster's streams to `follow`, puts the `questions` to the nodes, and stores the `batch`.
+/// If storing fails, it makes a new uploader from the last index that the target has. Two uploaders at once store equal
+/// entries, which is harmless.
+package struct Uploader: Sendable {
+    /// An idle cluster still stores a batch this often, which shows that it is alive and its archive complete.
+    package static let heartbeat = Nanoseconds.seconds(5)
+    /// At least one of so many consecutive batches has an index.
+    package static let indexDistance: UInt64 = 16
+    /// No more is fetched for a batch of this size, nor for buckets while so much waits for its chunks.
+    package static let batchBytes = 8 << 20
+    /// For a node that does not answer, and may be the only one that can continue a chain.
+    private static let patience = Nanoseconds.seconds(10)
+    /// With more chains, only some batches have the index.
+    private static let smallIndex = 64
+    private static let maxClosedChains = 10_000
+
+    /// As the target has it.
+    package private(set) var archived: ArchiveIndex
+    package private(set) var nextNumber: UInt64
+    private var index: ArchiveIndex
+    /// Where each stream's open chain is in `index`.
+    private var places: [StreamID: Int] = [:]
+    private var sources: [StreamID: Source] = [:]
+    private var stretches: [Stretch] = []
+    private var bytes = 0
+    /// Of buckets, until the chunks that they name are stored.
+    private var waiting: [StreamID: Stretch] = [:]
+    private var lackingSince: [StreamID: WallTime] = [:]
+    private var indexed: (number: UInt64, time: WallTime)?
+    private var hasChainsChanged = false
+    private var gaps: [Chain] = []
+    private var round = 0
+
+    /// - Parameter nextNumber: greater than that of any batch in the target.
+    package init(continuing index: ArchiveIndex, nextNumber: UInt64) {
+        self.archived = index
+        self.index = index
+        self.nextNumber = nextNumber
+        self.findOpenChains()
+    }
+
+    /// The batch has no room for more, so the nodes may have more.
+    package var isFull: Bool { self.bytes >= Self.batchBytes }
+
+    // MARK: Streams
+
+    /// - Parameter isWanted: false for a space that the schedule leaves out.
+    package mutating func follow(_ list: SourceList, at now: WallTime, where isWanted: (Source) -> Bool = { _ in true })
+    {
+        let sources = list.sources
+        self.round += 1
+        self.sources = Dictionary(sources.filter(isWanted).map { ($0.stream, $0) }) { first, _ in first }
+        let existing = Set(sources.map(\.stream))
+        for (stream, at) in self.places.sorted(by: { $0.key < $1.key }) {
+            if let source = self.sources[stream] {
+                self.rename(at, as: source, now)
+            } else if list.dropped.contains(stream) {
+                self.close(stream, as: .dropped)
+            } else if existing.contains(stream) {
+                self.close(stream, as: .broken)
+            }
+        }
+    }
+
+    private mutating func rename(_ at: Int, as source: Source, _ now: WallTime) {
+        let former = self.index.chains[at].source
+        // No space becomes staged again: that catalog is behind.
+        guard former != source, former.isStaged || !source.isStaged else { return }
+        self.index.chains[at].source = source
+        self.index.chains[at].namedSince = now
+        self.hasChainsChanged = true
+    }
+
+    /// Those that have an open chain.
+    package var followed: [StreamID] { self.places.keys.sorted() }
+
+    /// Each round begins with another stream, so that a busy one cannot fill every batch.
+    package var questions: [StreamQuestion] {
+        guard !self.isFull else { return [] }
+        let holdsTooMuch = self.waiting.values.reduce(0) { $0 + $1.body.count } >= Self.batchBytes
+        let streams = self.sources.values.filter {
+            self.waiting[$0.stream] == nil && !(holdsTooMuch && $0.kind == .files)
+        }
+        .map(\.stream).sorted()
+        let first = streams.isEmpty ? 0 : self.round % streams.count
+        return (streams[first...] + streams[..<first]).map { StreamQuestion($0, after: self.tip(of: $0)) }
+    }
+
+    private func tip(of stream: StreamID) -> StreamPosition? { self.places[stream].map { self.index.chains[$0].tip } }
+
+    // MARK: Answers
+
+    /// Ignores a stretch that does not continue the stream's chain, since it may belong to another history.
+    package mutating func take(_ stretch: Stretch, at now: WallTime) {
+        guard let source = self.sources[stretch.stream], self.waiting[stretch.stream] == nil else { return }
+        guard let tip = self.tip(of: stretch.stream) else { return self.open(source, with: stretch, now) }
+        guard stretch.from == tip else { return }
+        self.lackingSince[stretch.stream] = nil
+        if source.kind == .files, !stretch.body.isEmpty {
+            self.waiting[stretch.stream] = stretch
+        } else {
+            self.add(stretch)
+        }
+    }
+
+    /// The stream's leader cannot continue its chain, and no other node has.
+    ///
+    /// - Parameter isCertain: every node has answered.
+    package mutating func noteLacking(_ stream: StreamID, isCertain: Bool, at now: WallTime) {
+        if isCertain || self.hasWaited(for: stream, now, Self.patience) { self.breakChain(of: stream) }
+    }
+
+    /// The stretches of buckets. Each enters a batch only after `contentsStored`.
+    package var awaitingContents: [Stretch] { self.waiting.values.sorted { $0.stream < $1.stream } }
+
+    package mutating func contentsStored(of stream: StreamID) {
+        if let stretch = self.waiting.removeValue(forKey: stream) { self.add(stretch) }
+    }
+
+    /// No node has one of the chunks any more.
+    package mutating func contentsLost(of stream: StreamID) { self.breakChain(of: stream) }
+
+    private mutating func add(_ stretch: Stretch) {
+        guard let at = self.places[stretch.stream] else { return }
+        self.index.chains[at].tip = stretch.to
+        self.index.chains[at].until = max(self.index.chains[at].until, stretch.until)
+        guard stretch.from != stretch.to else { return }
+        self.stretches.append(stretch)
+        self.bytes += stretch.body.count
+    }
+
+    // MARK: Chains
+
+    private mutating func open(_ source: Source, with stretch: Stretch, _ now: WallTime) {
+        // A clock that has gone back must not give two chains the same name.
+        let latest = self.index.chains.last { $0.source.stream == source.stream }?.since.nanoseconds ?? 0
+        let since = max(now, WallTime(nanoseconds: latest + 1))
+        self.places[source.stream] = self.index.chains.count
+        self.index.chains.append(Chain(of: source, startingWith: stretch, since: since))
+        self.hasChainsChanged = true
+    }
+
+    private mutating func breakChain(of stream: StreamID) {
+        guard let at = self.places[stream] else { return }
+        self.gaps.append(self.index.chains[at])
+        self.close(stream, as: .broken)
+    }
+
+    private mutating func close(_ stream: StreamID, as state: Chain.State) {
+        guard let at = self.places.removeValue(forKey: stream) else { return }
+        self.index.chains[at].state = state
+        self.waiting[stream] = nil
+        self.lackingSince[stream] = nil
+        self.hasChainsChanged = true
+    }
+
+    private mutating func hasWaited(for stream: StreamID, _ now: WallTime, _ length: Nanoseconds) -> Bool {
+        let since = min(now, self.lackingSince[stream] ?? now)
+        self.lackingSince[stream] = since
+        return now.nanoseconds - since.nanoseconds >= length
+    }
+
+    /// The chains that have broken since the last call.
+    package mutating func takeGaps() -> [Chain] {
+        defer { self.gaps = [] }
+        return self.gaps
+    }
+
+    /// Forgets the closed chains that have none of these bases, and the oldest of too many.
+    package mutating func forgetChains(without bases: [Base]) {
+        let streams = Dictionary(grouping: bases, by: \.stream)
+        var surplus = self.index.chains.count - self.places.count - Self.maxClosedChains
+        self.index.chains.removeAll { chain in
+            guard chain.state != .open else { return false }
+            let hasBase = streams[chain.source.stream]?.contains { $0.starts(chain) } ?? false
+            // Its base may still be on its way.
+            let isRecent = chain.until.nanoseconds + 60 * Self.patience > self.archived.until?.nanoseconds ?? 0
+            guard surplus > 0 || !hasBase && !isRecent else { return false }
+            surplus -= 1
+            return true
+        }
+        self.findOpenChains()
+    }
+
+    private mutating func findOpenChains() {
+        self.places = [:]
+        for (at, chain) in self.index.chains.enumerated() where chain.state == .open {
+            self.places[chain.source.stream] = at
+        }
+    }
+
+    // MARK: Batches
+
+    /// Nil if there is nothing to store. Otherwise call `stored` once the target has it, before anything else.
+    ///
+    /// - Parameter isAwaited: somebody waits for the archive to be complete.
+    package func batch(at now: WallTime, isAwaited: Bool = false) -> Batch? {
+        let isIndexDue =
+            self.indexed.map {
+                now < $0.time || now.nanoseconds - $0.time.nanoseconds >= Self.heartbeat
+                    || !self.stretches.isEmpty && self.nextNumber - $0.number >= Self.indexDistance
+            } ?? true
+        let needsIndex = isIndexDue || isAwaited || self.hasChainsChanged
+        guard needsIndex || !self.stretches.isEmpty else { return nil }
+        let hasIndex = needsIndex || self.index.chains.count <= Self.smallIndex
+        return Batch(number: self.nextNumber, index: hasIndex ? self.index : nil, stretches: self.stretches)
+    }
+
+    package mutating func stored(_ batch: Batch, at now: WallTime) {
+        self.nextNumber = batch.number + 1
+        self.stretches = []
+        self.bytes = 0
+        guard let index = batch.index else { return }
+        self.archived = index
+        self.indexed = (batch.number, now)
+        self.hasChainsChanged = false
+    }
+}

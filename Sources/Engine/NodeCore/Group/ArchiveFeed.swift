@@ -1,0 +1,119 @@
+package import Archiving
+import Catalog
+import Formats
+package import Replication
+
+/// What the continuous archive asks of a node.
+package struct ArchiveDemand: Equatable, Sendable {
+    /// Changes from this time on may not be archived yet, so their entries and chunks are kept. Nil without an archive.
+    package var keepsSince: WallTime?
+    /// Another site has recovered from the archive. This cluster serves no client any more.
+    package var isFenced: Bool
+
+    package init(keepsSince: WallTime? = nil, isFenced: Bool = false) {
+        self.keepsSince = keepsSince
+        self.isFenced = isFenced
+    }
+
+    func keeps(_ entry: Entry) -> Bool { self.keepsSince.map { entry.time >= $0 } ?? false }
+}
+
+/// Gives the archive's uploader what one node has. It changes nothing, and wakes no group.
+package struct ArchiveFeed {
+    /// An idle leader vouches for the time up to this long ago, in case it has just been replaced.
+    private static let idleMargin = Nanoseconds.milliseconds(500)
+
+    private let core: NodeCore
+
+    package init(_ core: NodeCore) { self.core = core }
+
+    package var founding: Founding {
+        let configuration = self.core.configuration
+        return Founding(
+            cluster: configuration.cluster, strategy: configuration.strategy, founders: configuration.founders)
+    }
+
+    /// Nil while the catalog is being loaded.
+    package func sources(followed: [StreamID]) -> SourceList? {
+        guard self.core.system.hasState else { return nil }
+        let spaces = Dictionary(grouping: self.core.spaces, by: \.parent)
+        var sources = [Source(.system, of: .system, named: Source.systemName, kind: nil, parts: 1)]
+        for first in self.core.spaces where !first.isHidden {
+            let parts = spaces[first.parent] ?? []
+            let streams = first.rules.isSupervised ? [false, true] : [false]
+            for part in parts {
+                for isWAL in streams {
+                    var source = Source(
+                        StreamID(part.group.id, isWAL: isWAL), of: first.parent, named: first.lastingName,
+                        kind: first.kind, parts: parts.count * streams.count)
+                    source.slots = part.shard?.slots
+                    source.isStaged = first.isStaged
+                    sources.append(source)
+                }
+            }
+        }
+        return SourceList(sources, dropped: followed.filter { self.core.hasDropped($0.group) })
+    }
+
+    /// It stops at `ArchiveRequest.replyBytes`, and leaves the remaining questions unanswered.
+    package func answers(to questions: [StreamQuestion], ofLeader: Bool) -> [StreamAnswer] {
+        var answers: [StreamAnswer] = []
+        var room = ArchiveRequest.replyBytes
+        for question in questions where room > 0 && !question.stream.isWAL {
+            guard let group = self.core.groups[question.stream.group], self.leads(group) || !ofLeader,
+                let answer = self.answer(question, from: group, room: room)
+            else { continue }
+            room -= answer.stretch?.body.count ?? 0
+            answers.append(answer)
+        }
+        return answers
+    }
+
+    private func leads(_ group: Group) -> Bool { group.isLeader && group.replica.hasCommittedInTerm }
+
+    /// Only up to the agreed index: under `primary-backup`, a failover may truncate committed entries.
+    private func answer(_ question: StreamQuestion, from group: Group, room: Int) -> StreamAnswer? {
+        let agreed = group.replica.agreedIndex
+        guard let after = question.after else {
+            guard self.leads(group), let hash = group.replica.log.hash(at: agreed) else { return nil }
+            let end = StreamPosition(index: agreed, hash: hash)
+            return .stretch(self.stretch(of: group, after: end, room: 0))
+        }
+        guard after.index <= agreed else {
+            // A leader has every entry that was ever agreed, unless the disks went back.
+            let isOtherHistory = self.leads(group) && group.replica.log.hash(at: after.index) != after.hash
+            return isOtherHistory ? .lacking(question.stream) : nil
+        }
+        // A hole is being filled from the peers.
+        guard group.replica.log.hole(at: after.index) == nil else { return nil }
+        guard group.replica.log.hash(at: after.index) == after.hash else { return .lacking(question.stream) }
+        return .stretch(self.stretch(of: group, after: after, room: room))
+    }
+
+    private func stretch(of group: Group, after: StreamPosition, room: Int) -> Stretch {
+        var stretch = Stretch(of: StreamID(group.id), at: after, until: WallTime(nanoseconds: 0))
+        while stretch.to.index < group.replica.agreedIndex, stretch.body.count < room,
+            group.replica.log.hole(at: stretch.to.index + 1) == nil
+        {
+            stretch.append(group.replica.entry(at: stretch.to.index + 1))
+        }
+        if let present = self.present(of: group, after: stretch.to.index) {
+            stretch.until = max(stretch.until, present)
+        }
+        if let mark = group.checkpoint.durable, group.checkpoint.standing == .confirmed {
+            stretch.confirmed = group.digests[self.core.configuration.me, mark.index].map(ConfirmedState.init)
+        }
+        return stretch
+    }
+
+    /// A time that no later entry falls below. Only a leader can tell.
+    private func present(of group: Group, after index: LogIndex) -> WallTime? {
+        let decider = group.replica.strategy.isAppointed ? self.core.system : group
+        guard self.leads(group), self.core.canDecide(decider) else { return nil }
+        let now = self.core.time(of: group).nanoseconds
+        let present = WallTime(nanoseconds: now - min(now, Self.idleMargin))
+        guard index < group.replica.lastIndex else { return present }
+        guard group.replica.log.hole(at: index + 1) == nil else { return nil }
+        return min(present, group.replica.entry(at: index + 1).time)
+    }
+}

@@ -1,0 +1,69 @@
+import Formats
+import Replication
+
+/// What decides the state that an entry leads to. A node and a `LogReplay` both apply entries by these.
+extension Call {
+    mutating func begin(_ entry: Entry) {
+        self.index = entry.index
+        self.time = entry.time
+        self.clock = nil
+    }
+
+    @inline(__always)
+    mutating func beginCommand(_ sequence: UInt64, of run: Run, replyLimit: Int) {
+        self.clearReply()
+        self.random = (self.index &* 0x9e37_79b9_7f4a_7c15) ^ ((sequence &+ run) &* 0xbf58_476d_1ce4_e5b9)
+        self.replyLimit = replyLimit
+    }
+}
+
+extension SessionTable {
+    /// How a block stands to its session (docs/internals/fault-model.md, "Exactly once").
+    enum BlockStart {
+        /// Its run was retired, or never opened: it is refused as a whole.
+        case refused
+        /// Blocks were lost on the way to the leader, so nothing of it takes effect.
+        case gap(expected: UInt64)
+        /// Its commands from this sequence on are new. The earlier ones are retries, whose replies are kept or were had.
+        case new(session: Int, sequence: UInt64, commands: ByteCursor)
+    }
+
+    @inline(__always)
+    mutating func begin(_ block: CommandsPayload.Block) -> BlockStart {
+        guard let at = self.index(of: block.origin, run: block.run) else { return .refused }
+        let expected = self[at].lastSequence + 1
+        guard block.firstSequence <= expected else { return .gap(expected: expected) }
+        self[at].forget(below: min(block.lowestUnanswered, expected))
+
+        var commands = ByteCursor(block.commands)
+        var sequence = block.firstSequence
+        while sequence < block.end, sequence < expected {
+            sequence = CommandsPayload.nextCommand(&commands) == nil ? block.end : sequence + 1
+        }
+        return .new(session: at, sequence: sequence, commands: commands)
+    }
+
+    /// Also tells the machine if the node has started again. False if a later run is known.
+    mutating func open(_ node: NodeID, _ run: Run, in machine: any StateMachine, _ call: inout Call) -> Bool {
+        let before = OriginStream.nodeRun(self.run(of: node))
+        guard self.open(node, run) else { return false }
+        if before != OriginStream.nodeRun(run) {
+            machine.began(OriginStream.nodeRun(run), of: node, after: before, &call)
+        }
+        return true
+    }
+}
+
+extension EvictingState {
+    /// Applies the payload of a decision: u16 version, and the victims. False if the version is not known.
+    func evict(by payload: [UInt8], _ call: inout Call, knows: (UInt16) -> Bool) -> Bool {
+        payload.withUnsafeBytes { bytes in
+            var cursor = ByteCursor(bytes)
+            guard let version = cursor.u16() else { return true }
+            guard knows(version) else { return false }
+            call.version = version
+            self.evict(cursor.rest, &call)
+            return true
+        }
+    }
+}
