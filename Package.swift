@@ -140,7 +140,8 @@ let stock = folder(
         layer(
             "StockPostgres",
             [
-                "AdminAPI", "ByteText", "CSpawn", "Catalog", "Formats", "Journal", "Node", "NodeCore", "Platform",
+                "AdminAPI", "Archiving", "ByteText", "CSpawn", "Catalog", "Formats", "Journal", "Node", "NodeCore",
+                "Platform",
                 "PostgresFailover", "PostgresMessages", "PostgresRelay", "Replication", "SQLText", "Telemetry", logging,
             ] + nio),
         .target(name: "CSpawn"),
@@ -153,12 +154,16 @@ let s3 = folder(
         layer("Files", ["Formats", "Replication"]),
         layer(
             "Chunks",
-            ["CKintsugi", "Digests", "Files", "Formats", "Journal", "Listening", "Platform", "Replication", logging]
+            [
+                "Archiving", "CKintsugi", "Digests", "Files", "Formats", "Journal", "Listening", "Platform",
+                "Replication", logging,
+            ]
                 + nio),
         layer(
             "S3Server",
             [
-                "Accounts", "AdminAPI", "Authentication", "ByteText", "Chunks", "Digests", "Files", "Formats",
+                "Accounts", "AdminAPI", "Archiving", "Authentication", "ByteText", "Chunks", "Digests", "Files",
+                "Formats",
                 "Journal", "Listening", "Node", "Platform", "Replication", "TLS", "Telemetry", logging,
                 .product(name: "NIOHTTP1", package: "swift-nio"),
             ] + nio),
@@ -181,9 +186,11 @@ let tools = folder(
         layer(
             "KintsugiCommand",
             [
-                "AdminAPI", "Backup", "BackupFormat", "Bench", "ByteText", "CKintsugi", "Cache", "Catalog", "Client",
+                "Accounts", "AdminAPI", "Archiving", "Backup", "BackupFormat", "Bench", "ByteText", "CKintsugi",
+                "Cache", "Catalog", "Client",
                 "Console", "Database", "Digests", "Drill", "Formats", "Journal", "Listening", "LocalCluster", "Mount",
-                "Node", "Platform", "PostgresServer", "PostgresSimulation", "RedisServer", "Replication", "S3Server",
+                "Node", "Platform", "PointInTime", "PostgresServer", "PostgresSimulation", "RedisServer", "Replication",
+                "S3Server",
                 "SQLText", "Simulation", "StockPostgres", "TLS", "Telemetry", "Terminal", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ]),
@@ -194,10 +201,18 @@ let tools = folder(
         layer(
             "Backup",
             [
-                "AdminAPI", "BackupFormat", "ByteText", "Cache", "Catalog", "Client", "Digests", "Files", "Mount",
+                "AdminAPI", "Archiving", "BackupFormat", "ByteText", "Cache", "Catalog", "Client", "Digests", "Files",
+                "Mount", "NodeCore",
                 "Platform", "Replication", "TLS", "Telemetry", "Terminal", logging,
             ]),
-        layer("BackupFormat", ["AdminAPI", "ByteText", "COpenSSL", "Catalog", "Digests", "Formats"]),
+        layer(
+            "PointInTime",
+            [
+                "Accounts", "AdminAPI", "Archiving", "Backup", "BackupFormat", "ByteText", "CSpawn", "Cache", "Catalog",
+                "Chunks", "Client", "Files", "Formats", "Journal", "Node", "NodeCore", "PageStore", "Pages", "Platform",
+                "PostgresFailover", "RedisServer", "Replication", "StockPostgres",
+            ]),
+        layer("BackupFormat", ["AdminAPI", "Archiving", "ByteText", "COpenSSL", "Catalog", "Digests", "Formats"]),
         layer(
             "Console",
             [

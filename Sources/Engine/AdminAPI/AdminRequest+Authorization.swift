@@ -24,7 +24,8 @@ extension AdminRequest {
         case .space(.alter(let space, _)), .files(.check(let space)), .files(.takeSnapshot(let space, _)),
             .files(.dropSnapshot(let space, _)):
             .spaceAdministrator(space: space)
-        case .scrub(now: true), .resume, .transfer, .space(.create), .space(.drop), .space(.recover), .node(.add),
+        case .scrub(now: true), .resume, .transfer, .space(.create), .space(.drop), .space(.forceDrop),
+            .space(.recover), .node(.add),
             .node(.change), .quarantine, .files(.listKeys), .files(.createKey), .files(.dropKey), .user, .rotateKey,
             .audit:
             .administrator
@@ -40,10 +41,13 @@ extension AdminRequest {
             .user(.list):
             false
         case .node(.change(_, _, let isDryRun)), .quarantine(.replay(_, let isDryRun)): !isDryRun
-        case .backup(.spaces), .backup(.allSpaces), .backup(.status), .backup(.report): false
-        case .backup(.schedule), .space(.swap), .space(.protect): true
+        case .backup(.spaces), .backup(.allSpaces), .backup(.status), .backup(.report), .backup(.archive),
+            .backup(.note(.gap, _)):
+            false
+        case .backup(.schedule), .backup(.note(.restored, _)), .space(.swap), .space(.protect): true
         case .balance(let mode): mode != nil
         case .scrub(now: true), .resume, .transfer, .rotateKey, .space(.create), .space(.alter), .space(.drop),
+            .space(.forceDrop),
             .space(.recover), .node(.add), .quarantine(.show), .quarantine(.drop), .files(.environment),
             .files(.createKey), .files(.dropKey), .files(.takeSnapshot), .files(.dropSnapshot), .user:
             true
@@ -57,6 +61,7 @@ extension AdminRequest {
             case .user(let request): ["USER"] + request.publicWords
             case .backup(.schedule(let status, _)): ["BACKUP", "SCHEDULE", status.schedule?.target ?? "OFF"]
             case .backup(.report): ["BACKUP", "REPORT"]
+            case .backup(.archive): ["BACKUP", "ARCHIVE"]
             // An access key has 20 characters. A longer word may be the secret key, given by mistake.
             case .files(.dropKey(let id)) where id.utf8.count > 20: ["FILES", "KEY", "DROP"]
             default: self.words

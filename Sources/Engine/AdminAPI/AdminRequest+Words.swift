@@ -65,6 +65,7 @@ extension SpaceRequest {
         switch (words.first?.uppercased(), words.count) {
         case ("LIST", 1): self = .list
         case ("DROP", 2): self = .drop(name: words[1])
+        case ("DROP", 3) where words[2].uppercased() == "FORCE": self = .forceDrop(name: words[1])
         case ("SWAP", 2...): self = .swap(staged: Array(words.dropFirst()))
         case ("PROTECT", 2): self = .protect(name: words[1], isOn: true)
         case ("UNPROTECT", 2): self = .protect(name: words[1], isOn: false)
@@ -117,6 +118,7 @@ extension SpaceRequest {
         switch self {
         case .list: ["LIST"]
         case .drop(let name): ["DROP", name]
+        case .forceDrop(let name): ["DROP", name, "FORCE"]
         case .swap(let staged): ["SWAP"] + staged
         case .protect(let name, let isOn): [isOn ? "PROTECT" : "UNPROTECT", name]
         case .copy(let name): ["COPY", name]

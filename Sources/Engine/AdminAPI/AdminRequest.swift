@@ -32,6 +32,8 @@ package enum SpaceRequest: Codable, Equatable, Sendable {
     case create(name: String, kind: String?, settings: SpaceSettings)
     case alter(name: String, settings: SpaceSettings)
     case drop(name: String)
+    /// It does not wait for the continuous archive.
+    case forceDrop(name: String)
     /// Spaces that were created with `replaces` take their places, all or none. It may be repeated.
     case swap(staged: [String])
     /// A protected space cannot be dropped or replaced.

@@ -36,6 +36,8 @@ package enum AdminResponse: Equatable, Sendable {
     case audit(AuditList)
     case definitions([SpaceDefinition])
     case backupStatus(BackupStatus)
+    /// The reply to an `ArchiveRequest`.
+    case archive([UInt8])
 
     /// What a client receives.
     package var body: [UInt8] {
@@ -55,6 +57,7 @@ package enum AdminResponse: Equatable, Sendable {
         case .nodePlan(let value): AdminJSON.encode(value)
         case .joinFile(let text): Array(text.utf8)
         case .incidents(let json), .quarantine(let json): json
+        case .archive(let bytes): bytes
         case .quarantineContents(let value): AdminJSON.encode(value)
         case .replayed(let value): AdminJSON.encode(value)
         case .quarantineDropped(let value): AdminJSON.encode(value)
@@ -83,7 +86,7 @@ package enum AdminResponse: Equatable, Sendable {
         case .nodes(let list): list.nodes.count > Self.maxQuickRows
         case .users(let list): list.users.count > Self.maxQuickRows
         case .userExport, .audit, .definitions, .balance: true
-        case .userSecrets, .keyRotation, .backupStatus: false
+        case .userSecrets, .keyRotation, .backupStatus, .archive: false
         case .report, .reports, .quarantineContents, .filesUsage, .fileCopies, .accessKeys, .snapshots: true
         case .scrub, .resumed, .transfer, .spaceCopy, .spaceRecovered, .nodePlan, .joinFile, .incidents, .quarantine,
             .replayed, .quarantineDropped, .filesEnvironment, .accessKey, .snapshot:

@@ -8,6 +8,10 @@ package enum BackupRequest: Codable, Equatable, Sendable {
     case report(BackupStatus)
     /// The same for a new schedule, with the secrets that it needs.
     case schedule(BackupStatus, secrets: String)
+    /// The uploader's `ArchiveRequest`, in Base64. The reply is binary.
+    case archive(String)
+    /// Enters an incident of the archive in the ledger.
+    case note(ArchiveIncident, actions: [String])
 
     init(words: [String]) throws(AdminError) {
         let status = words.dropFirst().first.flatMap { AdminJSON.decode(BackupStatus.self, from: $0) }
@@ -17,6 +21,10 @@ package enum BackupRequest: Codable, Equatable, Sendable {
         case ("STATUS", 1, _): self = .status
         case ("REPORT", 2, let status?): self = .report(status)
         case ("SCHEDULE", 3, let status?): self = .schedule(status, secrets: words[2])
+        case ("ARCHIVE", 2, _): self = .archive(words[1])
+        case ("NOTE", 3..., _):
+            guard let incident = ArchiveIncident(rawValue: words[1]) else { fallthrough }
+            self = .note(incident, actions: Array(words.dropFirst(2)))
         default: throw .refused("usage: KINTSUGI BACKUP SPACES [ALL] | STATUS | REPORT json | SCHEDULE json secrets")
         }
     }
@@ -29,6 +37,8 @@ package enum BackupRequest: Codable, Equatable, Sendable {
         case .status: return ["STATUS"]
         case .report(let status): return ["REPORT", text(status)]
         case .schedule(let status, let secrets): return ["SCHEDULE", text(status), secrets]
+        case .archive(let request): return ["ARCHIVE", request]
+        case .note(let incident, let actions): return ["NOTE", incident.rawValue] + actions
         }
     }
 }
@@ -67,6 +77,8 @@ package struct BackupStatus: Codable, Equatable, Sendable {
         /// Only these are saved.
         package var spaces: [String]?
         package var exclude: [String]?
+        /// Its backups are the bases of an archive, which has every change between them.
+        package var continuous: Bool?
 
         package init(target: String, every_seconds: UInt32, keep: UInt32, since: UInt32) {
             self.target = target
@@ -90,6 +102,8 @@ package struct BackupStatus: Codable, Equatable, Sendable {
         package var incomplete: Bool?
         /// The target did not allow old backups to be deleted.
         package var unpruned: Bool?
+        /// When its node last showed that it is still at work.
+        package var reported: UInt32?
 
         package init(node: Int?, target: String, started: UInt32) {
             self.node = node
@@ -107,6 +121,16 @@ package struct BackupStatus: Codable, Equatable, Sendable {
     @Nullable package var next_due: UInt32? = nil
     /// The latest backup of this schedule, which its target must still hold.
     package var last_written: String?
+    /// Of a continuous schedule, once its uploader has reported.
+    package var archive: ArchiveStatus?
+    /// The last `backup verify --replay` that the schedule has run.
+    package var last_verified: Attempt?
+    /// Counts the recoveries from the archive that this cluster comes from.
+    package var history: Int?
+    /// Another site has recovered from the archive, so this cluster serves no client.
+    package var fenced: Bool?
+    /// A drop waits for the archive to reach this time, in milliseconds since 1970.
+    package var awaited_ms: UInt64?
 
     package init() {}
 

@@ -47,12 +47,31 @@ package struct NodeReport: Codable, Equatable, Sendable {
         package var is_failing: Bool
         /// The age of the last good backup, if a newer one is overdue.
         package var overdue_age_seconds: Int?
+        /// Absent without a continuous schedule.
+        package var archive: Archive?
+        /// Another site has recovered from the archive, so this cluster serves no client.
+        package var is_fenced: Bool?
 
         /// - Parameter now: seconds since 1970.
         package init(_ status: BackupStatus, now: Int) {
             self.is_failing = status.last_failure != nil
             self.overdue_age_seconds = status.overdueAge(at: now)
+            self.is_fenced = status.fenced == true ? true : nil
+            let milliseconds = UInt64(clamping: now) * 1000
+            self.archive = status.archiveLag(at: milliseconds).map {
+                Archive(
+                    lag_seconds: Int($0 / 1000), is_failing: status.isArchiveFailing(at: milliseconds),
+                    is_unverified: status.last_verified?.error != nil, spaces: status.archive?.spaces ?? [])
+            }
         }
+    }
+
+    package struct Archive: Codable, Equatable, Sendable {
+        package var lag_seconds: Int
+        package var is_failing: Bool
+        /// The last scheduled replay failed, or could not run.
+        package var is_unverified: Bool
+        package var spaces: [ArchiveStatus.Space]
     }
 
     package var cluster: String

@@ -20,13 +20,7 @@ package struct AcceptedLoss {
 
     /// A closed incident, for `CatalogCommand.report`.
     package func incident(at node: NodeID, run: Run, action: String) -> Incident {
-        // The time keeps it apart from the episodes that the node counts.
-        var account = Incident.Account(observer: node, episode: self.time.nanoseconds, detected: self.time, window: 0)
-        account.changes = self.changes
-        account.repair = 0
-        account.closed = 0
-        account.note(action: action)
-        return Incident(kind: .data, cause: .rolledBack, node: node, run: run, isPlanned: false, accounts: [account])
+        Incident(closed: .rolledBack, at: node, run: run, time: self.time, actions: [action], changes: self.changes)
     }
 
     /// Whether a failover ended with this loss. Its fault came first, and its new leader did not.
@@ -34,6 +28,24 @@ package struct AcceptedLoss {
         self.changes.contains { own in
             own.group == change.group && (own.term == change.term || own.term < change.term && detected <= self.time)
         }
+    }
+}
+
+extension Incident {
+    /// One of data that is over when it is entered, for `CatalogCommand.report`. Long actions are cut short.
+    package init(
+        closed cause: Cause, at node: NodeID, run: Run, time: WallTime, isPlanned: Bool = false, actions: [String],
+        changes: [GroupChange] = []
+    ) {
+        // The time keeps it apart from the episodes that the node counts.
+        var account = Account(observer: node, episode: time.nanoseconds, detected: time, window: 0)
+        account.changes = changes
+        account.repair = 0
+        account.closed = 0
+        // A character that is cut becomes a replacement character of three bytes.
+        let maxBytes = Account.maxActionBytes - 3
+        for action in actions { account.note(action: String(decoding: action.utf8.prefix(maxBytes), as: UTF8.self)) }
+        self.init(kind: .data, cause: cause, node: node, run: run, isPlanned: isPlanned, accounts: [account])
     }
 }
 

@@ -96,43 +96,88 @@ package enum Salvage {
         }
     }
 
+    /// What the new node takes over from the old cluster.
+    package struct Heritage {
+        var cluster: ClusterID
+        var node: NodeID
+        /// Where the other nodes are to reach it.
+        var address: (host: String, port: Int)
+        /// With which `default` was founded.
+        var strategy: Strategy
+        /// The old cluster's members, each with the latest start that is known of it.
+        var runs: [(member: MemberID, run: Run)]
+        /// Their snapshots are in the new directory.
+        var groups: [RecoveredGroup]
+
+        package init(
+            cluster: ClusterID, node: NodeID, address: (host: String, port: Int), strategy: Strategy,
+            runs: [(member: MemberID, run: Run)], groups: [RecoveredGroup]
+        ) {
+            self.cluster = cluster
+            self.node = node
+            self.address = address
+            self.strategy = strategy
+            self.runs = runs
+            self.groups = groups
+        }
+    }
+
+    /// Makes it if it is not there yet.
+    package static func requireEmpty(_ path: String) throws {
+        try Files.makeDirectory(path)
+        guard try Files.names(in: path).allSatisfy(DataDirectory.isBystander) else {
+            throw DirectoryRefused("The directory \(path) is not empty: choose another with --dir.")
+        }
+    }
+
+    /// Copies the most recent snapshot of each group, and all chunks.
+    ///
+    /// - Parameter survivor: whose number and address the new node takes.
+    package static func gather(from survivor: Survivor, beside others: [Survivor], into path: String) throws -> Heritage
+    {
+        let all = [survivor] + others
+        var groups: [RecoveredGroup] = []
+        var sources: [String] = []
+        for id in Set(all.flatMap { $0.groups.map(\.group) }).sorted() {
+            let source = all.filter { $0[id] != nil }.max { $0.end(of: id) < $1.end(of: id) }!
+            if let mark = source[id]!.snapshot {
+                try Self.copySnapshot(id, mark, from: source.path, to: path, beside: all)
+            }
+            groups.append(source[id]!)
+            if !sources.contains(source.path) { sources.append(source.path) }
+        }
+        // Chunks do not pass through the log, so any survivor may have the only copy. Of two copies the later one counts.
+        let rest = all.map(\.path).filter { !sources.contains($0) }
+        try Self.copyContents(from: (rest + sources).map { $0 + "/chunks" }, to: path + "/chunks")
+        let runs = all.flatMap(\.runs.members).map { (member: $0.member, run: $0.marks.map(\.run).max() ?? 0) }
+        return Heritage(
+            cluster: survivor.identity.cluster, node: survivor.identity.node, address: survivor.address,
+            strategy: survivor.strategy, runs: runs, groups: groups)
+    }
+
     /// - Parameters:
     ///   - path: an empty directory, or one that is not there yet.
-    ///   - others: count for each group of which they have more.
+    ///   - gather: puts the snapshots and the chunks there.
     ///   - complete: adds what the logs alone do not carry over.
     package static func make(
-        at path: String, of survivor: Survivor, beside others: [Survivor] = [], key: [UInt8], segmentBytes: Int,
-        random: () -> UInt64, complete: (inout Draft) throws -> Void
-    ) throws(DirectoryRefused) {
+        at path: String, gather: () throws -> Heritage, complete: (inout Draft) throws -> Void
+    ) throws {
+        func random() -> UInt64 { UInt64.random(in: 0 ... .max) }
+        let key = (0..<32).map { _ in UInt8.random(in: 0 ... .max) }
         do {
-            try Files.makeDirectory(path)
-            guard try Files.names(in: path).allSatisfy(DataDirectory.isBystander) else {
-                throw DirectoryRefused("The directory \(path) is not empty: choose another with --dir.")
-            }
-            let old = survivor.identity
-            let all = [survivor] + others
-            let (runs, lastRun) = Self.runs(after: all, but: old.node)
+            try Self.requireEmpty(path)
+            try Files.makeDirectory(path + "/snapshots")
+            let old = try gather()
+            let groups = old.groups
+            let (runs, lastRun) = Self.runs(after: old.runs, but: old.node)
             var identity = NodeIdentity(
                 cluster: old.cluster, node: old.node, incarnation: Incarnation(high: random(), low: random()),
                 run: lastRun)
             identity.history = RunHistory()
-            try Files.makeDirectory(path + "/snapshots")
-            var (groups, sources): ([RecoveredGroup], [String]) = ([], [])
-            for id in Set(all.flatMap { $0.groups.map(\.group) }).sorted() {
-                let source = all.filter { $0[id] != nil }.max { $0.end(of: id) < $1.end(of: id) }!
-                if let mark = source[id]!.snapshot {
-                    try Self.copySnapshot(id, mark, from: source.path, to: path, beside: all)
-                }
-                groups.append(source[id]!)
-                if !sources.contains(source.path) { sources.append(source.path) }
-            }
-            // Chunks do not pass through the log, so any survivor may have the only copy. Of two copies the later one counts.
-            let rest = all.map(\.path).filter { !sources.contains($0) }
-            try Self.copyContents(from: (rest + sources).map { $0 + "/chunks" }, to: path + "/chunks")
             var draft = Draft(path: path, identity: identity, groups: groups)
             try complete(&draft)
             let (journal, _) = try Journal.open(
-                directory: path + "/journal", identity: identity.journal, segmentBytes: segmentBytes
+                directory: path + "/journal", identity: identity.journal, segmentBytes: 16 << 20
             ) { _ in }
             for (ticket, group) in groups.enumerated() {
                 let records = Self.records(of: group, deciding: draft.decisions[group.group] ?? [], for: identity)
@@ -144,17 +189,15 @@ package enum Salvage {
             guard written.groups.count == groups.count, written.lost == nil,
                 written.groups.allSatisfy({ $0.entries.last?.kind == .membership && $0.holes.isEmpty })
             else { throw DirectoryRefused("The disk under \(path) did not take the whole journal: is it full?") }
-            var seed = ClusterSeed(cluster: old.cluster, alone: identity.member, at: survivor.address, key: key)
-            seed.strategy = survivor.strategy
+            var seed = ClusterSeed(cluster: old.cluster, alone: identity.member, at: old.address, key: key)
+            seed.strategy = old.strategy
             for name in DataDirectory.seeds {
                 try Files.replace(path + "/" + name, with: Array(seed.text.utf8), directory: path)
             }
             for name in Self.runFiles { try Files.replace(path + "/" + name, with: runs.file, directory: path) }
             // Last: before it the directory is nobody's.
             try DataDirectory.write(identity, path: path)
-        } catch let refused as DirectoryRefused {
-            throw refused
-        } catch {
+        } catch let error as FileError {
             throw DirectoryRefused("The new cluster cannot be made in \(path): \(error).")
         }
     }
@@ -166,9 +209,8 @@ package enum Salvage {
     /// 2. A new node 1 joins, and begins with run 1. Its first 50 commands count as done already.
     ///
     /// - Returns: what the new cluster remembers of the nodes but one, and the run that all of them are taken to have had.
-    private static func runs(after survivors: [Survivor], but node: NodeID) -> (PeerRuns, Run) {
-        let known = survivors.flatMap(\.runs.members)
-        let last = (known.flatMap(\.marks).map(\.run).max() ?? 0) + 10_000
+    private static func runs(after known: [(member: MemberID, run: Run)], but node: NodeID) -> (PeerRuns, Run) {
+        let last = (known.map(\.run).max() ?? 0) + 10_000
         var runs = PeerRuns()
         for member in known.map(\.member) where member.node != node {
             runs.add(member, RunMark(run: last, token: 0))

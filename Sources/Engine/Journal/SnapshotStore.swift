@@ -19,6 +19,7 @@ package final class SnapshotStore: Sendable {
         case loadMore(GroupID, number: UInt64)
         case remove(GroupID, below: LogIndex, keeping: [LogIndex])
         case other(@Sendable () throws -> Void)
+        case loans(@Sendable (inout SnapshotLoans, PageShelves) -> Void)
         case close
     }
 
@@ -75,6 +76,8 @@ package final class SnapshotStore: Sendable {
     }
     /// Other small file work that must not hold up the core loop.
     package func perform(_ work: @escaping @Sendable () throws -> Void) { self.add(.other(work)) }
+    func withLoans(_ work: @escaping @Sendable (inout SnapshotLoans, PageShelves) -> Void) { self.add(.loans(work)) }
+
     /// Does not wait long for a disk that does not answer: what is cut short here is made anew after the next start.
     package func close() {
         self.add(.close)
@@ -128,12 +131,16 @@ package final class SnapshotStore: Sendable {
         var repairing: [Repairing] = []
         var readings: [Reading] = []
         var spare: Spare?
+        var loans = SnapshotLoans()
         let directory = SnapshotDirectory(path: self.directory) { [self] fd in self.perform { Glibc.close(fd) } }
         let shelves = PageShelves(in: directory, key: self.hashKey)
         while true {
             self.shrink(&spare)
+            loans.endIdle()
             if let spare {
                 self.signal.wait(atMost: spare.shrinksAt - Self.now)
+            } else if !loans.isEmpty {
+                self.signal.wait(atMost: .seconds(1))
             } else {
                 self.signal.wait()
             }
@@ -181,7 +188,9 @@ package final class SnapshotStore: Sendable {
                     self.removeOlder(group, than: index, keeping: kept, &spare)
                     shelves.tidy(group, isDropped: index == .max)
                 case .other(let work): try? work()
+                case .loans(let work): work(&loans, shelves)
                 case .close:
+                    loans.endAll()
                     for file in writing { Glibc.close(file.fd) }
                     for file in staging { Glibc.close(file.fd) }
                     for file in repairing { file.close() }

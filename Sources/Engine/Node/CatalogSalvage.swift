@@ -1,4 +1,4 @@
-import Accounts
+package import Accounts
 package import Catalog
 import Formats
 package import Journal
@@ -8,23 +8,26 @@ package import Replication
 /// What `kintsugi recover` reads in the old cluster's catalog, and adds to it.
 package struct CatalogSalvage {
     private let catalog: CatalogMachine
-    private let survivors: [Survivor]
+    private let derivedMasterKey: S3Key?
 
     /// With each shard as a space of its own.
     package var spaces: [Space] { self.catalog.spaces.spaces }
 
-    /// - Parameter survivor: whose number and seed the new node takes.
-    package init(_ draft: Salvage.Draft, of survivor: Survivor, beside others: [Survivor]) throws {
-        self.survivors = [survivor] + others
+    /// - Parameters:
+    ///   - strategy: with which `default` was founded.
+    ///   - derivedMasterKey: the S3 master key that came from the old cluster's key, if it is known.
+    package init(_ draft: Salvage.Draft, strategy: Strategy, derivedMasterKey: S3Key?) throws {
+        self.derivedMasterKey = derivedMasterKey
         self.catalog = CatalogMachine(
-            hashKey: HashKey(draft.identity.cluster), strategy: survivor.strategy, founders: [draft.identity.member])
+            hashKey: HashKey(draft.identity.cluster), strategy: strategy, founders: [draft.identity.member])
         try draft.replay(.system, into: self.catalog)
     }
 
     /// Whether applications can keep the S3 master key. It derives from the old cluster's key, unless it was ever replaced.
     package var keepsMasterKey: Bool { self.catalog.accounts.table.masterKey != nil || self.derivedMasterKey != nil }
 
-    private var derivedMasterKey: S3Key? { self.survivors.compactMap(\.clusterKey).first.map(S3Key.init(clusterKey:)) }
+    /// The record of backups, which a command in the draft's decisions may replace.
+    package var backups: BackupRecord { self.catalog.backups }
 
     /// The new node cannot tell where the old ones were, so a join file that named them would be unusable.
     private func removals(ofAllBut survivor: NodeID) -> [CatalogCommand] {
@@ -42,7 +45,11 @@ package struct CatalogSalvage {
     }
 
     /// Keeps the S3 master key, removes the other nodes, and enters the loss in the ledger.
-    package func complete(_ draft: inout Salvage.Draft) {
+    ///
+    /// - Parameters:
+    ///   - loss: what the ledger says of it.
+    ///   - others: further commands for the catalog.
+    package func complete(_ draft: inout Salvage.Draft, loss: String, then others: [CatalogCommand] = []) {
         let node = draft.identity.node
         let now = Clock.wall
         // The other commands need this version. No older node is left that could hold it back.
@@ -60,9 +67,9 @@ package struct CatalogSalvage {
         }
         let incident = AcceptedLoss(unsettled, at: now).incident(
             at: node, run: draft.identity.run,
-            action: "recovered from the surviving disks: writes that only the lost nodes had are missing")
+            action: loss)
         commands.append(.report(incident))
-        draft.decisions[.system] = commands.map { $0.encoded() }
+        draft.decisions[.system] = (commands + others).map { $0.encoded() }
     }
 }
 

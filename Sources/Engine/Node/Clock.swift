@@ -1,5 +1,6 @@
 import Platform
-import Replication
+package import Replication
+import Synchronization
 
 /// The machine's clocks, as the core gets them with each turn.
 enum Clock {
@@ -7,8 +8,10 @@ enum Clock {
     static var now: Instant { Instant(nanoseconds: bootTime()) }
     /// CLOCK_MONOTONIC, by which the servers check the lease of users.
     static var monotonic: Instant { Instant(nanoseconds: monotonicNow()) }
-    /// CLOCK_REALTIME.
-    static var wall: WallTime { WallTime(nanoseconds: realTime()) }
+    /// CLOCK_REALTIME, unless the node serves the past.
+    static var wall: WallTime { WallTime(nanoseconds: realTime() &- Self.setback.load(ordering: .relaxed)) }
+
+    fileprivate static let setback = Atomic<UInt64>(0)
 
     /// Names the time since the machine started, within which `now` goes on; 0 where the system does not tell.
     static var boot: UInt64 {
@@ -16,4 +19,10 @@ enum Clock {
         let digits = String(decoding: bytes, as: UTF8.self).filter { $0 != "-" }
         return UInt64(digits.prefix(16), radix: 16) ?? 0
     }
+}
+
+/// For a process whose only node serves an earlier moment. At the real time, keys would expire, and lifecycle rules would
+/// delete the objects that are being rescued.
+package func setNodeClock(to moment: WallTime) {
+    Clock.setback.store(realTime() &- moment.nanoseconds, ordering: .relaxed)
 }

@@ -94,7 +94,7 @@ extension Runtime {
         var report = NodeReport(
             cluster: "\(self.identity.cluster)", status: admin.status(), nodes: admin.nodeList().nodes,
             spaces: admin.knownSpaces, scrub: admin.scrub(now: false))
-        report.has_majority = self.core.reachesMajority && !self.core.outage.isCutOff
+        report.has_majority = self.core.reachesMajority && !self.core.outage.lacksMajority
         report.new_disks = self.core.nodes.map(\.node).filter { self.core.isRefilling($0) }.map(\.number)
         // A new disk knows only the founders, and cannot judge the others.
         if report.new_disks.contains(report.status.id) { report.new_disks = [report.status.id] }
@@ -121,7 +121,7 @@ extension Runtime {
         return report
     }
 
-    private var backupStatus: BackupStatus {
+    var backupStatus: BackupStatus {
         let record = self.core.backups
         if record.version != self.monitoring.backups.version {
             self.monitoring.backups = BackupStatus(version: record.version, json: record.status)

@@ -11,6 +11,8 @@ extension Runtime {
         guard outage != self.outage else { return }
         if outage == Outage() {
             self.logger.notice("this node serves its clients again")
+        } else if outage.isFenced {
+            self.logger.error("another site has recovered from this cluster's archive: refusing all clients")
         } else {
             self.logger.warning(
                 outage.isCutOff

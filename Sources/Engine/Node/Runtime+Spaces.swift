@@ -76,7 +76,7 @@ extension Runtime: SpaceDirectory {
         guard self.group(of: name, kind) != nil else {
             return answer(SpaceRefusal(.refused, "there is no space '\(name)'"))
         }
-        self.change(.drop(name: name)) { outcome in
+        self.dropOnceArchived(name) { outcome in
             if case .failure(let refusal) = outcome { answer(refusal) } else { answer(nil) }
         }
     }

@@ -248,6 +248,8 @@ final class Runtime {
         self.armDeadline()
         if !self.hasServed, self.core.mayServe {
             self.hasServed = true
+            self.followArchive()
+            self.followOutage()
             self.followAccounts()
             self.tellServices(.beganServing)
             self.publish()
@@ -296,6 +298,7 @@ final class Runtime {
         self.logIncidents()
         self.considerAddress()
         self.followAccounts()
+        self.followArchive()
         self.tellServices(.tick)
         self.publishIfDue()
         // Where turns outlast ticks one would be due after each, and the loop would never look at its sockets.

@@ -1,4 +1,5 @@
 package import AdminAPI
+package import Archiving
 package import Journal
 package import Listening
 package import Logging
@@ -99,9 +100,18 @@ package protocol RunningService: AnyObject {
     func replay(_ writes: QuarantinedWrites, completion: @escaping (Result<ReplayOutcome, SpaceRefusal>) -> Void)
     /// Asked only of the service for files.
     func administer(_ request: FilesRequest, completion: @escaping (Result<AdminResponse, SpaceRefusal>) -> Void)
+
+    /// For the archive. Asked only of the service for files.
+    func contents(_ id: ContentsID, of group: GroupID, completion: @escaping ArchiveReply)
 }
 
+package typealias ArchiveReply = (Result<[UInt8], SpaceRefusal>) -> Void
+
 extension RunningService {
+    package func contents(_ id: ContentsID, of group: GroupID, completion: @escaping ArchiveReply) {
+        completion(.failure(SpaceRefusal(.refused, "this kind of space keeps nothing beside its log")))
+    }
+
     package var clients: (any CoreLoopClients)? { nil }
     package func handle(_ event: ServiceEvent) {}
     package func describe(_ command: [UInt8]) -> [[String]] { [] }

@@ -1,4 +1,5 @@
 package import AdminAPI
+package import Archiving
 package import Catalog
 import Formats
 package import NodeCore
@@ -20,6 +21,9 @@ package protocol SupervisingService: RunningService {
     func amend(_ status: inout ScrubStatus, startsPass: Bool)
     /// Returns why the node's copies cannot move, if so.
     func amend(_ plan: inout NodeChangePlan, without node: Int, successor: Int?) -> String?
+    /// Gives the archive the WAL of the spaces whose primary is here. Completes within two seconds.
+    func answer(_ questions: [StreamQuestion], _ completion: @escaping ([StreamAnswer]) -> Void)
+
     /// Gives up its primaries, while the node still serves.
     func prepareToStop(_ done: @escaping () -> Void)
     /// Returns when the other program has left the data directory.

@@ -292,7 +292,10 @@ extension RedisConnection {
     private func ping(_ arguments: RedisArguments) {
         guard arguments.count <= 2 else { return self.fail("ERR wrong number of arguments for 'ping' command") }
         guard !self.server.outage.affects(self.space) else {
-            return self.fail("MASTERDOWN this node is cut off from the other nodes: connect to another one")
+            return self.fail(
+                self.server.outage.isFenced
+                    ? "MASTERDOWN another site has taken over from this cluster: see `kintsugi backup status`"
+                    : "MASTERDOWN this node is cut off from the other nodes: connect to another one")
         }
         if self.version == 2, !self.subscriptions.isEmpty || !self.sentinelChannels.isEmpty {
             return self.answer { reply in

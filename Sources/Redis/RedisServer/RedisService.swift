@@ -26,17 +26,16 @@ package struct RedisService: Service {
     package func open(_ context: ServiceContext) -> OpenService {
         let hashKey = HashKey(context.directory.identity.cluster)
         var service = OpenService(
-            makeMachine: { group in
-                let cache = CacheMachine(shardCount: group == .default ? 4096 : 256, hashKey: hashKey)
-                cache.notifies = true
-                return cache
-            },
+            makeMachine: { Self.machine(of: $0, hashKey: hashKey) },
             attach: { RedisFrontEnd($0, context, service: self) })
-        service.makeShard = { slots in
-            let shard = CacheMachine(shardCount: 256, hashKey: hashKey, slots: slots)
-            shard.notifies = true
-            return shard
-        }
+        service.makeShard = { Self.machine(of: nil, slots: $0, hashKey: hashKey) }
         return service
+    }
+
+    /// An empty cache, or a shard with these slots. Its form is a part of the digests that replicas compare.
+    package static func machine(of group: GroupID?, slots: Range<Int>? = nil, hashKey: HashKey) -> any StateMachine {
+        let cache = CacheMachine(shardCount: group == .default ? 4096 : 256, hashKey: hashKey, slots: slots)
+        cache.notifies = true
+        return cache
     }
 }

@@ -1,4 +1,5 @@
 import AdminAPI
+import Archiving
 package import Chunks
 import Files
 import Formats
@@ -80,5 +81,9 @@ private final class RunningFiles: RunningService {
 
     func administer(_ request: FilesRequest, completion: @escaping (Result<AdminResponse, SpaceRefusal>) -> Void) {
         self.s3.administer(request, completion)
+    }
+
+    func contents(_ id: ContentsID, of group: GroupID, completion: @escaping ArchiveReply) {
+        self.s3.contents(id, of: group, completion)
     }
 }

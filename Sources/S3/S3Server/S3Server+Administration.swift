@@ -1,10 +1,21 @@
 package import AdminAPI
+import Archiving
 import Chunks
 import Files
 package import Replication
 
 /// The administration of spaces of files: their usage, their copies and their keys.
 extension S3Server {
+    /// A whole chunk, from any node that has it.
+    func contents(_ id: ContentsID, of group: GroupID, _ answer: @escaping (Result<[UInt8], SpaceRefusal>) -> Void) {
+        guard let chunk = Chunk(id) else { return answer(.failure(SpaceRefusal(.refused, "that names no chunk"))) }
+        self.run { [chunks] in
+            try await chunks.read(chunk, in: group)
+        } _: { outcome in
+            answer(outcome.mapError { SpaceRefusal(.notInTime, "\($0)") })
+        }
+    }
+
     package func administer(_ request: FilesRequest, _ answer: @escaping (Result<AdminResponse, SpaceRefusal>) -> Void)
     {
         guard let node = self.node else { return answer(.failure(SpaceRefusal(.notInTime, "the node is starting"))) }

@@ -9,6 +9,9 @@ package struct RestoreJob {
     package var replaces = false
     /// Add the objects to the bucket, if it exists.
     package var merges = false
+    /// The spaces that `run` has restored, by their new names.
+    package private(set) var restored: [String] = []
+
     private var sources: [RestoreSource]
     private let users: UserExport?
     private let repository: Repository
@@ -46,6 +49,7 @@ package struct RestoreJob {
             try progress("restoring \(names[0])", 0)
             do {
                 try self.carryOut(step, by: restorer)
+                self.restored += names
                 failures += self.sources.filter { names.contains($0.name) }.compactMap(\.gap)
             } catch {
                 failures.append("restoring '\(names.joined(separator: "', '"))': \(phrase(for: error))")

@@ -1,3 +1,4 @@
+import AdminAPI
 import BackupFormat
 
 /// The spaces that a backup is asked to save.
@@ -10,6 +11,8 @@ package struct SpaceSelection: Sendable {
         self.only = only
         self.excluded = excluded
     }
+
+    init(_ schedule: BackupStatus.Schedule) { self.init(only: schedule.spaces ?? [], excluded: schedule.exclude ?? []) }
 
     func contains(_ name: String) -> Bool {
         (self.only.isEmpty || self.only.contains(name)) && !self.excluded.contains(name)

@@ -45,6 +45,9 @@ package struct BackupName: Hashable, Sendable, CustomStringConvertible {
     /// The series of `backup create`. Each cluster's schedule has another, and deletes only from that.
     package static let manualSeries = "manual"
     private static let partialSuffix = "-partial"
+    /// Of a continuous schedule: its regular bases, and those that it takes at once for a new space or after a gap.
+    package static let baseSuffix = "-base"
+    package static let extraSuffix = "-extra"
 
     package var id: BackupID
     package var series: String
@@ -54,6 +57,13 @@ package struct BackupName: Hashable, Sendable, CustomStringConvertible {
 
     /// It has a manifest.
     package var isFinished: Bool { self.kind != .marker }
+
+    /// It holds bases of an archive, and no space that could be restored by itself.
+    package var isBase: Bool { Self.isOfBases(self.series) }
+
+    static func isOfBases(_ series: String) -> Bool {
+        series.hasSuffix(Self.baseSuffix) || series.hasSuffix(Self.extraSuffix)
+    }
 
     package var description: String {
         let parent = self.parent.map { ".\($0)" } ?? ""

@@ -9,7 +9,15 @@ extension BackupStatus {
     /// A new schedule is due at once, and cancels the backup in progress.
     package func following(_ schedule: Schedule?) -> BackupStatus {
         var status = BackupStatus()
-        (status.version, status.last_good, status.schedule) = (self.version, self.last_good, schedule)
+        status.version = self.version
+        status.last_good = self.last_good
+        status.schedule = schedule
+        if self.isContinuous, status.isContinuous, schedule?.target == self.schedule?.target {
+            // The nodes go on keeping what is not archived. Without its batch, a target that has lost the archive starts anew.
+            status.archive = self.archive
+            status.archive?.batch = nil
+            status.last_verified = self.last_verified
+        }
         return status
     }
 
@@ -17,9 +25,9 @@ extension BackupStatus {
     ///
     /// - Parameters:
     ///   - peersUp: the other nodes that it hears.
-    ///   - unchangedSeconds: for how long it has seen this version.
+    ///   - unchangedSeconds: for how long it has seen this `running`.
     package func claimed(by node: Int, at now: UInt32, peersUp: [Int], unchangedSeconds: UInt64) -> BackupStatus? {
-        guard let schedule = self.schedule else { return nil }
+        guard let schedule = self.schedule, self.fenced != true else { return nil }
         if let uploader = self.running?.node {
             guard !peersUp.contains(uploader) || unchangedSeconds >= Self.silenceSeconds else { return nil }
         } else if let due = self.next_due, due > now {
@@ -29,6 +37,16 @@ extension BackupStatus {
         var status = self
         status.running = Attempt(node: node, target: schedule.target, started: now)
         return status
+    }
+
+    /// Whether the schedule's `verify --replay` is due: after its first interval, then daily, or hourly while it fails.
+    package func isVerificationDue(at now: UInt32) -> Bool {
+        let day: UInt32 = 86_400
+        guard let schedule, self.isContinuous, self.last_written != nil, self.fenced != true else { return false }
+        guard let last = self.last_verified else {
+            return Int(now) - Int(schedule.since) >= min(schedule.every_seconds, day)
+        }
+        return abs(Int(now) - Int(last.started)) >= (last.error == nil ? day : 3600)
     }
 
     /// The status with an uploader's progress or outcome, or nil if it has lost its claim.

@@ -29,9 +29,10 @@ package final class BackupWriter {
     ) throws -> Manifest {
         let earlier = try repository.listing()
         // A backup of a few spaces, made by hand, would have the schedule store all the others again.
+        let alike = earlier.backups.filter { BackupName.isOfBases(series) ? $0.series == series : !$0.isBase }
         let parent =
-            earlier.backups.last { $0.kind == .whole || $0.kind == .partial && $0.series == series }
-            ?? earlier.backups.last(where: \.isFinished)
+            alike.last { $0.kind == .whole || $0.kind == .partial && $0.series == series }
+            ?? alike.last(where: \.isFinished)
         let id = BackupID(sequence: earlier.lastSequence &+ 1, nonce: nonce)
         let marker = BackupName(id: id, series: series, kind: .marker, parent: parent?.id)
         let writer = BackupWriter(repository, marker: marker, started: started)
@@ -95,6 +96,8 @@ package final class BackupWriter {
     }
 
     package func add(_ users: UserExport) { self.manifest.users = users }
+
+    package func add(_ bases: Manifest.Bases) { self.manifest.bases = bases }
 
     package func addMissing(_ name: String, reason: String) {
         self.manifest.missing = (self.manifest.missing ?? []) + [Manifest.Missing(name: name, reason: reason)]

@@ -1,4 +1,6 @@
 package import AdminAPI
+import Archiving
+import ByteText
 import Digests
 
 /// Everything about one backup. It is written last, so a backup with a manifest is finished.
@@ -13,6 +15,8 @@ package struct Manifest: Codable, Sendable {
         var index: [UInt8]
         /// The keys of the objects that could not be read.
         package var omitted: [String]?
+        /// In format 2: the encoded `Base` that the stream is.
+        var base: [UInt8]?
 
         package var isWhole: Bool { self.omitted == nil }
     }
@@ -23,9 +27,32 @@ package struct Manifest: Codable, Sendable {
         package var reason: String
     }
 
+    /// What the bases of one backup have in common.
+    package struct Bases: Codable, Sendable {
+        package var history: Int
+        /// Every change after the bases is in this batch or a later one.
+        package var firstBatch: UInt64
+        /// When the last of them was stored, in nanoseconds since 1970.
+        package var finished: UInt64
+        /// The encoded `Founding`.
+        package var founding: [UInt8]
+        /// It may derive from the cluster's key, which no snapshot has.
+        package var masterKey: FilesEnvironment
+
+        package init(history: Int, firstBatch: UInt64, finished: UInt64, founding: [UInt8], masterKey: FilesEnvironment)
+        {
+            self.history = history
+            self.firstBatch = firstBatch
+            self.finished = finished
+            self.founding = founding
+            self.masterKey = masterKey
+        }
+    }
+
     static let maxBytes = 256 << 20
     private static let magic = Array("KINTSUGI-BACKUP".utf8)
-    private static let format: UInt8 = 1
+    private static let logicalFormat: UInt8 = 1
+    static let archiveFormat: UInt8 = 2
 
     package var id: String
     /// Seconds since 1970.
@@ -37,12 +64,21 @@ package struct Manifest: Codable, Sendable {
     package var missing: [Missing]?
     /// The spaces that were left out on request.
     package var excluded: [String]?
+    /// Only in format 2.
+    package var bases: Bases?
     /// What this backup added to the target.
     package var newBytes = 0
     /// How many bytes it uses of each pack.
     var packs: [String: Int] = [:]
 
     package var bytes: Int { self.spaces.reduce(0) { $0 &+ $1.bytes } }
+
+    /// Each space once. A base is named after its space, a slash, and the part that it is of.
+    package var spaceNames: [String] {
+        var seen: Set<String> = []
+        let names = self.spaces.map { $0.base == nil ? $0.definition.name : $0.definition.name.fields("/").first ?? "" }
+        return names.filter { seen.insert($0).inserted && (self.bases == nil || $0 != Source.systemName) }
+    }
 
     /// The spaces that the cluster had, saved or not.
     var existing: [String] {
@@ -70,7 +106,10 @@ package struct Manifest: Codable, Sendable {
     func sealed(by seal: Seal) -> [UInt8] {
         let json = AdminJSON.encode(self)
         let tag = seal.tag(of: json)
-        let bytes = [Self.magic, [Self.format], seal.fingerprint, tag, seal.crypt(json, tag: tag)].reduce([], +)
+        let bytes = [
+            Self.magic, [self.bases == nil ? Self.logicalFormat : Self.archiveFormat], seal.fingerprint, tag,
+            seal.crypt(json, tag: tag),
+        ].reduce([], +)
         return bytes + SHA256.digest(of: bytes)
     }
 
@@ -85,7 +124,7 @@ package struct Manifest: Codable, Sendable {
 
     static func open(_ bytes: [UInt8], of id: BackupID, by seal: Seal) throws(Refusal) -> Manifest {
         guard bytes.starts(with: Self.magic), bytes.count > Self.magic.count else { throw .corrupt }
-        guard bytes[Self.magic.count] <= Self.format else { throw .newer }
+        guard bytes[Self.magic.count] <= Self.archiveFormat else { throw .newer }
         let checked = Array(bytes.dropLast(32))
         let fields = checked.dropFirst(Self.magic.count + 1)
         guard fields.count > 2 * Seal.tagBytes, SHA256.digest(of: checked) == Array(bytes.suffix(32)) else {

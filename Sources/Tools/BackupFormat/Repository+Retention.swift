@@ -1,3 +1,5 @@
+import ByteText
+
 /// What may be deleted. Times are seconds since 1970, and serve only to expire read marks.
 ///
 /// A writer stores its marker before it reads its parent's manifest or stores a pack, and deletes the marker after it has stored
@@ -21,7 +23,22 @@ extension Repository {
         }
         let parents = listing.backups.filter { !$0.isFinished && !isExpired($0) }.compactMap(\.parent)
         let inUse = listing.beingRead(at: now).union(parents)
-        return members.filter { isExpired($0) && !inUse.contains($0.id) }
+        let extras = try self.extras(of: series, before: horizon, in: listing)
+        return (members.filter(isExpired) + extras).filter { !inUse.contains($0.id) }.sorted { $0.id < $1.id }
+    }
+
+    /// The extra bases that later regular ones have made unnecessary. One stays while those lack any of its streams.
+    private func extras(of series: String, before horizon: BackupID, in listing: Listing) throws -> [BackupName] {
+        guard let cluster = series.removing(suffix: BackupName.baseSuffix),
+            let latest = try listing.backups.last(where: { $0.series == series && $0.isFinished }).flatMap(
+                self.intactManifest)
+        else { return [] }
+        let missing = Set((latest.missing ?? []).map(\.name))
+        return try listing.backups.filter { name in
+            guard name.series == cluster + BackupName.extraSuffix, name.id < horizon else { return false }
+            guard name.isFinished, !missing.isEmpty else { return true }
+            return try self.intactManifest(of: name).map { missing.isDisjoint(with: $0.existing) } ?? true
+        }
     }
 
     /// Deletes the expired backups of a series, and returns them.
@@ -29,6 +46,7 @@ extension Repository {
     package func prune(_ series: String, by policy: RetentionPolicy, at now: UInt32) throws -> [BackupName] {
         let expired = try self.expired(in: series, by: policy, at: now)
         try self.delete(Set(expired.map(\.id)), at: now)
+        if let cluster = series.removing(suffix: BackupName.baseSuffix) { try self.sweepArchives(of: cluster, at: now) }
         return expired
     }
 
@@ -73,6 +91,16 @@ extension Repository {
         for mark in listing.marks where !mark.holds(at: now) { try self.lift(mark) }
     }
 
+    /// Among the packs: an object of an archive while it is being written.
+    package static func nameOfPart(at now: UInt32, nonce: UInt64) -> String { "archive.\(now).\(nonce).part" }
+
+    private static func isStalePart(_ name: String, at now: UInt32) -> Bool {
+        guard let written = name.removing(prefix: "archive.")?.cut(at: ".").flatMap({ Int($0.before) }) else {
+            return false
+        }
+        return Int(now) - 3600 > written
+    }
+
     /// Deletes the packs that nothing needs. In doubt it leaves them to the next sweep.
     func sweep(at now: UInt32) throws {
         var unused = Set(try self.store.list(.packs).keys)
@@ -87,7 +115,8 @@ extension Repository {
         for name in finished { unused.subtract(try self.manifest(of: name).packs.keys) }
         let owners = Set(writers.map(\.id))
         for pack in unused.sorted() {
-            guard let owner = BackupID(owning: pack), !owners.contains(owner) else { continue }
+            let isAbandoned = BackupID(owning: pack).map { !owners.contains($0) } ?? Self.isStalePart(pack, at: now)
+            guard isAbandoned else { continue }
             try self.store.delete(pack, in: .packs)
         }
     }

@@ -33,11 +33,12 @@ package struct RestoreChoice {
     package init(
         from repository: Repository, id: String?, only names: [String], holdsData: (Manifest.Space) throws -> Bool
     ) throws {
-        let name = try repository.find(id)
+        let logical = try repository.backups().filter { $0.isFinished && !$0.isBase }
+        let name = try (id == nil ? logical.last : nil) ?? repository.find(id)
         let manifest = try repository.manifest(of: name)
         self.name = name
         self.manifest = manifest
-        let earlier = id != nil ? [] : try repository.backups().filter { $0.isFinished && $0.id < name.id }
+        let earlier = id != nil ? [] : logical.filter { $0.id < name.id }
         if !earlier.isEmpty, try !manifest.spaces.contains(where: holdsData) {
             try self.refuseIfOthersHoldData(among: earlier, in: repository, holdsData)
         }
@@ -61,7 +62,8 @@ package struct RestoreChoice {
     package func passedOver(in repository: Repository) throws -> [(backup: BackupName, spaces: [String])] {
         var seen: Set<String?> = [self.manifest.origin(as: self.name)]
         var others: [(backup: BackupName, spaces: [String])] = []
-        for name in try repository.backups().reversed() where name.isFinished && !seen.contains(name.series) {
+        for name in try repository.backups().reversed()
+        where name.isFinished && !name.isBase && !seen.contains(name.series) {
             guard let other = try? repository.intactManifest(of: name), let origin = other.origin(as: name),
                 seen.insert(origin).inserted
             else { continue }

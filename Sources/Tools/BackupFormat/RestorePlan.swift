@@ -42,9 +42,7 @@ package struct RestorePlan: Equatable {
         let taken = live.filter { names.contains($0.name) }
         self.leftovers = existing.filter { $0.replaces.map(names.contains) == true }.map(\.name)
         guard taken.isEmpty || replaces || merges else {
-            throw BackupError(
-                "the cluster already has \(taken.map(\.name).joined(separator: ", ")): pass --replace to overwrite, "
-                    + "--as to restore one beside it, or choose others with --space")
+            throw BackupError(Self.refusal(ofExisting: taken.map(\.name)))
         }
         for space in taken {
             if replaces, space.protected == true { throw BackupError(SpaceTable.refusal(ofProtected: space.name)) }
@@ -70,6 +68,11 @@ package struct RestorePlan: Equatable {
             }
         }
         if !together.isEmpty { self.steps.append(.replace(together)) }
+    }
+
+    package static func refusal(ofExisting names: [String]) -> String {
+        "the cluster already has \(names.joined(separator: ", ")): pass --replace to overwrite, "
+            + "--as to restore one beside it, or choose others with --space"
     }
 
     /// The names of the caches that need another one's number, and of those others.

@@ -1,4 +1,5 @@
 import AdminAPI
+package import Archiving
 import Formats
 
 /// Takes a space as a stream of bytes, and cuts it into pieces so that a small change gives few new ones.
@@ -95,6 +96,8 @@ package final class SpaceWriter {
         self.space.omitted = (self.space.omitted ?? []) + [key]
         try self.progress(0)
     }
+
+    package func describe(_ base: Base) { self.space.base = base.encoded }
 
     func finish() throws -> Manifest.Space {
         try self.cut()

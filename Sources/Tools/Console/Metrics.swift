@@ -94,6 +94,25 @@ extension PrometheusText {
             "Time since the last good backup began; before the first, since it was scheduled.")
         self.gauge("backup_interval_seconds", backups.schedule?.every_seconds ?? 0, "Of the schedule; 0 without one.")
         self.gauge("backup_failing", backups.last_failure == nil ? 0 : 1, "1 if the last scheduled backup failed.")
+        self.addArchive(NodeReport.Backups(backups, now: now))
+    }
+
+    private mutating func addArchive(_ backups: NodeReport.Backups) {
+        self.gauge(
+            "archive_fenced", backups.is_fenced == true ? 1 : 0, "1 if another site has recovered from the archive.")
+        guard let archive = backups.archive else { return }
+        self.gauge("archive_lag_seconds", archive.lag_seconds, "At most so many seconds of writes are not archived.")
+        self.gauge(
+            "archive_failing", archive.is_failing ? 1 : 0, "1 if the archive has an error, or is a minute behind.")
+        self.gauge("archive_test_failing", archive.is_unverified ? 1 : 0, "1 if the last scheduled replay failed.")
+        let periods = archive.spaces.filter { $0.state != .dropped }.compactMap { space in
+            space.periods.last.map { (space.name, $0) }
+        }
+        self.family(
+            "archive_restorable_from_seconds", .gauge, "Start of a space's latest restorable period, since 1970.")
+        for (name, period) in periods { self.sample(period.from_ms / 1000, ["space": name]) }
+        self.family("archive_restorable_until_seconds", .gauge, "End of that period.")
+        for (name, period) in periods { self.sample(period.until_ms / 1000, ["space": name]) }
     }
 
     private mutating func addPostgres(of report: NodeReport) {

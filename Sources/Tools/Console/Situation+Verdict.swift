@@ -175,6 +175,18 @@ extension Situation {
         let remedy = Answer(
             title: "Check the backups", detail: "This command shows the last attempt.",
             command: "kintsugi backup status")
+        if backups.is_fenced == true {
+            return [Finding("another site has taken over, so no client is served", remedy: remedy)]
+        }
+        if let archive = backups.archive, archive.is_failing {
+            return [
+                Finding(
+                    "the archive fails, and is \(duration(Double(archive.lag_seconds) * 1000)) behind", remedy: remedy)
+            ]
+        }
+        if backups.archive?.is_unverified == true {
+            return [Finding("the archive has failed its test", remedy: remedy)]
+        }
         if backups.is_failing { return [Finding("scheduled backups fail", remedy: remedy)] }
         guard let age = backups.overdue_age_seconds else { return [] }
         return [Finding("no scheduled backup has succeeded for \(duration(Double(age) * 1000))", remedy: remedy)]

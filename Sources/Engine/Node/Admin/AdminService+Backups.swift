@@ -1,14 +1,16 @@
 import AdminAPI
 import Catalog
+import Formats
 import NodeCore
 import Replication
 
 /// The catalog's part of backups. Their data travels through the clients' ports.
 extension AdminService {
     func handle(_ request: BackupRequest, _ completion: @escaping AdminCompletion) {
+        if case .archive(let text) = request { return ArchiveService(node: self.node).answer(text, completion) }
         self.withAgreedAccounts(completion) { _ in
             let record = self.core.backups
-            let current = BackupStatus(version: record.version, json: record.status)
+            let current = self.node.backupStatus
             switch request {
             case .spaces, .allSpaces:
                 let definitions = self.core.spaces.filter { !$0.isHidden && !$0.isStaged }.map(self.definition)
@@ -19,9 +21,31 @@ extension AdminService {
             case .status: completion(.success(.backupStatus(current)))
             case .report(var status):
                 status.schedule = current.schedule
+                // A command of an earlier release drops the fields that it does not know.
+                status.archive = status.archive ?? current.archive
+                status.history = current.history
+                status.fenced = current.fenced == true ? true : status.fenced
                 self.store(status, secrets: record.secrets, completion)
-            case .schedule(let status, let secrets): self.store(status, secrets: Array(secrets.utf8), completion)
+            case .schedule(var status, let secrets):
+                status.history = current.history
+                status.fenced = (status.fenced ?? current.fenced) == true ? true : nil
+                self.store(status, secrets: Array(secrets.utf8), completion)
+            case .note(let incident, let actions): self.record(incident, actions, completion)
+            case .archive: break
             }
+        }
+    }
+
+    private func record(_ kind: ArchiveIncident, _ actions: [String], _ completion: @escaping AdminCompletion) {
+        guard self.core.hasAgreed(on: .archives) else {
+            return completion(.failure(.refused("the ledger takes this only when all nodes are upgraded")))
+        }
+        let incident = Incident(
+            closed: kind == .gap ? .archiveGap : .restored, at: self.node.identity.node, run: self.node.identity.run,
+            time: Clock.wall, isPlanned: kind == .restored, actions: actions)
+        self.node.write(CatalogCommand.report(incident).encoded(), to: .system) { [node] answer in
+            guard case .reply = answer else { return completion(.failure(.timedOut("the outcome is unknown"))) }
+            completion(.success(.backupStatus(node.backupStatus)))
         }
     }
 

@@ -30,7 +30,8 @@ extension AdminService {
         if self.handleSupervised(request, completion) { return }
         switch request {
         case .list: self.list(completion)
-        case .drop(let name): self.node.change(.drop(name: name), reply)
+        case .drop(let name): self.node.dropOnceArchived(name, reply)
+        case .forceDrop(let name): self.node.change(.drop(name: name), reply)
         case .swap(let staged):
             guard staged.count <= SpaceTable.maxSpaces, staged.allSatisfy({ SpaceTable.isName($0, of: .standard) })
             else {

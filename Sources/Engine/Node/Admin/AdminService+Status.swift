@@ -58,7 +58,7 @@ extension AdminService {
     /// This node's, in a word.
     var state: String {
         if self.diskFault != nil { return "sick" }
-        if self.node.hasServed, !self.core.reachesMajority || self.core.outage.isCutOff { return "cut-off" }
+        if self.node.hasServed, !self.core.reachesMajority || self.core.outage.lacksMajority { return "cut-off" }
         if self.core.groupStatus.contains(where: \.isRecovering) { return "recovering" }
         if self.node.hasServed, !self.core.hasSupervisedCopies(self.node.identity.node) { return "recovering" }
         return self.node.hasServed && self.core.isReadyForOthers ? "up" : "starting"

@@ -38,7 +38,7 @@ package struct ArchiveFeed {
         guard self.core.system.hasState else { return nil }
         let spaces = Dictionary(grouping: self.core.spaces, by: \.parent)
         var sources = [Source(.system, of: .system, named: Source.systemName, kind: nil, parts: 1)]
-        for first in self.core.spaces where !first.isHidden {
+        for first in self.core.spaces where !first.isHidden && !first.isStaged {
             let parts = spaces[first.parent] ?? []
             let streams = first.rules.isSupervised ? [false, true] : [false]
             for part in parts {

@@ -20,13 +20,18 @@ package struct WALReader {
         var transaction: UInt32 { self.raw.load(UInt32.self, at: 4) }
         var previous: LSN { self.raw.load(LSN.self, at: 8) }
         var checksum: UInt32 { self.raw.load(UInt32.self, at: Self.checksumOffset) }
-        private var resourceManager: UInt8 { self.raw[17] }
-        private var operation: UInt8 { self.raw[16] & 0xf0 }
+        var resourceManager: UInt8 { self.raw[17] }
+        var info: UInt8 { self.raw[16] }
+        private var operation: UInt8 { self.info & 0xf0 }
 
         var switchesSegment: Bool { self.resourceManager == 0 && self.operation == 0x40 }
         /// `COMMIT`, `PREPARE TRANSACTION` or `COMMIT PREPARED`.
         var commits: Bool { self.resourceManager == 1 && [0x00, 0x10, 0x30].contains(self.operation & 0x70) }
         var isMessage: Bool { self.resourceManager == 21 }
+        /// Of most records, only the first page's name matters.
+        var bytesOfInterest: Int {
+            self.resourceManager == 1 ? 1 << 20 : self.isMessage ? Int(WALReader.pageBytes) : 64
+        }
     }
 
     private enum Interruption: Error {
@@ -44,6 +49,9 @@ package struct WALReader {
     package private(set) var end: LSN
     /// Among the records that were read, without the node's own probes.
     package private(set) var commits = 0
+    /// The last one that was read.
+    package private(set) var record = WALRecord.other
+
     private let limit: LSN
     private let segmentBytes: LSN
     private let load: (LSN) -> [UInt8]?
@@ -59,6 +67,28 @@ package struct WALReader {
         self.limit = limit
         self.segmentBytes = segmentBytes
         self.load = load
+    }
+
+    /// Reads whole records that begin at `start`, from their bytes with the pages' headers.
+    package init(_ bytes: ArraySlice<UInt8>, at start: LSN, segmentBytes: LSN) {
+        let size = Int(Self.pageBytes)
+        self.init(at: start, limit: start + LSN(bytes.count), segmentBytes: segmentBytes) { address in
+            var page: [UInt8] = []
+            if address < start {
+                // Of the header of the first page, only its address is checked.
+                page.append(littleEndian: UInt64(0))
+                page.append(littleEndian: address)
+                page += repeatElement(0, count: max(0, Int(start - address) - page.count))
+            }
+            page += bytes.dropFirst(Int(max(address, start) - start)).prefix(size - page.count)
+            return page + repeatElement(0, count: size - page.count)
+        }
+    }
+
+    /// Where the last record ends, given the position at which PostgreSQL inserts the next.
+    package static func end(before insertion: LSN, segmentBytes: LSN) -> LSN {
+        let page = insertion - insertion % Self.pageBytes
+        return insertion - page == Self.headerBytes(ofPage: page, segmentBytes) ? page : insertion
     }
 
     @discardableResult
@@ -94,17 +124,19 @@ package struct WALReader {
         guard isLinked, (Header.bytes...Self.maxRecordBytes).contains(header.length) else { throw .stop(.invalid) }
 
         var checksum: UInt32 = 0
-        var message: [UInt8] = []
+        var body: [UInt8] = []
         try self.read(header.length - Header.bytes, at: &position) { bytes in
             checksum = CRC32C.of(bytes, seed: checksum)
-            if header.isMessage, header.length < Self.pageBytes { message += bytes }
+            body += bytes.prefix(header.bytesOfInterest - body.count)
         }
         guard CRC32C.of(raw[..<Header.checksumOffset], seed: checksum) == header.checksum else { throw .stop(.invalid) }
 
         let alignment = header.switchesSegment ? self.segmentBytes : 8
         self.end = (position + alignment - 1) / alignment * alignment
         self.previousStart = start
-        if header.isMessage, message.dropLast().reversed().starts(with: Self.probePrefix.utf8.reversed()) {
+        self.record = WALRecord(
+            manager: header.resourceManager, info: header.info, transaction: header.transaction, body: body)
+        if header.isMessage, body.dropLast().reversed().starts(with: Self.probePrefix.utf8.reversed()) {
             self.probes.insert(header.transaction)
         }
         if header.commits, self.probes.remove(header.transaction) == nil { self.commits += 1 }
@@ -148,7 +180,11 @@ package struct WALReader {
         return bytes
     }
 
-    private func headerBytes(ofPage address: LSN) -> LSN { address % self.segmentBytes == 0 ? 40 : 24 }
+    private func headerBytes(ofPage address: LSN) -> LSN { Self.headerBytes(ofPage: address, self.segmentBytes) }
+
+    private static func headerBytes(ofPage address: LSN, _ segmentBytes: LSN) -> LSN {
+        address % segmentBytes == 0 ? 40 : 24
+    }
 }
 
 extension [UInt8] {

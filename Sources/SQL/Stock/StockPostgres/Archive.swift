@@ -1,3 +1,4 @@
+import Archiving
 import Glibc
 import Platform
 import PostgresFailover
@@ -27,7 +28,8 @@ struct Archive {
             switch try self.client.readMessage(self.keepWaiting).body {
             case PostgresMessage.strings(["DUMP"]): try self.dump()
             case PostgresMessage.strings(["RESTORE"]): try self.restore()
-            default: throw Failure("this session takes only DUMP or RESTORE")
+            case PostgresMessage.strings(["BASE"]): try self.copyFiles()
+            default: throw Failure("this session takes only DUMP, RESTORE or BASE")
             }
             try self.gate.hold()
             try self.send(PostgresMessage(kind: "C", body: PostgresMessage.strings(["COPY 0"])), Self.ready)
@@ -47,13 +49,32 @@ struct Archive {
         try self.send(PostgresMessage(kind: "d", body: Array((settings.joined() + "\n").utf8)))
         // While it waits for one lock it holds others, and would not notice that the backup has ended.
         let options = ["--format=custom", "--compress=0", "--lock-wait-timeout=20s"]
-        try self.run("pg_dump", options, as: Role.superuser) { tool in
-            while let first = try? tool.read(1, self.keepWaiting) {
-                try self.send(PostgresMessage(kind: "d", body: first + (tool.hasUnread ? tool.receive() : [])))
-            }
-            guard self.keepWaiting() else { throw Failure("the primary has changed") }
-        }
+        try self.run("pg_dump", options, as: Role.superuser, self.sendOutput)
         try self.send(PostgresMessage(kind: "c", body: []))
+    }
+
+    /// For the query `BASE`. The last message is a `Base` without its chain, and those before it are a tar file without WAL.
+    private func copyFiles() throws {
+        try self.send(PostgresMessage(kind: "H", body: [0, 0, 0]))
+        let start = try WALFeed.end(in: AdminSession(self.space.directory.connect()), term: self.gate.term)
+        let tables = try WALFeed.tables(of: self.space)
+        let options = ["--pgdata=-", "--format=tar", "--wal-method=none", "--checkpoint=fast", "--no-manifest"]
+        try self.run("pg_basebackup", options, as: Role.superuser, self.sendOutput)
+
+        // The files have changes up to here. If a failover took those back, the copy would be of no history.
+        let end = try WALFeed.position("flush", in: AdminSession(self.space.directory.connect()))
+        let time = WallTime(nanoseconds: realTime())
+        guard self.gate.mayArchive(end, within: CommitGate.timeout) else { throw Failure("too few standbys answer") }
+        var base = Base(of: StreamID(self.space.group, isWAL: true), chain: time, time: time, position: start)
+        base.tables = tables
+        try self.send(PostgresMessage(kind: "d", body: base.encoded), PostgresMessage(kind: "c", body: []))
+    }
+
+    private func sendOutput(of tool: Wire) throws {
+        while let first = try? tool.read(1, self.keepWaiting) {
+            try self.send(PostgresMessage(kind: "d", body: first + (tool.hasUnread ? tool.receive() : [])))
+        }
+        guard self.keepWaiting() else { throw Failure("the primary has changed") }
     }
 
     /// Not as the superuser, because constraints and indexes run the owner's functions.

@@ -136,6 +136,11 @@ final class CommitGate: @unchecked Sendable {
         throw Failure("too few standbys answer")
     }
 
+    /// Whether no failover can take back the WAL up to there.
+    func mayArchive(_ lsn: LSN, within limit: Nanoseconds) -> Bool {
+        self.state.wait(atMost: limit) { !$0.isOpen ? false : $0.primacy.mayArchive(lsn) ? true : nil } ?? false
+    }
+
     private func flushedInConfirmedTerm() -> LSN? {
         let round = self.rounds.quietly { $0.begun + 1 }
         let isMine = self.rounds.wait(atMost: 4 * Self.timeout) { rounds -> Bool? in

@@ -62,10 +62,15 @@ extension CopyDirectory {
     }
 
     func reader(at start: LSN, limit: LSN, timeline: Int, ancestors: [WALPosition]) -> WALReader {
+        WALReader(at: start, limit: limit, segmentBytes: Self.segmentBytes, load: self.pages(of: timeline, ancestors))
+    }
+
+    /// Gives the page at an address of that history.
+    func pages(of timeline: Int, _ ancestors: [WALPosition]) -> (LSN) -> [UInt8]? {
         let timelines = ancestors.map(\.timeline) + [timeline]
         let beginnings = zip(timelines, [0] + ancestors.map(\.lsn)).map { WALPosition(timeline: $0, lsn: $1) }
         var cached: (start: LSN, bytes: [UInt8]) = (0, [])
-        return WALReader(at: start, limit: limit, segmentBytes: Self.segmentBytes) { address in
+        return { address in
             let offset = address % Self.segmentBytes
             if cached.start != address - offset || cached.bytes.isEmpty {
                 let names = beginnings.reversed().filter { $0.lsn < address - offset + Self.segmentBytes }.map {
@@ -99,7 +104,7 @@ extension CopyDirectory {
         guard !self.has(Self.history(of: timeline)) else { throw Failure("cannot delete files in \(self.data)/pg_wal") }
     }
 
-    private func writeHistory(_ ancestors: [WALPosition], of timeline: Int) throws {
+    func writeHistory(_ ancestors: [WALPosition], of timeline: Int) throws {
         let lines = ancestors.map { "\($0.timeline)\t\($0.lsn.postgresText)\tfailover\n" }
         try self.write(lines.isEmpty ? "# skipped\n" : lines.joined(), to: Self.history(of: timeline))
     }

@@ -15,7 +15,7 @@ package struct PostgresSalvage {
     package let isDamaged: Bool
     private let group: GroupID
     private let copy: CopyDirectory
-    private let end: WALPosition
+    let end: WALPosition
 
     /// Chooses the sound copy with the most WAL. Nil if no survivor has a copy that could start.
     package init?(_ group: GroupID, among survivors: [Survivor]) {
@@ -25,7 +25,7 @@ package struct PostgresSalvage {
         self = best
     }
 
-    private init?(_ group: GroupID, at path: String) {
+    init?(_ group: GroupID, at path: String) {
         let copy = CopyDirectory(of: group, in: path + "/postgres")
         guard copy.has("data/global/pg_control"), !copy.has(.rewinding), let end = copy.storedEnd else {
             return nil
@@ -37,12 +37,17 @@ package struct PostgresSalvage {
         self.end = end
     }
 
-    /// Copies the data, and makes the new node the space's only holder.
-    package func complete(_ draft: inout Salvage.Draft) throws {
+    /// Makes the new node the space's only holder.
+    func appoint(in draft: inout Salvage.Draft) throws {
         let machine = FailoverMachine()
         try draft.replay(self.group, into: machine)
         let commands = try self.takeOver(machine.record, by: Int(draft.identity.node.rawValue))
         draft.decisions[self.group] = commands.map(FailoverMachine.encode)
+    }
+
+    /// Also copies the data.
+    package func complete(_ draft: inout Salvage.Draft) throws {
+        try self.appoint(in: &draft)
 
         let lock = try self.lockSource()
         defer { close(lock) }

@@ -46,6 +46,7 @@ final class PostgresSpace: Sendable {
     let directory: CopyDirectory
     let logger: Logger
     let shared = Watched(Shared())
+    let feed = WALFeed()
     /// Wakes the agent.
     let attention = Signal()
 

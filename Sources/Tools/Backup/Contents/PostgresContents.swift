@@ -39,7 +39,7 @@ struct PostgresContents: SpaceContents {
         if let difference = saved.difference(from: restored) { throw BackupError("after the restore, \(difference)") }
     }
 
-    private func connect(_ timeout: Int) throws -> PostgresClient {
+    func connect(_ timeout: Int) throws -> PostgresClient {
         guard let address = try self.cluster.preferred().address(of: "postgres") else {
             throw ClientError(description: "the node has no PostgreSQL port")
         }

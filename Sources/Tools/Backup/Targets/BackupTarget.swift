@@ -1,3 +1,4 @@
+import AdminAPI
 package import BackupFormat
 import ByteText
 
@@ -16,6 +17,14 @@ package struct BackupTarget: Codable, Sendable {
         self.location = location
         self.key = key
         if let path = location.removing(prefix: "s3://") { self.s3 = try S3Settings(path, environment: environment) }
+    }
+
+    /// From the catalog's record of a schedule.
+    package init(secrets: [UInt8]) throws(BackupError) {
+        guard let target = AdminJSON.decode(Self.self, from: String(decoding: secrets, as: UTF8.self)) else {
+            throw BackupError("the schedule is malformed: set it again")
+        }
+        self = target
     }
 
     package var isDirectory: Bool { self.s3 == nil }

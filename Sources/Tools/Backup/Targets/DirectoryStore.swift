@@ -5,28 +5,29 @@ import Platform
 /// Backups in a directory, readable by their owner only.
 final class DirectoryStore: ObjectStore {
     private let root: String
-    private var isPrepared = false
+    private var prepared: Set<Folder> = []
 
     init(_ root: String) { self.root = root }
 
     private func path(_ folder: Folder, _ name: String = "") -> String { "\(self.root)/\(folder.rawValue)/\(name)" }
 
     /// The directory above is never made: it may be on a file system that is not mounted.
-    private func prepare() throws {
-        guard !self.isPrepared else { return }
+    private func prepare(_ folder: Folder) throws {
+        guard !self.prepared.contains(folder) else { return }
         if access(self.root, F_OK) != 0 {
             try Files.makeDirectory(self.root)
             try Files.syncDirectory(self.root + "/..")
         }
-        for folder in Folder.allCases { try Files.makeDirectory(self.path(folder)) }
+        let folders: Set<Folder> = [.backups, .packs, folder]
+        for folder in folders { try Files.makeDirectory(self.path(folder)) }
         try Files.syncDirectory(self.root)
-        self.isPrepared = true
+        self.prepared.formUnion(folders)
     }
 
     func put(_ bytes: [UInt8], as name: String, in folder: Folder) throws {
-        try self.prepare()
-        // Among the packs, a sweep finds what a crash leaves. An empty file is whole at once.
-        let temporary = bytes.isEmpty ? self.path(folder, name) : self.path(.packs, name + ".part")
+        try self.prepare(folder)
+        // An empty file is whole at once.
+        let temporary = bytes.isEmpty ? self.path(folder, name) : self.temporary(for: name, in: folder)
         let file = try Files.open(temporary, O_WRONLY | O_CREAT | O_EXCL)
         defer { close(file) }
         do {
@@ -37,6 +38,14 @@ final class DirectoryStore: ObjectStore {
             unlink(temporary)
             throw error
         }
+    }
+
+    /// Among the packs, a sweep finds what a crash leaves of a backup. An archive's objects are named after the time instead.
+    private func temporary(for name: String, in folder: Folder) -> String {
+        let isOfBackup = folder == .backups || folder == .packs
+        return self.path(
+            .packs,
+            isOfBackup ? name + ".part" : Repository.nameOfPart(at: secondsSince1970(), nonce: .random(in: 0 ... .max)))
     }
 
     func get(_ name: String, in folder: Folder, range: Range<Int>) throws -> [UInt8]? {
@@ -51,10 +60,12 @@ final class DirectoryStore: ObjectStore {
         }
     }
 
-    func list(_ folder: Folder) throws -> [String: Int] {
+    func list(_ folder: Folder) throws -> [String: Int] { try self.list(folder, after: "") }
+
+    func list(_ folder: Folder, after start: String) throws -> [String: Int] {
         guard access(self.path(folder), F_OK) == 0 || errno != ENOENT else { return [:] }
         var sizes: [String: Int] = [:]
-        for name in try Files.names(in: self.path(folder)) {
+        for name in try Files.names(in: self.path(folder)) where name > start {
             var status = stat()
             sizes[name] = stat(self.path(folder, name), &status) == 0 ? Int(status.st_size) : 0
         }

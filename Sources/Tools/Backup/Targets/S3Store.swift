@@ -62,12 +62,15 @@ final class S3Store: ObjectStore {
         _ = try self.request("DELETE", self.key(folder, name), accepting: [200, 204, 404])
     }
 
+    func list(_ folder: Folder) throws -> [String: Int] { try self.list(folder, after: "") }
+
     /// A listing that is not understood is an error: taken as empty, it would make all packs look unused.
-    func list(_ folder: Folder) throws -> [String: Int] {
+    func list(_ folder: Folder, after name: String) throws -> [String: Int] {
+        let start = name.isEmpty ? "" : "&start-after=\(Self.escaped(self.key(folder, name)))"
         let malformed = BackupError("\(self.settings.authority) sent a listing that is not S3's")
         var (sizes, continuation) = ([String: Int](), "")
         while true {
-            let query = "\(continuation)delimiter=%2F&list-type=2&prefix=\(Self.escaped(self.key(folder)))"
+            let query = "\(continuation)delimiter=%2F&list-type=2&prefix=\(Self.escaped(self.key(folder)))\(start)"
             let body = try self.request("GET", "", query: query, accepting: [200]).body
             let (keys, lengths) = (
                 Self.texts(of: "Key", in: body), Self.texts(of: "Size", in: body).compactMap { Int($0) }
@@ -76,7 +79,7 @@ final class S3Store: ObjectStore {
                 throw malformed
             }
             for (key, length) in zip(keys, lengths) { sizes[key.cut(atLast: "/")?.after ?? key] = length }
-            if Self.texts(of: "IsTruncated", in: body) == ["false"] { return sizes }
+            if Self.texts(of: "IsTruncated", in: body) == ["false"] { return sizes.filter { $0.key > name } }
             let next = Self.texts(of: "NextContinuationToken", in: body).map {
                 "continuation-token=\(Self.escaped($0))&"
             }

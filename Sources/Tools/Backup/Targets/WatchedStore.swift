@@ -40,9 +40,11 @@ final class WatchedStore: ObjectStore, @unchecked Sendable {
         try self.call(within: self.seconds) { try self.store.get(name, in: folder, range: range) }
     }
 
-    func list(_ folder: Folder) throws -> [String: Int] {
-        let seconds = folder == .packs ? self.seconds * Self.listingFactor : self.seconds
-        return try self.call(within: seconds) { try self.store.list(folder) }
+    func list(_ folder: Folder) throws -> [String: Int] { try self.list(folder, after: "") }
+
+    func list(_ folder: Folder, after name: String) throws -> [String: Int] {
+        let seconds = folder == .backups ? self.seconds : self.seconds * Self.listingFactor
+        return try self.call(within: seconds) { try self.store.list(folder, after: name) }
     }
 
     func delete(_ name: String, in folder: Folder) throws {

@@ -1,4 +1,5 @@
 import AdminAPI
+import Archiving
 import ArgumentParser
 import Backup
 import BackupFormat
@@ -18,7 +19,8 @@ struct BackupCommand: ParsableCommand {
               kintsugi backup restore /backups --dir /tmp/new
             """,
         subcommands: [
-            Create.self, Schedule.self, Unschedule.self, Status.self, List.self, Verify.self, Restore.self, Remove.self,
+            Create.self, Schedule.self, Unschedule.self, Status.self, List.self, Events.self, Verify.self, Restore.self,
+            Open.self, Remove.self,
             Prune.self,
         ])
 
@@ -76,58 +78,44 @@ struct BackupCommand: ParsableCommand {
 
     struct List: BackupSubcommand {
         static let configuration = CommandConfiguration(
-            abstract: "List a target's backups, oldest first. Needs no cluster.")
+            abstract:
+                "List a target's backups, oldest first, and the moments that its archive restores. Needs no cluster.")
         @OptionGroup var location: BackupLocation
         @OptionGroup var target: Target
+
+        private struct Listed: Encodable {
+            var backups: [Summary]
+            var archives: [Archive]?
+        }
+
+        private struct Archive: Encodable {
+            var cluster: String
+            var history: Int
+            var last_base: String
+            var spaces: [ArchiveStatus.Space]
+
+            init(_ archive: StoredArchive) {
+                self.cluster = "\(archive.founding.cluster)"
+                self.history = archive.name.history
+                self.last_base = archive.backups.last.map { "\($0.name.id)" } ?? ""
+                self.spaces = archive.namedSpaces.filter { $0.isFollowed || !$0.periods.isEmpty }.map(
+                    ArchiveStatus.Space.init)
+            }
+        }
 
         func perform() throws {
             let repository = try self.location.existingRepository()
             let rows = try repository.backups().map { try Summary($0, in: repository) }
-            guard !self.target.json else { return print(encoded(["backups": rows])) }
+            let archives = try StoredArchive.all(in: repository).reversed().map(Archive.init)
+            guard !self.target.json else {
+                return print(encoded(Listed(backups: rows, archives: archives.isEmpty ? nil : archives)))
+            }
             print(rows.isEmpty ? "No backups." : Summary.heading)
             for row in rows { print(row.line) }
-        }
-    }
-
-    struct Verify: BackupSubcommand {
-        static let configuration = CommandConfiguration(
-            abstract: "Read and check every byte of a target's backups. Needs no cluster.",
-            discussion: "Exits 1 if one of them cannot be restored.")
-        @OptionGroup var location: BackupLocation
-        @Option(help: "Only this backup.") var id: String?
-        @OptionGroup var target: Target
-
-        func perform() throws {
-            let source = try self.location.target()
-            let repository = try source.open()
-            let chosen = try repository.find(self.id)
-            // A wrong key is one error, and not one for each backup.
-            _ = try repository.intactManifest(of: chosen)
-            var verifier = Verifier(repository)
-            var (rows, failures) = ([Summary](), [String]())
-            for name in self.id == nil ? try repository.backups().filter(\.isFinished) : [chosen] {
-                do {
-                    let manifest = try repository.manifest(of: name)
-                    try source.whileReading(self.id == nil ? [] : [name]) {
-                        try withBackupProgress { progress in
-                            try verifier.check(manifest) { try progress("checking \(name.id)", $0) }
-                        }
-                    }
-                    rows.append(Summary(manifest))
-                    if !self.target.json { print("verified \(Summary(manifest).text)") }
-                } catch {
-                    // The schedule may have deleted it meanwhile.
-                    if try self.id != nil || repository.backups().contains(name) {
-                        failures.append("\(name.id) cannot be restored: \(error)")
-                    }
-                }
+            for archive in archives {
+                print("\nThe archive of cluster \(archive.cluster), with bases up to \(archive.last_base), restores:")
+                for line in archive.spaces.lines { print(line) }
             }
-            guard failures.isEmpty else {
-                throw BackupError(
-                    "\(failures.joined(separator: "; ")). `kintsugi backup create --full` makes one that shares nothing with it"
-                )
-            }
-            if self.target.json { print(encoded(["backups": rows])) }
         }
     }
 

@@ -28,13 +28,14 @@ struct BackupLocation: ParsableArguments {
     @Option(help: ArgumentHelp("A file that holds the backups' encryption key.", valueName: "file")) var keyFile:
         String?
 
-    func target() throws -> BackupTarget {
-        let isS3 = self.location.hasPrefix("s3://")
-        guard (1...1000).contains(self.location.utf8.count), !self.location.hasControlCharacters,
-            isS3 || !self.location.contains("://")
+    func target() throws -> BackupTarget { try Self.target(self.location, keyFile: self.keyFile) }
+
+    static func target(_ given: String, keyFile: String?) throws -> BackupTarget {
+        let isS3 = given.hasPrefix("s3://")
+        guard (1...1000).contains(given.utf8.count), !given.hasControlCharacters, isS3 || !given.contains("://")
         else { throw CommandFailure.usage("The target is a directory or s3://bucket/prefix, in up to 1,000 bytes.") }
-        let key = try self.keyFile.map(Self.key)
-        let location = isS3 ? self.location : KeptSettings.anchored(self.location)
+        let key = try keyFile.map(Self.key)
+        let location = isS3 ? given : KeptSettings.anchored(given)
         do { return try BackupTarget(location, key: key, environment: ProcessInfo.processInfo.environment) } catch {
             throw CommandFailure.configuration("The target cannot be used: \(error).")
         }

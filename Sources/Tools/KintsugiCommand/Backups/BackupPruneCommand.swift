@@ -28,7 +28,10 @@ extension BackupCommand {
             let policy = try self.policy()
             let repository = try self.location.existingRepository()
             let all = try repository.backups()
-            let series = Set(all.map(\.series)).filter { self.manual || $0 != BackupName.manualSeries }
+            let series = Set(all.map(\.series)).filter {
+                // Extra bases expire with the regular ones.
+                (self.manual || $0 != BackupName.manualSeries) && !$0.hasSuffix(BackupName.extraSuffix)
+            }
             var removed: [BackupName] = []
             for series in series.sorted() {
                 let now = secondsSince1970()
@@ -44,7 +47,7 @@ extension BackupCommand {
             let outcome = Outcome(
                 removed: removed.map { "\($0.id)" }, kept: kept.map { "\($0.id)" }, dry_run: self.dryRun)
             guard !self.target.json else { return print(encoded(outcome)) }
-            let spared = kept.count { !series.contains($0.series) }
+            let spared = kept.count { !series.contains($0.series) && !$0.isBase }
             let remark = spared > 0 ? ", \(spared) of them made by hand, which only --manual prunes" : ""
             print("\(self.dryRun ? "would keep" : "kept") \(kept.count)\(remark)")
         }

@@ -1,23 +1,28 @@
 import AdminAPI
+import Archiving
 import ArgumentParser
 import Backup
 import BackupFormat
+import PointInTime
+import Replication
 import Terminal
 
 extension BackupCommand {
     struct Restore: BackupSubcommand {
         static let configuration = CommandConfiguration(
-            abstract: "Restore a whole backup, one space, or some objects into a running cluster.",
+            abstract: "Restore a backup or a moment of an archive: all of it, one space, or some objects.",
             discussion: """
                 Checks every byte before it changes anything, and compares the result with the backup. --replace \
                 builds each space beside the live one, and swaps them when it is whole.
                   kintsugi backup restore /backups --dir /tmp/new
                   kintsugi backup restore /backups --space shop --as shop-old --dir /tmp/k
+                  kintsugi backup restore /backups --space shop --at '10m ago' --as shop-old --dir /tmp/k
                   kintsugi backup restore /backups --space shop --replace --dir /tmp/k
                   kintsugi backup restore /backups --space photos --prefix 2024/ --dir /tmp/k
                 """)
         @OptionGroup var location: BackupLocation
-        @Option(help: "The backup. Default: the latest whole copy of each space.") var id: String?
+        @Option(help: "The backup. Default: the latest whole copy of each space, or the end of a newer archive.")
+        var id: String?
         @Option(help: ArgumentHelp("Restore only this space, and no users. May be repeated.", valueName: "name"))
         var space: [String] = []
         @Option(
@@ -25,6 +30,8 @@ extension BackupCommand {
         var newName: String?
         @Option(help: "Restore only the objects whose keys begin so, into the live bucket.") var prefix: String?
         @Flag(help: "Overwrite spaces and users of the same names; with --prefix, objects.") var replace = false
+        @OptionGroup var moment: ArchiveMoment
+        @OptionGroup var scratch: ScratchOption
         @OptionGroup var target: Target
 
         func validate() throws {
@@ -36,23 +43,45 @@ extension BackupCommand {
         func perform() throws {
             let origin = try self.location.target()
             let repository = try origin.open()
-            let choice = try repository.choose(id: self.id, only: self.space)
-            let sources = try choice.sources.map {
-                try RestoreSource($0.space, as: self.newName, prefix: self.prefix, isChosen: self.id != nil)
-            }
-            var manifest = choice.manifest
-            manifest.spaces = sources.map(\.space)
-            if !self.space.isEmpty { manifest.users = nil }
-            var job = RestoreJob(sources, usersOf: manifest, from: repository, into: try self.target.backupClient())
-            job.replaces = self.replace
-            job.merges = self.prefix != nil
-
             var warnings: [String] = []
             func warn(_ warning: String) {
                 warnings.append(warning)
                 note("Warning: \(warning).")
             }
-            for source in choice.sources where "\(source.backup.id)" != manifest.id {
+            var summary =
+                try self.isFromArchive(repository)
+                ? self.restoreMoment(from: origin, repository, warn: warn)
+                : self.restoreBackup(from: origin, repository, warn: warn)
+            // What a backup lacks has come from earlier ones, or was not asked for.
+            summary.state = "complete"
+            summary.missing = nil
+            summary.warnings = warnings
+            let moments = zip(summary.spaces ?? [], summary.as_of ?? []).map { "restored \($0) as of \($1.time)" }
+            print(
+                self.target.json
+                    ? encoded(summary) : moments.isEmpty ? "restored \(summary.text)" : moments.joined(separator: "\n"))
+        }
+
+        /// Without a moment, whichever is newer: an archive's end, or an ordinary backup.
+        private func isFromArchive(_ repository: Repository) throws -> Bool {
+            guard !self.moment.isGiven else { return true }
+            let backup = try repository.find(self.id)
+            guard !backup.isBase, self.id == nil else { return backup.isBase }
+            guard let end = try StoredArchive.all(in: repository).first?.catalog?.periods.last?.upperBound else {
+                return false
+            }
+            return try end.milliseconds / 1000 >= repository.intactManifest(of: backup)?.started ?? 0
+        }
+
+        private func restoreBackup(
+            from origin: BackupTarget, _ repository: Repository, warn: @escaping (String) -> Void
+        ) throws -> Summary {
+            let choice = try repository.choose(id: self.id, only: self.space)
+            let sources = try choice.sources.map {
+                try RestoreSource($0.space, as: self.newName, prefix: self.prefix, isChosen: self.id != nil)
+            }
+            let cluster = try self.target.backupClient()
+            for source in choice.sources where "\(source.backup.id)" != choice.manifest.id {
                 warn(
                     "\(source.space.definition.name) comes from the earlier backup \(source.backup.id) of "
                         + localDate(Int(source.started)))
@@ -64,30 +93,91 @@ extension BackupCommand {
                             + "which this one lacks: to restore that backup, pass --id")
                 }
             }
-            let failures = try origin.whileReading(choice.backups) { try Self.run(&job, warn: warn) } + choice.gaps
+            var job = self.job(sources, of: choice.manifest, from: repository, into: cluster)
+            let failures = try origin.whileReading(choice.backups) {
+                try withInterruptibleProgress { try job.run(progress: $0, warn: warn) }
+            }
+            return try self.summary(of: choice.manifest, sources, failures: failures + choice.gaps)
+        }
+
+        /// Serves the moment from a temporary node, and restores an ordinary backup of that.
+        private func restoreMoment(
+            from origin: BackupTarget, _ repository: Repository, warn: @escaping (String) -> Void
+        ) throws -> Summary {
+            let plan = try self.moment.plan(of: self.space, id: self.id, in: repository)
+            let cluster = try self.target.backupClient()
+            try self.refuseEarly(plan, in: cluster)
+            let scratch = try Scratch(in: self.scratch.scratch)
+            return try withInterruptibleProgress { progress in
+                let (past, copy) = try origin.whileReading(plan.backups) {
+                    let node = try TemporaryNode(plan, for: .reading, from: repository, in: scratch, progress: progress)
+                    return (node.past, try node.backUp())
+                }
+                let sources = try copy.manifest.spaces.map {
+                    try RestoreSource($0, as: self.newName, prefix: self.prefix, isChosen: self.id != nil)
+                }
+                var job = self.job(sources, of: copy.manifest, from: copy.repository, into: cluster)
+                let failures = try withExtendedLifetime(scratch) { try job.run(progress: progress, warn: warn) }
+                let ends = sources.compactMap { source in past.ends.first { $0.name == source.space.definition.name } }
+                self.record(ends.filter { job.restored.contains(self.newName ?? $0.name) }, in: cluster, warn: warn)
+                var summary = try self.summary(
+                    of: copy.manifest, sources, failures: failures + past.warnings + copy.manifest.gaps)
+                summary.id = "\(plan.parts[0].backup.name.id)"
+                summary.as_of = ends.map(SpaceMoment.init)
+                return summary
+            }
+        }
+
+        /// A replay may take long, and the commonest mistake shows without it.
+        private func refuseEarly(_ plan: ReplayPlan, in cluster: ClusterClient) throws {
+            guard !self.replace, self.prefix == nil else { return }
+            let wanted = plan.spaces.map { self.newName ?? $0.name }.filter { $0 != RestorePlan.defaultSpace }
+            let taken = try cluster.ask(.space(.list), for: SpaceList.self).spaces.map(\.name).filter(wanted.contains)
+            guard taken.isEmpty else {
+                throw BackupError("\(RestorePlan.refusal(ofExisting: taken)). Nothing was changed")
+            }
+        }
+
+        private func record(_ ends: [PastCluster.SpaceEnd], in cluster: ClusterClient, warn: (String) -> Void) {
+            let actions = ends.map(SpaceMoment.init).map { end in
+                let name = self.newName ?? end.space
+                let origin = name == end.space ? "" : " from \(end.space)"
+                let loss =
+                    self.replace
+                    ? "later writes to \(self.prefix == nil ? "it" : "those objects") were given up"
+                    : "no live data was replaced"
+                return "restored \(self.prefix == nil ? "" : "objects of ")\(name)\(origin) as of \(end.time); \(loss)"
+            }
+            let perIncident = 16
+            for start in stride(from: 0, to: actions.count, by: perIncident) {
+                let request = BackupRequest.note(.restored, actions: Array(actions[start...].prefix(perIncident)))
+                do { _ = try cluster.ask(.backup(request), for: BackupStatus.self) } catch {
+                    return warn("the ledger does not record this restore: \(error)")
+                }
+            }
+        }
+
+        private func job(
+            _ sources: [RestoreSource], of manifest: Manifest, from repository: Repository, into cluster: ClusterClient
+        ) -> RestoreJob {
+            var job = RestoreJob(sources, usersOf: self.space.isEmpty ? manifest : nil, from: repository, into: cluster)
+            job.replaces = self.replace
+            job.merges = self.prefix != nil
+            return job
+        }
+
+        /// Throws if there are failures.
+        private func summary(of manifest: Manifest, _ sources: [RestoreSource], failures: [String]) throws -> Summary {
             guard failures.isEmpty else {
                 let others = sources.count > 1 ? ". Other spaces are restored" : ""
                 throw BackupError(failures.joined(separator: "; ") + others)
             }
-            var summary = Summary(manifest)
-            // What this backup lacks has come from earlier ones, or was not asked for.
-            summary.state = "complete"
-            summary.missing = nil
+            var restored = manifest
+            restored.spaces = sources.map(\.space)
+            if !self.space.isEmpty { restored.users = nil }
+            var summary = Summary(restored)
             summary.spaces = sources.map(\.definition.name)
-            summary.warnings = warnings
-            print(self.target.json ? encoded(summary) : "restored \(summary.text)")
-        }
-
-        /// The first interruption lets the job drop what it has built beside the live spaces.
-        private static func run(_ job: inout RestoreJob, warn: @escaping (String) -> Void) throws -> [String] {
-            Interruption.deferFirst()
-            return try withBackupProgress { show in
-                let progress: BackupProgress = { activity, bytes in
-                    guard !Interruption.hasCome else { throw BackupError("interrupted") }
-                    try show(activity, bytes)
-                }
-                return try job.run(progress: progress, warn: warn)
-            }
+            return summary
         }
     }
 }

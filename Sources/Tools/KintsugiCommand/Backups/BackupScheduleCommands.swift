@@ -3,6 +3,7 @@ import ArgumentParser
 import Backup
 import BackupFormat
 import ByteText
+import Platform
 import Replication
 import Terminal
 
@@ -16,15 +17,30 @@ extension BackupCommand {
                 until `backup prune` deletes them.
                 """)
         @OptionGroup var location: BackupLocation
-        @Option(help: ArgumentHelp("The interval, such as 1h.", valueName: "duration")) var every: String
+        @Option(
+            help: ArgumentHelp(
+                "The interval, such as 1h. That is the default with --continuous.", valueName: "duration"))
+        var every: String?
+        @Flag(help: "Also archive every change, so that any moment can be restored. Needs --key-file.") var continuous =
+            false
         @Option(help: ArgumentHelp("How many scheduled backups to keep.", valueName: "count")) var keep = 48
         @OptionGroup var periods: BackupPeriods
         @OptionGroup var spaces: BackupSpaces
         @OptionGroup var rate: BackupRate
         @OptionGroup var target: Target
 
+        func validate() throws {
+            guard self.every != nil || self.continuous else {
+                throw ValidationError("Missing expected argument '--every <duration>'")
+            }
+            guard self.location.keyFile != nil || !self.continuous else {
+                throw ValidationError("--continuous needs --key-file, because the archive holds the cluster's secrets.")
+            }
+        }
+
         func perform() throws {
-            guard Int(self.every.trimmed) == nil, let interval = Quantity.milliseconds(self.every),
+            let every = self.every ?? "1h"
+            guard Int(every.trimmed) == nil, let interval = Quantity.milliseconds(every),
                 (1...366 * 86_400).contains(interval / 1000)
             else {
                 throw CommandFailure.usage("--every is a duration with a unit, from 1s to 366d.")
@@ -59,8 +75,12 @@ extension BackupCommand {
             schedule.keep_monthly = self.periods.keepMonthly.map { UInt32($0) }
             schedule.spaces = self.spaces.space.isEmpty ? nil : self.spaces.space
             schedule.exclude = self.spaces.exclude.isEmpty ? nil : self.spaces.exclude
+            schedule.continuous = self.continuous ? true : nil
             guard schedule != plain else { return }
             let version = try cluster.ask(.node(.list), for: NodeList.self).version ?? 0
+            guard version >= Feature.archives.version || !self.continuous else {
+                throw BackupError("--continuous needs all nodes upgraded")
+            }
             // Earlier nodes drop `keep_daily` and the fields after it, and would delete what those keep.
             guard version >= Feature.backupOptions.version else {
                 throw BackupError(
@@ -71,10 +91,15 @@ extension BackupCommand {
 
     struct Unschedule: BackupSubcommand {
         static let configuration = CommandConfiguration(abstract: "End the schedule. Its backups stay.")
+        @Flag(help: "Serve clients again, although another site has recovered from the archive.") var unfence = false
         @OptionGroup var target: Target
 
         func perform() throws {
-            try self.target.backupClient().changeStatus { .schedule($0.following(nil), secrets: "") }
+            try self.target.backupClient().changeStatus { current in
+                var status = current.following(nil)
+                if self.unfence { status.fenced = false }
+                return .schedule(status, secrets: "")
+            }
             try Status.show(self.target)
         }
     }
@@ -82,11 +107,16 @@ extension BackupCommand {
     struct Status: BackupSubcommand {
         static let configuration = CommandConfiguration(
             abstract: "Show the schedule, the backup in progress, and the last good one.",
-            discussion: "Exits 1 if the last scheduled backup failed.")
+            discussion: "Exits 1 if the last scheduled backup failed, or the continuous archive or its test fails.")
         @OptionGroup var target: Target
 
         func perform() throws {
-            if try Self.show(self.target).last_failure != nil { throw ExitCode(1) }
+            let status = try Self.show(self.target)
+            let failsTest = status.last_verified?.error != nil
+            if status.last_failure != nil || status.isArchiveFailing(at: Self.now) || failsTest || status.fenced == true
+            {
+                throw ExitCode(1)
+            }
         }
 
         @discardableResult
@@ -122,11 +152,35 @@ extension BackupCommand {
             } else if let due = status.next_due {
                 lines.append("next       \(date(due))")
             }
-            return lines
+            return lines + Self.archiveLines(status)
+        }
+
+        /// In milliseconds since 1970.
+        private static var now: UInt64 { realTime() / 1_000_000 }
+
+        private static func archiveLines(_ status: BackupStatus) -> [String] {
+            var lines: [String] = []
+            if status.fenced == true {
+                lines.append("FENCED     another site has recovered from the archive, so this cluster serves no client")
+            }
+            guard let lag = status.archiveLag(at: Self.now) else { return lines }
+            if let test = status.last_verified {
+                let outcome =
+                    test.error.map { "FAILED: \($0)" } ?? "in \(Int(test.ended ?? test.started) - Int(test.started)) s"
+                lines.append("replayed   \(localDate(Int(test.started))), \(outcome)")
+            }
+            guard let archive = status.archive else { return lines + ["archive    starting"] }
+            let label = status.isArchiveFailing(at: Self.now) ? "FAILING" : "archive"
+            lines.append(
+                "\(label)    at most \(lag / 1000 + 1) s behind, on node \(archive.node)\(archive.error.map { ": \($0)" } ?? "")"
+            )
+            return lines + archive.spaces.lines
+                + (archive.more_spaces.map { ["  and \($0) more: see `kintsugi backup list`"] } ?? [])
         }
 
         private static func options(of schedule: BackupStatus.Schedule) -> String {
             let options: [String?] = [
+                schedule.continuous == true ? "continuous" : nil,
                 "keeping \(schedule.keep)",
                 schedule.keep_daily.map { "\($0) daily" },
                 schedule.keep_weekly.map { "\($0) weekly" },

@@ -31,6 +31,10 @@ extension BackupCommand {
         var cluster: String?
         var missing: [Gap]?
         var excluded: [String]?
+        /// It holds the bases of a continuous archive.
+        var base: Bool?
+        /// Of a restore from an archive.
+        var as_of: [SpaceMoment]?
         /// As every failed command has it.
         var error: Failure?
     }
@@ -40,10 +44,11 @@ extension BackupCommand.Summary {
     init(_ manifest: Manifest) {
         self.init(
             id: manifest.id, state: manifest.gaps.isEmpty ? "complete" : "incomplete", started: manifest.started,
-            spaces: manifest.spaces.map(\.definition.name),
+            spaces: manifest.spaceNames,
             users: manifest.users?.users ?? 0, bytes: manifest.bytes, new_bytes: manifest.newBytes)
         self.cluster = manifest.cluster
         self.excluded = manifest.excluded
+        self.base = manifest.bases == nil ? nil : true
         guard !manifest.gaps.isEmpty else { return }
         self.missing =
             (manifest.missing ?? []).map { Gap(space: $0.name, reason: $0.reason) }
@@ -77,6 +82,7 @@ extension BackupCommand.Summary {
 
     private var remarks: String {
         var remarks = [self.cluster ?? "unknown"]
+        if self.base == true { remarks.append("base") }
         if let missing { remarks.append("INCOMPLETE: \(missing.map(\.space).joined(separator: ", "))") }
         if let excluded { remarks.append("without \(excluded.joined(separator: ", "))") }
         return remarks.joined(separator: "  ").escapedForTerminal()

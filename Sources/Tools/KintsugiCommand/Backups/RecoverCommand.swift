@@ -1,3 +1,4 @@
+import Accounts
 import ArgumentParser
 import Catalog
 import Formats
@@ -10,7 +11,8 @@ import Terminal
 struct RecoverCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover",
-        abstract: "Create a new cluster from the surviving disks, after a majority of the nodes is permanently lost.",
+        abstract:
+            "Create a new cluster from the surviving disks or from a continuous archive, after a majority is lost.",
         discussion: """
             Stop the nodes that are left, and name their data directories, or lost-... folders in them:
               kintsugi recover --dir /var/lib/new --survivors /var/lib/kintsugi
@@ -19,6 +21,8 @@ struct RecoverCommand: ParsableCommand {
             The most recent replica of each space is used; the survivors are not changed. The new cluster has one node and a new \
             key: no node of the old one can rejoin. Users and S3 keys stay. Writes that only the lost nodes had are missing, \
             and the command names each space or shard that no survivor has.
+            If no disk is left, use the archive. This fences the old cluster for good; rehearse with `backup open`:
+              kintsugi recover --dir /var/lib/new --from /backups --key-file backup.key --accept-loss --stopped
             """)
 
     @Option(help: ArgumentHelp("An empty directory for the new cluster's node.", valueName: "path"))
@@ -26,22 +30,28 @@ struct RecoverCommand: ParsableCommand {
     @Option(
         parsing: .upToNextOption,
         help: ArgumentHelp("Data directories of the surviving nodes, all stopped.", valueName: "path"))
-    var survivors: [String]
+    var survivors: [String] = []
+
+    @OptionGroup var archive: ArchiveRecovery
     @Flag(help: "Print one JSON object.") var json = false
+
+    func validate() throws {
+        guard self.survivors.isEmpty == (self.archive.from != nil) else {
+            throw ValidationError("Give either --survivors or --from.")
+        }
+    }
 
     func run() throws {
         do {
+            if self.archive.from != nil { return try self.archive.recover(into: self.dir, json: self.json) }
             let found = try self.survivors.map { try Survivor(at: $0) }
             guard Set(found.map(\.identity.cluster)).count == 1 else {
                 throw CommandFailure.usage("The directories are of different clusters, or none is named.")
             }
             let best = found.max { $0.end(of: .default) < $1.end(of: .default) }!
-            var generator = SystemRandomNumberGenerator()
-            var key: [UInt8] = []
-            for _ in 0..<32 { key.append(UInt8.random(in: 0...255, using: &generator)) }
             var findings = Findings()
             try Salvage.make(
-                at: self.dir, of: best, beside: found, key: key, segmentBytes: 16 << 20, random: { generator.next() },
+                at: self.dir, gather: { try Salvage.gather(from: best, beside: found, into: self.dir) },
                 complete: { findings = try Self.complete(&$0, of: best, beside: found) })
             // Applications find it where they had it. What was put aside within a directory left its settings there.
             let settings = [best.path, best.path + "/.."].map(KeptSettings.read).first { !$0.isEmpty } ?? [:]
@@ -49,6 +59,12 @@ struct RecoverCommand: ParsableCommand {
             self.report(best, findings, address: settings[.redisListen])
         } catch let refused as DirectoryRefused {
             throw CommandFailure(code: 73, message: refused.description)
+        } catch let failure as CommandFailure {
+            throw failure
+        } catch {
+            throw CommandFailure(
+                code: self.archive.from == nil ? 73 : 1,
+                message: "The new cluster cannot be made in \(self.dir): \(error).")
         }
     }
 
@@ -62,8 +78,10 @@ struct RecoverCommand: ParsableCommand {
         -> Findings
     {
         var findings = Findings()
-        let catalog = try CatalogSalvage(draft, of: best, beside: all)
-        catalog.complete(&draft)
+        let masterKey = ([best] + all).compactMap(\.clusterKey).first.map(S3Key.init(clusterKey:))
+        let catalog = try CatalogSalvage(draft, strategy: best.strategy, derivedMasterKey: masterKey)
+        catalog.complete(
+            &draft, loss: "recovered from the surviving disks: writes that only the lost nodes had are missing")
         if !catalog.keepsMasterKey {
             findings.warnings.append(
                 "No survivor's seed can be read, so the S3 master key changes: see `kintsugi files env`.")

@@ -34,9 +34,12 @@ struct ServeCommand: AsyncParsableCommand {
             """)
 
     @OptionGroup var flags: SettingFlags
+    /// For the temporary node of a restore: its clock starts here, in nanoseconds since 1970.
+    @Option(help: .private) var asOf: UInt64?
 
     func run() async throws {
         Self.raiseDescriptorLimit()
+        if let asOf { setNodeClock(to: WallTime(nanoseconds: asOf)) }
         let settings = try self.flags.settings()
         var configuration = try Self.configuration(from: settings)
         let record = Self.serviceRecord(configuration, settings)

@@ -3,6 +3,7 @@ import BackupFormat
 import Client
 import Logging
 import Node
+import PointInTime
 import TLS
 import Telemetry
 
@@ -17,6 +18,8 @@ extension ServerConfiguration {
                 var view = try ClusterView(dir: directory, connect: nil)
                 view.access = Access(password: password, tls: hasTLS ? try Self.trust(directory, authority) : nil)
                 return view
+            } verify: {
+                ArchiveTest.runInChild(secrets: $0, cluster: $1, isCancelled: $2)
             }.start()
         }
     }

@@ -276,6 +276,7 @@ struct SpaceCommand: ParsableCommand {
             abstract: "Permanently delete a space and its data. Its number is not reused.")
         @Argument(help: "The space's name.") var name: String
         @Flag(name: .shortAndLong, help: "Do not ask for confirmation.") var yes = false
+        @Flag(help: "Do not wait until the continuous archive has its last writes.") var force = false
         @OptionGroup var target: Target
 
         func run() throws {
@@ -284,7 +285,9 @@ struct SpaceCommand: ParsableCommand {
                 fflush(nil)
                 guard readLine() == self.name else { throw CommandFailure(code: 1, message: "Nothing is dropped.") }
             }
-            try show(.drop(name: self.name), self.target) { "\($0.name) is dropped" }
+            try show(self.force ? .forceDrop(name: self.name) : .drop(name: self.name), self.target) {
+                "\($0.name) is dropped"
+            }
         }
     }
 

@@ -1,0 +1,59 @@
+import AdminAPI
+import Catalog
+import NodeCore
+import Replication
+
+/// What the continuous archive requires of every node.
+extension Runtime {
+    /// Less than a command waits for its answer.
+    private static let patienceForArchive = Nanoseconds.seconds(8)
+
+    /// At each tick, and before the node first serves.
+    func followArchive() {
+        let status = self.backupStatus
+        let since = status.archivedUntil.map { WallTime(nanoseconds: min($0, .max / 1_000_000) * 1_000_000) }
+        let demand = ArchiveDemand(keepsSince: since, isFenced: status.fenced == true)
+        guard demand != self.core.archive else { return }
+        self.begin()
+        self.core.archive = demand
+        self.followOutage()
+        self.scheduleTurn()
+    }
+
+    /// Waits until the archive has the space's last writes, so that the drop can be undone.
+    func dropOnceArchived(_ name: String, _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void) {
+        var status = self.backupStatus
+        guard status.isContinuous, let space = self.core.spaces.first(where: { $0.name == name }),
+            !space.isStaged, !space.isProtected, space.group.id != .default, status.schedule?.covers(name) == true
+        else { return self.change(.drop(name: name), answer) }
+
+        let now = Clock.wall.milliseconds
+        status.awaited_ms = now
+        let record = BackupRecord(
+            version: status.version, status: AdminJSON.encode(status), secrets: self.core.backups.secrets)
+        // If another change comes first, the uploader's next regular report ends the wait.
+        self.write(CatalogCommand.backups(record).encoded(), to: .system) { _ in }
+        self.when({ self.backupStatus.hasArchived(name, until: now) }, atMost: Self.patienceForArchive) { isArchived in
+            guard !isArchived else { return self.change(.drop(name: name), answer) }
+            let reason =
+                "the archive lacks the last writes to '\(name)', so nothing is dropped: see `kintsugi backup status`, or give them up with `kintsugi space drop \(name) --force`"
+            answer(.failure(SpaceRefusal(.refused, reason)))
+        }
+    }
+}
+
+extension BackupStatus.Schedule {
+    fileprivate func covers(_ space: String) -> Bool {
+        self.spaces?.contains(space) != false && self.exclude?.contains(space) != true
+    }
+}
+
+extension BackupStatus {
+    fileprivate func hasArchived(_ name: String, until time: UInt64) -> Bool {
+        guard let archive else { return !self.isContinuous }
+        guard let space = archive.spaces.last(where: { $0.name == name && $0.state != .dropped }) else {
+            return archive.more_spaces != nil && archive.complete_until_ms ?? 0 >= time
+        }
+        return space.state == .archiving && space.periods.last?.until_ms ?? 0 >= time
+    }
+}

@@ -1,0 +1,120 @@
+import Formats
+package import Replication
+
+/// What a record of PostgreSQL's WAL does, as far as a restore and the list of events need to know. The layouts are the same in
+/// all supported versions.
+package enum WALRecord: Equatable, Sendable {
+    package struct Ending: Equatable, Sendable {
+        package var time: WallTime
+        /// With its subtransactions.
+        package var transactions: [UInt32]
+        /// Of the tables and indexes that it has dropped, truncated or rewritten.
+        package var removedFiles: [UInt32] = []
+        package var changesSchema = false
+    }
+
+    package enum Change: Sendable {
+        case insert, delete, update, other
+    }
+
+    case commit(Ending)
+    case abort(Ending)
+    /// To the first page that it names.
+    case change(Change, file: UInt32, transaction: UInt32)
+    case other
+
+    private enum Manager {
+        static let transaction: UInt8 = 1
+        static let heap: UInt8 = 10
+    }
+
+    private enum Operation {
+        static let mask: UInt8 = 0x70
+        static let commits: [UInt8] = [0x00, 0x30]
+        static let aborts: [UInt8] = [0x20, 0x40]
+        static let hasDetails: UInt8 = 0x80
+        static let ofRows: [UInt8: Change] = [0x00: .insert, 0x10: .delete, 0x20: .update, 0x40: .update]
+    }
+
+    /// Seconds from 1970 to 2000, where PostgreSQL's time begins.
+    private static let epoch: UInt64 = 946_684_800
+
+    /// - Parameter body: what follows the record's header, or the beginning of that.
+    init(manager: UInt8, info: UInt8, transaction: UInt32, body: [UInt8]) {
+        let operation = info & Operation.mask
+        let record = try? body.withUnsafeBytes { bytes -> WALRecord in
+            var reader = ByteReader(bytes)
+            if let file = try Self.firstFile(&reader) {
+                let change = manager == Manager.heap ? Operation.ofRows[operation] ?? .other : .other
+                return .change(change, file: file, transaction: transaction)
+            }
+            guard manager == Manager.transaction, (Operation.commits + Operation.aborts).contains(operation) else {
+                return .other
+            }
+            let ending = try Self.ending(of: transaction, hasDetails: info & Operation.hasDetails != 0, &reader)
+            return Operation.commits.contains(operation) ? .commit(ending) : .abort(ending)
+        }
+        self = record ?? .other
+    }
+
+    /// Nil if the record names no page. The reader then stands at its main data.
+    private static func firstFile(_ reader: inout ByteReader) throws -> UInt32? {
+        enum Tag: UInt8 {
+            case topTransaction = 252
+            case origin, longData, shortData
+        }
+        while let tag = Tag(rawValue: try reader.read(UInt8.self)) {
+            switch tag {
+            case .topTransaction: _ = try reader.take(4)
+            case .origin: _ = try reader.take(2)
+            case .longData, .shortData:
+                _ = try reader.take(tag == .longData ? 4 : 1)
+                return nil
+            }
+        }
+        let hasImage: UInt8 = 0x10
+        let flags = try reader.read(UInt8.self)
+        _ = try reader.take(2)
+        if flags & hasImage != 0 {
+            let hasHole: UInt8 = 0x01
+            let isCompressed: UInt8 = 0x1c
+            _ = try reader.take(4)
+            let image = try reader.read(UInt8.self)
+            if image & hasHole != 0, image & isCompressed != 0 { _ = try reader.take(2) }
+        }
+        return try Self.file(&reader)
+    }
+
+    /// After its tablespace and its database.
+    private static func file(_ reader: inout ByteReader) throws -> UInt32 {
+        _ = try reader.take(8)
+        return try reader.read(UInt32.self)
+    }
+
+    private static func ending(of transaction: UInt32, hasDetails: Bool, _ reader: inout ByteReader) throws -> Ending {
+        let microseconds = try reader.read(UInt64.self)
+        let time = WallTime(nanoseconds: (microseconds &+ Self.epoch * 1_000_000) &* 1000)
+        var ending = Ending(time: time, transactions: [transaction])
+        // A record that was cut short still tells its time.
+        if hasDetails { try? Self.readDetails(into: &ending, &reader) }
+        return ending
+    }
+
+    private static func readDetails(into ending: inout Ending, _ reader: inout ByteReader) throws {
+        enum Has {
+            static let database: UInt32 = 1
+            static let subtransactions: UInt32 = 2
+            static let files: UInt32 = 4
+            static let invalidations: UInt32 = 8
+        }
+        let parts = try reader.read(UInt32.self)
+        ending.changesSchema = parts & Has.invalidations != 0
+        if parts & Has.database != 0 { _ = try reader.take(8) }
+        if parts & Has.subtransactions != 0 {
+            for _ in 0..<(try reader.read(UInt32.self)) { ending.transactions.append(try reader.read(UInt32.self)) }
+        }
+        if parts & Has.files != 0 {
+            for _ in 0..<(try reader.read(UInt32.self)) { ending.removedFiles.append(try Self.file(&reader)) }
+        }
+    }
+}

@@ -1,0 +1,74 @@
+import AdminAPI
+import BackupFormat
+import Client
+import Glibc
+import Platform
+import Replication
+import Synchronization
+import Telemetry
+
+/// What the threads that work for one continuous schedule on one node share.
+final class ArchiveContext: Sendable {
+    let name: ArchiveName
+    let schedule: BackupStatus.Schedule
+    let node: Int
+    private let target: BackupTarget
+    private let monitor: NodeMonitor
+    private let view: BackupScheduler.View
+    private let ended = Atomic(false)
+
+    init(
+        _ snapshot: NodeSnapshot, _ schedule: BackupStatus.Schedule, _ monitor: NodeMonitor,
+        view: @escaping BackupScheduler.View
+    ) throws {
+        let cluster = BackupName.series(ofCluster: snapshot.report.cluster)
+        self.name = ArchiveName(cluster: cluster, history: snapshot.backupStatus.history ?? 0)
+        self.schedule = schedule
+        self.node = snapshot.report.status.id
+        self.target = try BackupTarget(secrets: snapshot.backups.secrets)
+        self.monitor = monitor
+        self.view = view
+    }
+
+    var isCancelled: Bool { self.ended.load(ordering: .relaxed) }
+    func cancel() { self.ended.store(true, ordering: .relaxed) }
+
+    var selection: SpaceSelection { SpaceSelection(self.schedule) }
+
+    /// By this node's copy of the catalog.
+    var status: BackupStatus { self.monitor.snapshot?.backupStatus ?? BackupStatus() }
+
+    /// The cluster's nodes, and those of them that this one hears.
+    var nodes: (all: Set<Int>, up: Set<Int>) {
+        let peers = self.monitor.snapshot?.report.status.peers ?? []
+        return (Set(peers.map(\.id) + [self.node]), Set(peers.filter(\.up).map(\.id) + [self.node]))
+    }
+
+    func connect() throws -> NodeLinks { try NodeLinks(self.view(self.schedule.tls_ca)) }
+
+    func openTarget() throws -> Repository { try self.target.open { self.isCancelled } }
+
+    /// Returns early if the work is cancelled.
+    func pause(_ length: Nanoseconds) {
+        let end = monotonicNow() + length
+        while !self.isCancelled, case let now = monotonicNow(), now < end {
+            usleep(UInt32(min(end - now, .milliseconds(200)) / 1000))
+        }
+    }
+
+    /// Runs `work` on a thread of its own, again after each failure, until it is cancelled.
+    func keepRunning(
+        _ name: String, failed: @escaping @Sendable (String) -> Void, _ work: @escaping @Sendable () throws -> Void
+    ) {
+        let thread = JoinableThread()
+        thread.start(name: name) {
+            while !self.isCancelled {
+                do { try work() } catch {
+                    failed(String(decoding: "\(error)".utf8.prefix(300), as: UTF8.self))
+                    self.pause(.seconds(2))
+                }
+            }
+        }
+        thread.detach()
+    }
+}

@@ -1,0 +1,87 @@
+import AdminAPI
+import BackupFormat
+import Glibc
+import Logging
+import Platform
+import Synchronization
+import Telemetry
+
+/// Runs an `Archiver` for as long as its node leads the catalog and the schedule stays the same, and tests the archive daily.
+struct ArchiveKeeper: Sendable {
+    let monitor: NodeMonitor
+    let logger: Logger
+    let view: BackupScheduler.View
+    let verify: BackupScheduler.Verify
+
+    /// It runs until the process ends.
+    func start() {
+        let thread = JoinableThread()
+        thread.start(name: "archive keeper") { self.run() }
+        thread.detach()
+    }
+
+    private func run() {
+        var archiver: Archiver?
+        var status = BackupStatus()
+        let verification = Verification()
+        while true {
+            usleep(status.isContinuous ? 200_000 : 1_000_000)
+            guard let snapshot = self.monitor.snapshot else { continue }
+            if snapshot.backups.version != status.version { status = snapshot.backupStatus }
+            guard snapshot.leadsCatalog, status.isContinuous, let schedule = status.schedule else {
+                archiver = nil
+                continue
+            }
+            do {
+                if archiver?.context.schedule != schedule {
+                    let context = try ArchiveContext(snapshot, schedule, self.monitor, view: self.view)
+                    // Without the authority, so that a missing file is reported as the reason.
+                    archiver = Archiver(context, reportingTo: try ClusterClient(self.view(nil)), logger: self.logger)
+                }
+                try archiver?.reportIfDue(status)
+                if status.isVerificationDue(at: secondsSince1970()), let context = archiver?.context {
+                    self.startUnlessRunning(verification, context, secrets: snapshot.backups.secrets)
+                }
+            } catch {
+                self.logger.warning("cannot record the archive's progress", metadata: ["reason": "\(error)"])
+                sleep(2)
+            }
+        }
+    }
+
+    private final class Verification: Sendable {
+        let isRunning = Atomic(false)
+    }
+
+    private func startUnlessRunning(_ verification: Verification, _ context: ArchiveContext, secrets: [UInt8]) {
+        guard !verification.isRunning.exchange(true, ordering: .relaxed) else { return }
+        let thread = JoinableThread()
+        thread.start(name: "archive test") {
+            var attempt = BackupStatus.Attempt(
+                node: context.node, target: context.schedule.target, started: secondsSince1970())
+            let failure = self.verify(secrets, context.name.cluster) { context.isCancelled }
+            attempt.error = failure.map { String(decoding: $0.utf8.prefix(500), as: UTF8.self) }
+            attempt.ended = secondsSince1970()
+            if !context.isCancelled { self.record(attempt, of: context.schedule) }
+            // Until this node's catalog has the outcome.
+            sleep(5)
+            verification.isRunning.store(false, ordering: .relaxed)
+        }
+        thread.detach()
+    }
+
+    private func record(_ attempt: BackupStatus.Attempt, of schedule: BackupStatus.Schedule) {
+        if let error = attempt.error {
+            self.logger.error("the test of the archive failed", metadata: ["reason": "\(error)"])
+        }
+        _ = try? ClusterClient(self.view(nil)).changeStatus { stored in
+            var changed = stored
+            changed.last_verified = attempt
+            return stored.schedule == schedule ? .report(changed) : nil
+        }
+    }
+}
+
+extension NodeSnapshot {
+    var leadsCatalog: Bool { self.report.status.groups.contains { $0.group == "system" && $0.leads } }
+}

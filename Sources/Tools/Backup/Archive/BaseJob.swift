@@ -1,0 +1,227 @@
+import AdminAPI
+import Archiving
+import BackupFormat
+import Client
+import Files
+import Platform
+import Replication
+
+/// One backup of bases. A stream that cannot be read is named in the manifest, and does not cost the others.
+struct BaseJob {
+    private static let maxAttempts = 3
+    /// For a checkpoint of a large cache, and for PostgreSQL's.
+    private static let preparationTime = Nanoseconds.seconds(600)
+    private static let patienceForLeader = Nanoseconds.seconds(5)
+    private static let pagesPerPiece = 32 << 10
+    private static let chunksPerPage: UInt32 = 4096
+
+    private let context: ArchiveContext
+    private let links: NodeLinks
+    private let repository: Repository
+    private let progress: (Int) -> Void
+
+    init(_ context: ArchiveContext, progress: @escaping (Int) -> Void = { _ in }) throws {
+        self.context = context
+        self.links = try context.connect()
+        self.repository = try context.openTarget()
+        self.progress = progress
+    }
+
+    /// Takes a base of every stream. The uploader has to have begun, so that each base lies within its chain.
+    func runRegular(after expected: String?) throws -> Manifest {
+        if let expected { try self.repository.confirmPresence(of: expected, in: self.context.name.cluster) }
+        let deadline = monotonicNow() + .seconds(30)
+        while monotonicNow() < deadline, !self.context.isCancelled {
+            let archive = self.context.status.archive
+            if let error = archive?.error, archive?.batch == nil { throw BackupError(error) }
+            if let batch = archive?.batch, let end = try self.repository.end(of: self.context.name, from: batch) {
+                let chains = end.index.chains.filter { $0.state == .open }
+                return try self.run(chains, suffix: BackupName.baseSuffix, firstBatch: end.batch)
+            }
+            self.context.pause(.milliseconds(200))
+        }
+        throw BackupError("the archive has stored no batch")
+    }
+
+    func prune(by policy: RetentionPolicy) throws {
+        try self.repository.prune(self.context.name.cluster + BackupName.baseSuffix, by: policy, at: secondsSince1970())
+    }
+
+    /// - Parameter firstBatch: one that is stored already.
+    func run(_ chains: [Chain], suffix: String, firstBatch: UInt64) throws -> Manifest {
+        let founding = try self.links.ask(.founding, at: self.context.node, for: Founding.self)
+        let masterKey = try self.links.cluster.ask(.files(.environment), for: FilesEnvironment.self)
+        return try BackupWriter.write(
+            to: self.repository, series: self.context.name.cluster + suffix, cluster: "\(founding.cluster)",
+            started: secondsSince1970(), nonce: .random(in: 0 ... .max), isFull: suffix == BackupName.extraSuffix
+        ) { backup in
+            // Listed after the backup's marker is stored, which keeps a sweep from deleting them.
+            let hasBuckets = chains.contains { $0.source.kind == .files }
+            let stored = hasBuckets ? Set(try self.repository.chunks(of: self.context.name).keys) : []
+            for chain in chains { try self.saveOrGiveUp(chain, to: backup, Chunks(stored: stored, batch: firstBatch)) }
+            backup.add(
+                Manifest.Bases(
+                    history: self.context.name.history, firstBatch: firstBatch, finished: realTime(),
+                    founding: founding.encoded, masterKey: masterKey))
+        }
+    }
+
+    private struct Chunks {
+        var stored: Set<ChunkKey>
+        var batch: UInt64
+    }
+
+    private func saveOrGiveUp(_ chain: Chain, to backup: BackupWriter, _ chunks: Chunks) throws {
+        let source = chain.source
+        let definition = SpaceDefinition(
+            name: source.partName, kind: source.kind.map { "\($0)" } ?? "", settings: SpaceSettings())
+        var pace = Pace(bytesPerSecond: self.context.schedule.max_rate)
+        func advance(by bytes: Int) throws {
+            guard !self.context.isCancelled else { throw BackupScheduler.cancellation }
+            self.progress(bytes)
+            pace.wait(after: bytes)
+        }
+        for attempt in 1...Self.maxAttempts {
+            do {
+                self.links.refresh(expecting: self.context.nodes.up)
+                return try backup.add(definition, progress: advance) { writer in
+                    if source.kind == .files { try self.saveChunks(of: source.stream.group, chunks, writer, advance) }
+                    writer.describe(
+                        try source.stream.isWAL
+                            ? self.copyFiles(of: chain, writer) : self.copySnapshot(of: chain, writer))
+                }
+            } catch let error as ClientError {
+                guard !self.context.isCancelled else { throw BackupScheduler.cancellation }
+                guard !self.isDropped(source.stream) else { return }
+                if attempt == Self.maxAttempts { return backup.addMissing(definition.name, reason: error.description) }
+                self.context.pause(.milliseconds(500))
+            }
+        }
+    }
+
+    /// False in doubt.
+    private func isDropped(_ stream: StreamID) -> Bool {
+        (try? self.links.ask(.sources(followed: [stream]), at: self.context.node, for: SourceList.self))?.dropped == [
+            stream
+        ]
+    }
+
+    // MARK: Snapshots
+
+    private func copySnapshot(of chain: Chain, _ writer: SpaceWriter) throws -> Base {
+        let stream = chain.source.stream
+        let (node, end) = try self.leader(of: stream)
+        let loan = try self.borrow(stream.group, holding: max(end.index, chain.tip.index), from: node)
+        try writer.endChunkList(before: loan.head)
+        var isPages = false
+        while case let piece = try self.links.ask(.read(loan: loan.number), at: node, for: LoanPiece.self),
+            !piece.bytes.isEmpty
+        {
+            if piece.isPages != isPages { try writer.cut() }
+            isPages = piece.isPages
+            if isPages {
+                try writer.write(piece.bytes[...], inPiecesOf: Self.pagesPerPiece)
+            } else {
+                try writer.write(piece.bytes[...])
+            }
+        }
+        let mark = loan.head.mark
+        return Base(
+            of: stream, chain: chain.since, time: mark.time,
+            position: StreamPosition(index: mark.index, hash: mark.hash))
+    }
+
+    /// The leader can ask for a checkpoint at once.
+    private func leader(of stream: StreamID) throws(ClientError) -> (node: Int, end: StreamPosition) {
+        let request = ArchiveRequest.stretches([StreamQuestion(stream, after: nil)], ofLeader: true)
+        let deadline = monotonicNow() + Self.patienceForLeader
+        repeat {
+            for node in self.links.nodes(preferring: self.context.node).filter(self.context.nodes.up.contains) {
+                if let end = try? self.links.ask(request, at: node, for: [StreamAnswer].self).first?.stretch?.to {
+                    return (node, end)
+                }
+            }
+            self.context.pause(.milliseconds(200))
+        } while monotonicNow() < deadline && !self.context.isCancelled && !self.isDropped(stream)
+        throw ClientError(description: "it has no leader")
+    }
+
+    private func borrow(_ group: GroupID, holding index: LogIndex, from node: Int) throws -> SnapshotLoan {
+        let began = monotonicNow()
+        var checked = began
+        while monotonicNow() - began < Self.preparationTime, !self.context.isCancelled {
+            if let loan = try self.links.ask(.borrow(group, holding: index), at: node, for: SnapshotLoan?.self) {
+                return loan
+            }
+            self.context.pause(.milliseconds(50))
+            guard monotonicNow() - checked > Self.patienceForLeader else { continue }
+            _ = try self.leader(of: StreamID(group))
+            checked = monotonicNow()
+        }
+        throw ClientError(description: "its checkpoint does not end")
+    }
+
+    // MARK: Chunks
+
+    /// Stores those that have names now, before the snapshot is taken. Any other that the snapshot names comes with an entry.
+    private func saveChunks(of group: GroupID, _ chunks: Chunks, _ writer: SpaceWriter, _ advance: (Int) throws -> Void)
+        throws
+    {
+        var after: UInt64 = 0
+        while after < .max {
+            let page = try self.chunkPage(of: group, after: after, limit: Self.chunksPerPage)
+            let ids = page.named.map(ContentsID.init)
+            try writer.write(chunkList: ids)
+            for id in ids where !chunks.stored.contains(ChunkKey(id, of: group)) {
+                guard let bytes = try? self.links.bytes(for: .contents(group, id), preferring: self.context.node) else {
+                    let isNamed =
+                        try self.chunkPage(of: group, after: id.name - 1, limit: 1).named.first.map(ContentsID.init)
+                        == id
+                    if isNamed { try writer.omit("chunk \(String(id.name, radix: 16))") }
+                    continue
+                }
+                try self.repository.store(
+                    chunk: bytes, ChunkKey(id, of: group), in: self.context.name, batch: chunks.batch)
+                try advance(bytes.count)
+            }
+            after = page.through
+        }
+    }
+
+    private func chunkPage(of group: GroupID, after: UInt64, limit: UInt32) throws -> ChunkPage {
+        let query = FilesQuery.chunks(after: after, limit: limit).encoded
+        guard
+            case .chunks(let page) = try FilesReply(
+                self.links.bytes(for: .query(group, query), preferring: self.context.node))
+        else { throw ClientError(description: "the bucket does not list its chunks") }
+        return page
+    }
+
+    // MARK: PostgreSQL
+
+    private func copyFiles(of chain: Chain, _ writer: SpaceWriter) throws -> Base {
+        self.links.cluster.refresh()
+        let client = try PostgresContents(cluster: self.links.cluster, name: chain.source.space)
+            .connect(Int(Self.preparationTime / 1_000_000))
+        // The last message describes the base.
+        var last: ArraySlice<UInt8> = []
+        try Impatience.with({ [context] in context.isCancelled ? "\(BackupScheduler.cancellation)" : nil }) {
+            try client.copyOut("BASE") { message in
+                try writer.write(last)
+                last = message
+            }
+        }
+        var base = try Base(encoded: Array(last))
+        guard base.stream == chain.source.stream else { throw ClientError(description: "it was replaced") }
+        base.chain = chain.since
+        return base
+    }
+}
+
+extension Source {
+    /// Different for each stream of a space.
+    var partName: String {
+        guard self.parts > 1 else { return self.space }
+        return "\(self.space)/\(self.stream.isWAL ? "files" : self.slots.map { "slot-\($0.lowerBound)" } ?? "log")"
+    }
+}

@@ -1,0 +1,105 @@
+package import Archiving
+import BackupFormat
+import Client
+package import Files
+import NodeCore
+import Platform
+import Replication
+import Synchronization
+
+/// Stores the chunks that the stretches of buckets name. It has a thread of its own, and takes the buckets in turn, so a large
+/// object delays no other space.
+final class ChunkUploader: Sendable {
+    enum Outcome {
+        case stored, lost
+    }
+
+    /// After which a chunk that no node gives counts as lost.
+    private static let patience = Nanoseconds.seconds(30)
+
+    private struct Job {
+        var end: StreamPosition
+        var chunks: [ContentsID]
+        var batch: UInt64
+        var failingSince: UInt64?
+
+        var outcome: Outcome? {
+            if self.chunks.isEmpty { return .stored }
+            return self.failingSince.map { monotonicNow() - $0 > ChunkUploader.patience } == true ? .lost : nil
+        }
+    }
+
+    private let context: ArchiveContext
+    private let jobs = Mutex<[StreamID: Job]>([:])
+    private let added = Signal()
+    /// Raised whenever a stretch's chunks are stored.
+    let progressed = Signal()
+    /// Until the next chunk is stored.
+    let failure = Mutex<String?>(nil)
+
+    init(_ context: ArchiveContext) { self.context = context }
+
+    func start() {
+        self.context.keepRunning("archive chunks", failed: { reason in self.failure.withLock { $0 = reason } }) {
+            try self.run()
+        }
+    }
+
+    /// Works on these stretches from now on, and returns those that are finished.
+    ///
+    /// - Parameter batch: the number of the next one.
+    func follow(_ stretches: [Stretch], key: HashKey, batch: UInt64) throws -> [(StreamID, Outcome)] {
+        let known = self.jobs.withLock { $0.mapValues(\.end) }
+        var new: [StreamID: Job] = [:]
+        for stretch in stretches where known[stretch.stream] != stretch.to {
+            new[stretch.stream] = Job(end: stretch.to, chunks: try Self.chunks(in: stretch, key: key), batch: batch)
+        }
+        let streams = Set(stretches.map(\.stream))
+        defer { if !new.isEmpty { self.added.raise() } }
+        return self.jobs.withLock { [new] jobs in
+            jobs = jobs.filter { streams.contains($0.key) }.merging(new) { $1 }
+            let finished = jobs.compactMap { stream, job in job.outcome.map { (stream, $0) } }
+            for (stream, _) in finished { jobs[stream] = nil }
+            return finished
+        }
+    }
+
+    private static func chunks(in stretch: Stretch, key: HashKey) throws -> [ContentsID] {
+        var chunks: Set<Chunk> = []
+        for entry in try stretch.entries(key: key) {
+            entry.forEachCommand { chunks.formUnion((try? FilesCommand($0))?.newChunks ?? []) }
+        }
+        return chunks.map(ContentsID.init)
+    }
+
+    private func run() throws {
+        let links = try self.context.connect()
+        let repository = try self.context.openTarget()
+        while !self.context.isCancelled {
+            let jobs = self.jobs.withLock { $0.filter { $0.value.outcome == nil } }
+            if jobs.isEmpty { self.failure.withLock { $0 = nil } }
+            if jobs.values.allSatisfy({ $0.failingSince != nil }) { self.added.wait(atMost: .milliseconds(500)) }
+            links.refresh(expecting: self.context.nodes.up)
+            for (stream, job) in jobs { try self.storeNext(of: job, stream, links, repository) }
+        }
+    }
+
+    private func storeNext(of job: Job, _ stream: StreamID, _ links: NodeLinks, _ repository: Repository) throws {
+        guard let id = job.chunks.last else { return }
+        let bytes = try? links.bytes(for: .contents(stream.group, id), preferring: self.context.node)
+        if let bytes {
+            try repository.store(chunk: bytes, ChunkKey(id, of: stream.group), in: self.context.name, batch: job.batch)
+            self.failure.withLock { $0 = nil }
+        }
+        self.jobs.withLock { jobs in
+            guard jobs[stream]?.end == job.end, jobs[stream]?.chunks.last == id else { return }
+            jobs[stream]?.failingSince = bytes == nil ? job.failingSince ?? monotonicNow() : nil
+            if bytes != nil { jobs[stream]?.chunks.removeLast() }
+        }
+        if job.chunks.count == 1 { self.progressed.raise() }
+    }
+}
+
+extension ContentsID {
+    package init(_ chunk: Chunk) { self.init(name: chunk.name.rawValue, length: chunk.length, check: chunk.check) }
+}

@@ -1,0 +1,38 @@
+package import AdminAPI
+package import Archiving
+import Replication
+
+extension ArchiveStatus {
+    /// With these, the status fits into the catalog's record.
+    private static let maxPeriods = 4
+    private static let maxBytes = 10_000
+
+    /// Lists as many as fit.
+    package mutating func list(_ all: [SpacePeriods]) {
+        let spaces = all.filter { $0.parent != .system }.map(Space.init).filter { $0.isFollowed || !$0.periods.isEmpty }
+        let needy = spaces.filter { $0.state == .awaitingBase }
+        let others = spaces.filter { $0.state == .archiving } + spaces.filter { !$0.isFollowed }.reversed()
+        var room = Self.maxBytes
+        self.spaces = []
+        for var space in needy + others {
+            space.periods = space.periods.suffix(Self.maxPeriods)
+            room -= 50 + space.name.utf8.count + 55 * space.periods.count
+            guard room >= 0 else { break }
+            self.spaces.append(space)
+        }
+        self.more_spaces = self.spaces.count < spaces.count ? spaces.count - self.spaces.count : nil
+    }
+}
+
+extension ArchiveStatus.Space {
+    package init(_ space: SpacePeriods) {
+        let periods = space.periods.filter { $0.contains($0.firstMillisecond) }.map {
+            ArchiveStatus.Period(from_ms: $0.firstMillisecond.milliseconds, until_ms: $0.upperBound.milliseconds)
+        }
+        let state: State =
+            space.isDropped ? .dropped : space.isCurrent ? .archiving : space.isFollowed ? .awaitingBase : .ended
+        self.init(name: space.name, state: state, periods: periods)
+    }
+
+    fileprivate var isFollowed: Bool { self.state == .archiving || self.state == .awaitingBase }
+}

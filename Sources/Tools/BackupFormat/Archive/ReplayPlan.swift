@@ -1,0 +1,126 @@
+package import Archiving
+import Catalog
+package import Replication
+
+/// Which bases a restore starts from, and where each stream stops. A moment that the archive cannot give is refused here.
+package struct ReplayPlan {
+    package struct Part {
+        package let chain: Chain
+        package let backup: BaseBackup
+        package let base: BaseBackup.Part
+        /// Changes of a later time are left out. Nil takes all that the archive has.
+        package let limit: WallTime?
+
+        package init(_ chain: Chain, from start: (backup: BaseBackup, part: BaseBackup.Part), until limit: WallTime?) {
+            self.chain = chain
+            self.backup = start.backup
+            self.base = start.part
+            self.limit = limit
+        }
+    }
+
+    package static let noArchive = BackupError(
+        "the target holds no archive: `kintsugi backup schedule --continuous` starts one")
+
+    package let archive: StoredArchive
+    /// The catalog's comes first.
+    package private(set) var parts: [Part] = []
+    package let spaces: [SpacePeriods]
+    /// The spaces were not chosen by name.
+    package let isWhole: Bool
+
+    /// Those that the restore reads.
+    package var backups: [BackupName] { Array(Set(self.parts.map(\.backup.name))) }
+
+    /// - Parameters:
+    ///   - names: if empty, the spaces that existed at that moment.
+    ///   - moment: nil for the end of each space.
+    ///   - archives: the first that can give all of it is taken.
+    package init(_ names: [String], at moment: WallTime?, from archives: [StoredArchive]) throws(BackupError) {
+        guard !archives.isEmpty else { throw Self.noArchive }
+        guard !names.isEmpty || Set(archives.map(\.name.cluster)).count == 1 else {
+            let choices = archives.compactMap(\.backups.last).map { "\($0.name.id)" }.joined(separator: ", ")
+            throw BackupError(
+                "the target holds the archives of several clusters: choose one with --id, from \(choices)")
+        }
+        for archive in archives {
+            guard let spaces = Self.choose(names, at: moment, in: archive), let catalog = archive.catalog else {
+                continue
+            }
+            self.init(spaces, catalog, isWhole: names.isEmpty, at: moment, in: archive, skippingBases: 0)
+            return
+        }
+        throw Self.refusal(of: names, at: moment, in: archives)
+    }
+
+    /// For a test of the archive. It starts one base earlier, so that a whole interval of changes is replayed.
+    package init?(testing spaces: [SpacePeriods], in archive: StoredArchive) {
+        guard let catalog = archive.catalog, !catalog.periods.isEmpty else { return nil }
+        self.init(spaces, catalog, isWhole: false, at: nil, in: archive, skippingBases: 1)
+    }
+
+    private init(
+        _ spaces: [SpacePeriods], _ catalog: SpacePeriods, isWhole: Bool, at moment: WallTime?,
+        in archive: StoredArchive, skippingBases skipped: Int
+    ) {
+        func limit(of space: SpacePeriods) -> WallTime? {
+            moment ?? (space.isCurrent ? nil : space.periods.last?.upperBound)
+        }
+        self.archive = archive
+        self.spaces = spaces
+        self.isWhole = isWhole
+        // A dropped space needs a catalog that still has it.
+        let catalogLimit = (spaces.filter(\.isDropped) + [catalog]).compactMap(limit).min()
+        self.add(catalog, until: catalogLimit, skippingBases: skipped)
+        for space in spaces { self.add(space, until: limit(of: space), skippingBases: skipped) }
+    }
+
+    private mutating func add(_ space: SpacePeriods, until limit: WallTime?, skippingBases skipped: Int) {
+        var streams: Set<StreamID> = []
+        for chain in space.chains.reversed() where limit.map({ $0 <= chain.until }) ?? (chain.state == .open) {
+            let bases = self.archive.bases(of: chain).filter { $0.part.base.time <= limit ?? chain.until }
+            guard let start = bases.dropLast(skipped).last ?? bases.first, streams.insert(chain.source.stream).inserted
+            else { continue }
+            self.parts.append(Part(chain, from: start, until: limit))
+        }
+    }
+
+    /// Of spaces that have had the same name, the last that has the moment.
+    private static func choose(_ names: [String], at moment: WallTime?, in archive: StoredArchive) -> [SpacePeriods]? {
+        func serves(_ space: SpacePeriods) -> Bool { moment.map(space.contains) ?? !space.periods.isEmpty }
+        guard archive.catalog.map(serves) == true else { return nil }
+        let candidates = archive.namedSpaces.filter(serves)
+        guard !names.isEmpty else { return candidates.filter { moment != nil || $0.isFollowed } }
+        let chosen = Set(names).sorted().compactMap { name in candidates.last { $0.name == name } }
+        return chosen.count == Set(names).count ? chosen : nil
+    }
+
+    private static func refusal(of names: [String], at moment: WallTime?, in archives: [StoredArchive]) -> BackupError {
+        let all = archives.flatMap(\.spaces)
+        for name in names.isEmpty ? [Source.systemName] : names {
+            let subject = names.isEmpty ? "the cluster" : "'\(name)'"
+            let spaces = all.filter { $0.name == name && ($0.parent == .system) == names.isEmpty }
+            let periods = spaces.flatMap(\.periods)
+            guard !spaces.isEmpty || names.isEmpty else {
+                let held = Set(archives.flatMap(\.namedSpaces).map(\.name)).sorted().joined(separator: ", ")
+                return BackupError("the archive has no space '\(name)', only \(held)")
+            }
+            guard !periods.isEmpty else { return BackupError("the archive has no base of \(subject) yet") }
+            guard let moment, !spaces.contains(where: { $0.contains(moment) }) else { continue }
+            let before = periods.map(\.upperBound).filter { $0 < moment }.max().map { timestamp($0) }
+            let after = periods.filter { $0.lowerBound > moment }.map(\.firstMillisecond).min().map { timestamp($0) }
+            let nearest = [before, after].compactMap { $0 }
+            return BackupError(
+                "\(subject) cannot be restored to \(timestamp(moment)): the nearest "
+                    + "\(nearest.count == 1 ? "moment is" : "moments are") \(nearest.joined(separator: " and "))")
+        }
+        return BackupError("these spaces are in different archives: restore them one by one")
+    }
+}
+
+extension ClosedRange<WallTime> {
+    /// Times are shown in milliseconds, and one that is shown has to lie within the period.
+    package var firstMillisecond: WallTime {
+        WallTime(nanoseconds: (self.lowerBound.nanoseconds + 999_999) / 1_000_000 * 1_000_000)
+    }
+}

@@ -1,0 +1,163 @@
+package import Archiving
+import ByteText
+import Replication
+
+/// The objects of continuous archives (docs/internals/backup-format.md).
+extension Repository {
+    private static let maxObjectBytes = 512 << 20
+
+    // MARK: Batches
+
+    package func store(_ batch: Batch, in archive: ArchiveName, nonce: UInt32) throws {
+        try self.put(batch.encoded, as: "\(BatchName(batch.number, in: archive, nonce: nonce))", in: .log)
+    }
+
+    /// In order.
+    package func batches(of archive: ArchiveName, from first: UInt64 = 0) throws -> [BatchName] {
+        try self.store.list(.log, after: BatchName.start(of: first, in: archive)).keys
+            .compactMap { BatchName($0, in: archive) }.sorted()
+    }
+
+    package func batch(_ name: BatchName) throws -> Batch { try Batch(encoded: self.get("\(name)", in: .log)) }
+
+    /// The newest index that can be read, and the number of the newest batch. Nil if there is no batch from `first` on.
+    package func end(of archive: ArchiveName, from first: UInt64, through last: UInt64 = .max) throws
+        -> (index: ArchiveIndex, batch: UInt64)?
+    {
+        let margin = 2 * Uploader.indexDistance
+        let names = try self.batches(of: archive, from: first - min(first, margin)).filter { $0.number <= last }
+        guard let latest = names.last, latest.number >= first else { return nil }
+        for name in names.reversed().prefix(Int(8 * margin)) {
+            do {
+                if let index = try self.batch(name).index { return (index, latest.number) }
+            } catch let error as BackupError where error.isDamage {
+                continue
+            }
+        }
+        return (ArchiveIndex(), latest.number)
+    }
+
+    // MARK: Chunks
+
+    /// - Parameter batch: no later than the one that will have the entry which names the chunk.
+    package func store(chunk bytes: [UInt8], _ key: ChunkKey, in archive: ArchiveName, batch: UInt64) throws {
+        try self.put(bytes, as: "\(archive).\(key.text).\(batch)", in: .chunks)
+    }
+
+    /// For each chunk, the batch numbers under which it is stored.
+    package func chunks(of archive: ArchiveName) throws -> [ChunkKey: [UInt64]] {
+        var chunks: [ChunkKey: [UInt64]] = [:]
+        for name in try self.store.list(.chunks, after: "\(archive).").keys {
+            guard let fields = name.removing(prefix: "\(archive).")?.fields("."), fields.count == 2,
+                let batch = UInt64(fields[1])
+            else { continue }
+            chunks[ChunkKey(text: fields[0]), default: []].append(batch)
+        }
+        return chunks
+    }
+
+    package func chunk(_ key: ChunkKey, in archive: ArchiveName, batch: UInt64) throws -> [UInt8] {
+        try self.get("\(archive).\(key.text).\(batch)", in: .chunks)
+    }
+
+    // MARK: Promotion
+
+    package func isPromoted(_ archive: ArchiveName) throws -> Bool {
+        try self.store.get(archive.marker, in: .backups, range: 0..<1) != nil
+    }
+
+    package func markPromoted(_ archive: ArchiveName) throws {
+        if try !self.isPromoted(archive) { try self.store.put([], as: archive.marker, in: .backups) }
+    }
+
+    /// What later batches hold, the recovered cluster lacks.
+    package func noteRecovery(of archive: ArchiveName, through batch: UInt64) throws {
+        guard try self.lastRecoveredBatch(of: archive) != batch else { return }
+        try self.store.put([], as: archive.receipt + "\(batch)", in: .backups)
+    }
+
+    package func lastRecoveredBatch(of archive: ArchiveName) throws -> UInt64? {
+        try self.store.list(.backups).keys.compactMap { $0.removing(prefix: archive.receipt).flatMap { UInt64($0) } }
+            .max()
+    }
+
+    // MARK: Sealing
+
+    /// The sealed text begins with the name, so that nobody can pass one object off as another.
+    private func put(_ bytes: [UInt8], as name: String, in folder: Folder) throws {
+        let plain = SpaceWriter.framed(Array(name.utf8)) + bytes
+        let tag = self.seal.tag(of: plain)
+        try self.store.put([Manifest.archiveFormat] + tag + self.seal.crypt(plain, tag: tag), as: name, in: folder)
+    }
+
+    private func get(_ name: String, in folder: Folder) throws -> [UInt8] {
+        guard let bytes = try self.store.get(name, in: folder, range: 0..<Self.maxObjectBytes) else {
+            throw BackupError("\(folder)/\(name) is missing", isDamage: true)
+        }
+        let tag = Array(bytes.dropFirst().prefix(Seal.tagBytes))
+        let head = SpaceWriter.framed(Array(name.utf8))
+        guard bytes.first == Manifest.archiveFormat, tag.count == Seal.tagBytes,
+            let plain = self.seal.open(Array(bytes.dropFirst(1 + tag.count)), tag: tag), plain.starts(with: head)
+        else { throw BackupError("\(folder)/\(name) is corrupt", isDamage: true) }
+        return Array(plain.dropFirst(head.count))
+    }
+
+    // MARK: Retention
+
+    /// Deletes the batches and chunks that no remaining base leads to. In doubt it leaves them to the next sweep.
+    func sweepArchives(of cluster: String, at now: UInt32) throws {
+        let listing = try self.listing()
+        let names = listing.backups.filter { $0.isBase && $0.series.hasPrefix(cluster) }
+        let backups = try names.filter(\.isFinished).compactMap { try BaseBackup($0, in: self) }
+        guard backups.count == names.count(where: \.isFinished), try listing == self.listing(),
+            listing.beingRead(at: now).isSubset(of: listing.backups.map(\.id)),
+            let latest = backups.map(\.archive.history).max()
+        else { return }
+        for history in 0...latest {
+            let archive = ArchiveName(cluster: cluster, history: history)
+            let kept = backups.filter { $0.archive == archive }
+            let first = kept.map(\.bases.firstBatch).min() ?? .max
+            // The last index before them stays too.
+            for name in try self.batches(of: archive) where name.number + 2 * Uploader.indexDistance < first {
+                try self.store.delete("\(name)", in: .log)
+            }
+            // A base that is being written counts on the chunks that it has found there.
+            if names.allSatisfy(\.isFinished) { try self.sweepChunks(of: archive, before: first, keptBy: kept) }
+        }
+    }
+
+    private func sweepChunks(of archive: ArchiveName, before first: UInt64, keptBy backups: [BaseBackup]) throws {
+        var unused = try self.chunks(of: archive).filter { $0.value.contains { $0 < first } }
+        for part in backups.reversed().flatMap(\.parts) where !unused.isEmpty && !part.base.stream.isWAL {
+            let reader = try SpaceReader(part.space, in: self) { _ in }
+            try reader.readChunkList { unused[ChunkKey($0, of: part.base.stream.group)] = nil }
+        }
+        for (key, batches) in unused {
+            for batch in batches where batch < first {
+                try self.store.delete("\(archive).\(key.text).\(batch)", in: .chunks)
+            }
+        }
+    }
+}
+
+/// The base of a group begins with the chunks that it may name: records that each hold a list, and an empty record.
+extension SpaceWriter {
+    package func write(chunkList ids: [ContentsID]) throws {
+        if !ids.isEmpty { try self.write(Self.framed(ids.encoded)[...]) }
+    }
+
+    package func endChunkList(before head: SnapshotHead) throws {
+        try self.write(Self.framed([])[...])
+        try self.write(Self.framed(head.encoded)[...])
+        try self.cut()
+    }
+}
+
+extension SpaceReader {
+    /// Leaves the reader at the snapshot's blocks.
+    @discardableResult
+    package func readChunkList(_ take: (ContentsID) -> Void) throws -> SnapshotHead {
+        while case let record = try self.record(), !record.isEmpty { try [ContentsID](encoded: record).forEach(take) }
+        return try SnapshotHead(encoded: self.record())
+    }
+}

@@ -1,0 +1,80 @@
+package import Archiving
+import ByteText
+import Replication
+
+/// A finished backup that holds bases.
+package struct BaseBackup: Sendable {
+    package struct Part: Sendable {
+        package let base: Base
+        package let space: Manifest.Space
+    }
+
+    package let name: BackupName
+    package let archive: ArchiveName
+    package let bases: Manifest.Bases
+    package let parts: [Part]
+
+    /// Nil if it is corrupt or gone.
+    package init?(_ name: BackupName, in repository: Repository) throws {
+        guard let manifest = try repository.intactManifest(of: name), let bases = manifest.bases,
+            let cluster = name.series.cut(at: "-")?.before
+        else { return nil }
+        self.name = name
+        self.archive = ArchiveName(cluster: cluster, history: bases.history)
+        self.bases = bases
+        self.parts = try manifest.spaces.map { Part(base: try Base(encoded: $0.base ?? []), space: $0) }
+    }
+}
+
+/// One archive, as its target has it.
+package struct StoredArchive {
+    package let name: ArchiveName
+    /// Oldest first, and never empty.
+    package let backups: [BaseBackup]
+    package let founding: Founding
+    package let lastBatch: UInt64
+    /// With the catalog's.
+    package let spaces: [SpacePeriods]
+
+    /// - Parameters:
+    ///   - backups: of one archive.
+    ///   - last: later batches are left out.
+    package init(_ backups: [BaseBackup], through last: UInt64 = .max, in repository: Repository) throws {
+        let latest = backups[backups.count - 1]
+        let first = backups.map(\.bases.firstBatch).max() ?? 0
+        let end =
+            try repository.end(of: latest.archive, from: first - min(first, 1), through: last)
+            ?? repository.end(of: latest.archive, from: 0, through: last)
+        self.name = latest.archive
+        self.backups = backups
+        self.founding = try Founding(encoded: latest.bases.founding)
+        self.lastBatch = end?.batch ?? 0
+        self.spaces = SpacePeriods.all(in: end?.index ?? ArchiveIndex(), bases: backups.flatMap(\.parts).map(\.base))
+    }
+
+    /// The one with the newest base comes first, but never before a later history of its cluster.
+    ///
+    /// - Parameter id: only the archive of this backup, without its later bases.
+    package static func all(in repository: Repository, upTo id: String? = nil) throws -> [StoredArchive] {
+        let chosen = try id.map { try repository.find($0) }
+        let names = try repository.backups().filter { $0.isBase && $0.isFinished && $0.id <= chosen?.id ?? $0.id }
+        let backups = try names.compactMap { try BaseBackup($0, in: repository) }
+        var archives = Array(Dictionary(grouping: backups, by: \.archive).values)
+        if let chosen { archives.removeAll { $0.last?.name != chosen } }
+        func rank(_ own: [BaseBackup]) -> (Int, Int) {
+            (backups.lastIndex { $0.archive.cluster == own[0].archive.cluster } ?? 0, own[0].archive.history)
+        }
+        return try archives.sorted { rank($0) > rank($1) }.map { try StoredArchive($0, in: repository) }
+    }
+
+    package var catalog: SpacePeriods? { self.spaces.first { $0.parent == .system } }
+    /// Those that clients know.
+    package var namedSpaces: [SpacePeriods] { self.spaces.filter { $0.parent != .system } }
+
+    /// Oldest first.
+    package func bases(of chain: Chain) -> [(backup: BaseBackup, part: BaseBackup.Part)] {
+        let bases = self.backups.flatMap { backup in backup.parts.filter { $0.base.starts(chain) }.map { (backup, $0) }
+        }
+        return bases.sorted { $0.1.base.time < $1.1.base.time }
+    }
+}

@@ -1,0 +1,101 @@
+import AdminAPI
+import Archiving
+import ArgumentParser
+import Backup
+import BackupFormat
+import ByteText
+import Catalog
+import Platform
+import PointInTime
+import Replication
+import Terminal
+
+/// Which moment of a continuous archive is wanted.
+struct ArchiveMoment: ParsableArguments {
+    private static let end = "latest"
+
+    @Option(
+        help: ArgumentHelp(
+            "A moment of the archive, such as '10m ago', 2026-03-01T14:03:07Z or latest.", valueName: "time"))
+    var at: String?
+    @Option(help: ArgumentHelp("The last moment before this event of `backup events`.", valueName: "event"))
+    var before: String?
+
+    var isGiven: Bool { self.at != nil || self.before != nil }
+
+    func validate() throws {
+        guard self.at == nil || self.before == nil else { throw ValidationError("Give either --at or --before.") }
+        _ = try self.time()
+    }
+
+    /// Nil for the end of the archive.
+    private func time() throws -> WallTime? {
+        if let before {
+            guard let event = EventID(before) else {
+                throw ValidationError(
+                    "'\(before.escapedForTerminal())' is no event: copy one from `kintsugi backup events`.")
+            }
+            return event.momentBefore
+        }
+        guard let at, at != Self.end else { return nil }
+        guard let moment = MomentParser.moment(at, now: WallTime(nanoseconds: realTime())) else {
+            throw ValidationError("--at takes a time such as \(MomentParser.examples).")
+        }
+        return moment
+    }
+
+    /// - Parameter id: of a backup. Only its archive is used, and without a moment, that of the backup itself.
+    func plan(of spaces: [String], id: String?, in repository: Repository) throws -> ReplayPlan {
+        // A time such as '10m ago' must not move while the target is read.
+        var moment = try self.time()
+        let archives = try StoredArchive.all(in: repository, upTo: id)
+        if id != nil, !self.isGiven, let archive = archives.first, let backup = archive.backups.last {
+            let named = archive.spaces.filter { spaces.contains($0.name) }
+            let ends = (named.isEmpty ? archive.spaces.filter(\.isCurrent) : named).compactMap(
+                \.periods.last?.upperBound)
+            moment = min(WallTime(nanoseconds: backup.bases.finished), ends.min() ?? WallTime(nanoseconds: .max))
+        }
+        return try ReplayPlan(spaces, at: moment, from: archives)
+    }
+}
+
+struct ScratchOption: ParsableArguments {
+    @Option(help: ArgumentHelp("Where a replay keeps its files. Default: $TMPDIR, or /var/tmp.", valueName: "dir"))
+    var scratch: String?
+}
+
+/// Shows progress, and lets the first interruption end the work so that it can tidy up.
+func withInterruptibleProgress<Value>(_ body: (@escaping BackupProgress) throws -> Value) rethrows -> Value {
+    Interruption.deferFirst()
+    return try withBackupProgress { show in
+        try body { activity, bytes in
+            guard !Interruption.hasCome else { throw BackupError("interrupted") }
+            try show(activity, bytes)
+        }
+    }
+}
+
+/// Where a space that comes from an archive ends.
+struct SpaceMoment: Encodable {
+    var space: String
+    var time: String
+
+    init(_ end: PastCluster.SpaceEnd) {
+        self.space = end.name
+        self.time = timestamp(end.time)
+    }
+}
+
+extension [ArchiveStatus.Space] {
+    /// One for each period.
+    var lines: [String] {
+        func time(_ milliseconds: UInt64) -> String { timestamp(WallTime(nanoseconds: milliseconds &* 1_000_000)) }
+        let width = (self.map(\.name.utf8.count).max() ?? 0) + 2
+        return self.flatMap { space in
+            var periods = space.periods.map { "\(time($0.from_ms)) to \(time($0.until_ms))" }
+            if periods.isEmpty { periods = ["no moment yet"] }
+            if space.state != .archiving { periods[periods.count - 1] += ", \(space.state.rawValue)" }
+            return periods.map { "  " + space.name.padded(to: width) + $0 }
+        }
+    }
+}

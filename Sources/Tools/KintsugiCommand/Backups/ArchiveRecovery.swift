@@ -1,0 +1,125 @@
+import Archiving
+import ArgumentParser
+import Backup
+import BackupFormat
+import Glibc
+import Journal
+import Platform
+import PointInTime
+import Replication
+import Terminal
+
+/// `kintsugi recover --from`: makes a cluster of the end of a continuous archive, and fences the one that wrote it.
+struct ArchiveRecovery: ParsableArguments {
+    /// A cluster that runs stores a batch at each heartbeat.
+    private static let watchTime = 2 * Uploader.heartbeat + .seconds(2)
+
+    @Option(
+        help: ArgumentHelp(
+            "The target of a continuous schedule: a directory, or s3://bucket/prefix.", valueName: "target"))
+    var from: String?
+    @Option(help: ArgumentHelp("With --from: a file that holds the archive's encryption key.", valueName: "file"))
+    var keyFile: String?
+    @Option(help: "With --from: use the archive of this backup, and no later base.") var id: String?
+    @Flag(help: "With --from: give up the writes that were not archived.") var acceptLoss = false
+    @Flag(help: "With --from: the old cluster is stopped, or out of its clients' reach.") var stopped = false
+
+    private struct Receipt: Encodable {
+        var node: UInt32
+        var dir: String
+        var from: String
+        var spaces: [SpaceMoment]
+        var missing: [String]
+        var warnings: [String]
+    }
+
+    func recover(into directory: String, json: Bool) throws {
+        let target = try BackupLocation.target(self.from ?? "", keyFile: self.keyFile)
+        let repository = try target.open()
+        let found = try ReplayPlan([], at: nil, from: StoredArchive.all(in: repository, upTo: self.id)).archive
+        guard self.acceptLoss, self.stopped else {
+            throw CommandFailure(
+                code: 1,
+                message: """
+                    Nothing was changed. A recovery gives up the writes that were not archived, and fences the old cluster for \
+                    good: confirm with --accept-loss --stopped. To rehearse, or to look first, use `kintsugi backup open`.
+                    """)
+        }
+        try Salvage.requireEmpty(directory)
+        let last = try Self.promote(found, in: repository)
+        // The old site may have stored another base meanwhile.
+        let backups =
+            try StoredArchive.all(in: repository, upTo: self.id).first { $0.name == found.name }?.backups
+            ?? found.backups
+        let plan = try ReplayPlan([], at: nil, from: [StoredArchive(backups, through: last, in: repository)])
+        let past = try target.whileReading(plan.backups) { try Self.replay(plan, into: directory, from: repository) }
+        try repository.noteRecovery(of: found.name, through: last)
+        Self.report(
+            Receipt(
+                node: past.node.rawValue, dir: directory, from: target.location,
+                spaces: past.ends.map(SpaceMoment.init),
+                missing: past.missing, warnings: past.losses), json: json)
+    }
+
+    /// Returns the last batch that counts.
+    private static func promote(_ archive: StoredArchive, in repository: Repository) throws -> UInt64 {
+        func latest() throws -> UInt64 {
+            try repository.batches(of: archive.name, from: archive.lastBatch).last?.number ?? archive.lastBatch
+        }
+        // An earlier attempt has fenced the old site, which may still be uploading.
+        if try repository.isPromoted(archive.name) { return try latest() }
+        var promotion = Promotion()
+        while true {
+            switch promotion.step {
+            case .list: promotion.listed(latest: try latest())
+            case .watch:
+                note(
+                    "Watching the archive for \(Self.watchTime / .seconds(1)) s, to see that the old cluster has stopped."
+                )
+                let deadline = monotonicNow() + Self.watchTime
+                let first = try latest()
+                while monotonicNow() < deadline, try latest() == first { sleep(1) }
+                promotion.done()
+            case .storeMarker:
+                try repository.markPromoted(archive.name)
+                promotion.done()
+            case .refuse:
+                throw CommandFailure(
+                    code: 1,
+                    message:
+                        "The cluster still archives, so nothing was changed. Stop it first. To rehearse, use `kintsugi backup open`."
+                )
+            case .recover(let last): return last
+            }
+        }
+    }
+
+    /// After a failure it empties the directory again, so that the command can be repeated.
+    private static func replay(_ plan: ReplayPlan, into directory: String, from repository: Repository) throws
+        -> PastCluster
+    {
+        let before = Set(Files.list(directory))
+        do {
+            return try withInterruptibleProgress {
+                try PastCluster(plan, for: .recovery, at: directory, from: repository, progress: $0)
+            }
+        } catch {
+            for name in Files.list(directory) where !before.contains(name) { Scratch.remove("\(directory)/\(name)") }
+            throw error
+        }
+    }
+
+    private static func report(_ receipt: Receipt, json: Bool) {
+        for warning in receipt.warnings { note("Warning: \(warning).") }
+        guard !json else { return print(encoded(receipt)) }
+        print("A new cluster of one node is in \(receipt.dir), with its users and S3 keys. Each space ends at:")
+        let width = (receipt.spaces.map(\.space.utf8.count).max() ?? 0) + 2
+        for end in receipt.spaces { print("  \(end.space.padded(to: width))\(end.time)") }
+        if !receipt.missing.isEmpty {
+            print("The archive has no copy of: \(receipt.missing.joined(separator: ", ")).")
+            print("Restore these from a backup, or remove them with `kintsugi space drop --force`.")
+        }
+        print("Later writes are missing. If the old cluster reaches the target again, it turns its clients away.")
+        print("Start it: kintsugi serve --dir \(receipt.dir) --node \(receipt.node)")
+    }
+}

@@ -1,0 +1,96 @@
+import ArgumentParser
+import Backup
+import BackupFormat
+import Glibc
+import Platform
+import PointInTime
+import Terminal
+
+extension BackupCommand {
+    struct Verify: BackupSubcommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Read and check every byte of a target's backups. Needs no cluster.",
+            discussion: """
+                Exits 1 if one of them cannot be restored. --replay tests a continuous archive instead: it restores each \
+                space on this machine, compares it with the replicas' checkpoints, and reads all of it.
+                """)
+        @OptionGroup var location: BackupLocation
+        @Option(help: "Only this backup.") var id: String?
+        @Flag(help: "Replay the continuous archive to its end.") var replay = false
+        @OptionGroup var scratch: ScratchOption
+        /// The cluster's series. The target and its secrets come on standard input.
+        @Option(help: .private) var forSchedule: String?
+        @OptionGroup var target: Target
+
+        private struct Replayed: Encodable {
+            var spaces: [SpaceMoment]
+            var checkpoints: Int
+            var seconds: Double
+        }
+
+        func perform() throws {
+            if self.replay { try self.replayArchive() } else { try self.readBackups() }
+        }
+
+        private func replayArchive() throws {
+            let began = monotonicNow()
+            let source = try self.forSchedule == nil ? self.location.target() : Self.scheduledTarget()
+            let archives = try StoredArchive.all(in: source.open(), upTo: self.id)
+            guard let archive = archives.first(where: { $0.name.cluster == self.forSchedule ?? $0.name.cluster }) else {
+                throw ReplayPlan.noArchive
+            }
+            let outcome = try withInterruptibleProgress {
+                try ArchiveTest(archive, in: source).run(scratch: self.scratch.scratch, progress: $0)
+            }
+            let replayed = Replayed(
+                spaces: outcome.ends.map(SpaceMoment.init), checkpoints: outcome.compared,
+                seconds: Double((monotonicNow() - began) / 100_000_000) / 10)
+            if !self.target.json { for end in replayed.spaces { print("replayed \(end.space) up to \(end.time)") } }
+            fflush(nil)
+            guard outcome.failures.isEmpty else { throw BackupError(outcome.failures.joined(separator: "; ")) }
+            print(
+                self.target.json
+                    ? encoded(replayed)
+                    : "\(replayed.checkpoints) checkpoints match the replicas', in \(replayed.seconds) s")
+        }
+
+        /// The test shares its machine with a node, which comes first.
+        private static func scheduledTarget() throws -> BackupTarget {
+            _ = nice(10)
+            return try BackupTarget(secrets: Array((readLine() ?? "").utf8))
+        }
+
+        private func readBackups() throws {
+            let source = try self.location.target()
+            let repository = try source.open()
+            let chosen = try repository.find(self.id)
+            // A wrong key is one error, and not one for each backup.
+            _ = try repository.intactManifest(of: chosen)
+            var verifier = Verifier(repository)
+            var (rows, failures) = ([Summary](), [String]())
+            for name in self.id == nil ? try repository.backups().filter(\.isFinished) : [chosen] {
+                do {
+                    let manifest = try repository.manifest(of: name)
+                    try source.whileReading(self.id == nil ? [] : [name]) {
+                        try withBackupProgress { progress in
+                            try verifier.check(manifest) { try progress("checking \(name.id)", $0) }
+                        }
+                    }
+                    rows.append(Summary(manifest))
+                    if !self.target.json { print("verified \(Summary(manifest).text)") }
+                } catch {
+                    // The schedule may have deleted it meanwhile.
+                    if try self.id != nil || repository.backups().contains(name) {
+                        failures.append("\(name.id) cannot be restored: \(error)")
+                    }
+                }
+            }
+            guard failures.isEmpty else {
+                throw BackupError(
+                    "\(failures.joined(separator: "; ")). `kintsugi backup create --full` makes one that shares nothing with it"
+                )
+            }
+            if self.target.json { print(encoded(["backups": rows])) }
+        }
+    }
+}

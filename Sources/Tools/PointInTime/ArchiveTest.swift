@@ -1,0 +1,82 @@
+import Archiving
+package import Backup
+package import BackupFormat
+import ByteText
+import Glibc
+import Platform
+import Replication
+
+/// Proves that an archive restores: replays each space to its end, compares its checkpoints, serves it, and reads all of it.
+package struct ArchiveTest {
+    package struct Outcome {
+        package var ends: [PastCluster.SpaceEnd] = []
+        package var compared = 0
+        /// As phrases.
+        package var failures: [String] = []
+    }
+
+    private let archive: StoredArchive
+    private let target: BackupTarget
+
+    package init(_ archive: StoredArchive, in target: BackupTarget) {
+        self.archive = archive
+        self.target = target
+    }
+
+    package func run(scratch parent: String?, progress: @escaping BackupProgress) throws -> Outcome {
+        var outcome = Outcome()
+        let followed = self.archive.namedSpaces.filter(\.isFollowed)
+        outcome.failures = followed.filter(\.periods.isEmpty).map { "'\($0.name)' has no base yet" }
+        let repository = try self.target.open()
+        for spaces in rounds(of: followed.filter { !$0.periods.isEmpty }, bytes: self.bytes) {
+            guard let plan = ReplayPlan(testing: spaces, in: self.archive) else {
+                throw BackupError("the catalog has no base")
+            }
+            do {
+                try Self.checkMemory(for: plan)
+                try self.target.whileReading(plan.backups) {
+                    let node = try TemporaryNode(
+                        plan, for: .test, from: repository, in: Scratch(in: parent), progress: progress)
+                    let gaps = try node.backUp().manifest.gaps
+                    outcome.failures += node.past.losses + gaps
+                    outcome.ends += node.past.ends
+                    outcome.compared += node.past.compared
+                }
+            } catch {
+                try progress("stopping", 0)
+                outcome.failures.append("\(error)")
+            }
+        }
+        return outcome
+    }
+
+    private func bytes(of space: SpacePeriods) -> Int {
+        space.chains.filter { $0.state == .open }.reduce(0) {
+            $0 + (self.archive.bases(of: $1).last?.part.space.bytes ?? 0)
+        }
+    }
+
+    /// The machine may be a node's. A state takes about three times its snapshot's size, unless it lies on the disk.
+    private static func checkMemory(for plan: ReplayPlan) throws(BackupError) {
+        let inMemory = plan.parts.filter { $0.chain.source.kind != .database && !$0.chain.source.stream.isWAL }
+        let needed = 3 * inMemory.reduce(0) { $0 + $1.base.space.bytes }
+        let lines = String(decoding: (try? Files.read("/proc/meminfo", limit: 4096)) ?? [], as: UTF8.self).lines
+        let kilobytes = lines.lazy.compactMap {
+            $0.removing(prefix: "MemAvailable:")?.fields(" ").first.flatMap { Int($0) }
+        }.first
+        guard let kilobytes, kilobytes << 10 < needed else { return }
+        throw BackupError("this machine has too little memory for \(plan.spaces.map(\.name).joined(separator: ", "))")
+    }
+
+    /// For the schedule. Another process keeps the memory, and any crash, away from the node. Returns why the test failed.
+    package static func runInChild(secrets: [UInt8], cluster: String, isCancelled: () -> Bool) -> String? {
+        do {
+            let arguments = ["backup", "verify", "-", "--replay", "--for-schedule", cluster]
+            let child = try ChildProgram(arguments, input: secrets, outputIn: Scratch.usualParent)
+            let deadline = monotonicNow() + .seconds(20 * 3600)
+            while child.isRunning, !isCancelled(), monotonicNow() < deadline { usleep(200_000) }
+            guard !child.isRunning else { return "it did not end in time" }
+            return child.hasSucceeded ? nil : child.lines.last ?? "it was killed"
+        } catch { return "\(error)" }
+    }
+}

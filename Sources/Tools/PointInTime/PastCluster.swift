@@ -1,0 +1,231 @@
+import Accounts
+import AdminAPI
+import Archiving
+package import Backup
+package import BackupFormat
+import Catalog
+import Chunks
+import Files
+import Formats
+import Journal
+import Node
+import NodeCore
+package import Replication
+import StockPostgres
+
+/// Makes the data directory of a cluster of one node, which has the spaces of a `ReplayPlan` as they were.
+package final class PastCluster {
+    package enum Purpose {
+        /// It has only the plan's spaces, and no schedule. A damaged archive is an error.
+        case reading
+        /// The same, and every checkpoint is compared.
+        case test
+        /// It takes the old cluster's place. Where the archive is damaged, a space ends early.
+        case recovery
+    }
+
+    package struct SpaceEnd {
+        package let name: String
+        /// Of its shard that ends first.
+        package var time: WallTime
+    }
+
+    /// Checkpoints are a minute apart while clients write.
+    private static let comparedTime = Nanoseconds.seconds(90)
+    private static let chunksPerPage = 4096
+
+    package private(set) var node = NodeID(1)
+    package private(set) var ends: [SpaceEnd] = []
+    /// The latest of them, or the catalog's.
+    package private(set) var moment = WallTime(nanoseconds: 0)
+    /// The spaces that the catalog had, and that the archive cannot give.
+    package private(set) var missing: [String] = []
+    /// What damage to the archive has cost, as phrases.
+    package private(set) var losses: [String] = []
+    /// How many checkpoints have had the replicas' digest.
+    package private(set) var compared = 0
+
+    /// What is not as the cluster had it, as phrases.
+    package var warnings: [String] {
+        self.losses + self.missing.map { "the archive does not have '\($0)' at that moment" }
+    }
+
+    private let plan: ReplayPlan
+    private let purpose: Purpose
+    private let path: String
+    private let repository: Repository
+    private let progress: BackupProgress
+    private var copies: [PostgresRebuild] = []
+
+    /// - Parameter path: an empty directory. After an error it holds a part, which no node starts from.
+    package init(
+        _ plan: ReplayPlan, for purpose: Purpose, at path: String, from repository: Repository,
+        progress: @escaping BackupProgress
+    ) throws {
+        self.plan = plan
+        self.purpose = purpose
+        self.path = path
+        self.repository = repository
+        self.progress = progress
+        try Salvage.make(at: path, gather: self.gather, complete: self.complete)
+    }
+
+    // MARK: Replaying
+
+    private func gather() throws -> Salvage.Heritage {
+        let founding = self.plan.archive.founding
+        let room = try ReplayRoom(founding, in: self.path)
+        defer { room.snapshots.close() }
+        var walk = BatchWalk()
+        for part in self.plan.parts { walk.add(part, try self.load(part, in: room)) }
+        try walk.walk(self.plan.archive, in: self.repository) { [progress] in try progress("replaying", $0) }
+        try self.account(for: walk)
+
+        let replays = walk.runs.compactMap { $0.replay as? GroupReplay }
+        guard let catalog = replays.first?.replay.machine as? CatalogMachine else {
+            throw BackupError("it has no catalog")
+        }
+        try self.compareSpaces(with: catalog)
+        try self.fillChunks(of: walk.runs, key: room.key)
+        self.copies = walk.runs.compactMap { ($0.replay as? WALReplay)?.copy }
+        self.compared = replays.reduce(0) { $0 + $1.compared }
+
+        var groups = try replays.map { try $0.finish() }
+        if !groups.contains(where: { $0.group == .default }) { groups.append(RecoveredGroup(group: .default)) }
+        let members = catalog.register.nodes.map(\.member)
+        let lastRun = replays.map(\.replay.lastRun).max() ?? 0
+        self.node = members.map(\.node).min() ?? self.node
+        return Salvage.Heritage(
+            cluster: founding.cluster, node: self.node, address: ("127.0.0.1", 7100 + Int(self.node.rawValue) % 50_000),
+            strategy: founding.strategy, runs: members.map { ($0, lastRun) }, groups: groups)
+    }
+
+    private func load(_ part: ReplayPlan.Part, in room: ReplayRoom) throws -> any StreamReplay {
+        let name = part.chain.source.space
+        do {
+            let reader = try SpaceReader(part.base.space, in: self.repository) { [progress] in
+                try progress("loading \(name)", $0)
+            }
+            guard !part.chain.source.stream.isWAL else {
+                let replay = WALReplay(part)
+                replay.copy = try PostgresRebuild(part.base.base, in: self.path, read: reader.read)
+                return replay
+            }
+            let replay = try GroupReplay(part, from: reader, in: room)
+            let end = (part.limit ?? part.chain.until).nanoseconds
+            replay.comparison =
+                self.purpose == .test ? .always : .from(WallTime(nanoseconds: end - min(end, Self.comparedTime)))
+            return replay
+        } catch {
+            let advice =
+                (error as? BackupError)?.isDamage == true ? ". With --id, an earlier backup can take its place" : ""
+            throw BackupError("loading '\(name)' from backup \(part.backup.name.id): \(error)\(advice)")
+        }
+    }
+
+    private func account(for walk: BatchWalk) throws {
+        for (_, runs) in Dictionary(grouping: walk.runs, by: \.part.chain.source.parent).sorted(by: { $0.key < $1.key })
+        {
+            let source = runs[0].part.chain.source
+            // A supervised space's own log only says who its primary is.
+            let time = (runs.filter(\.part.chain.source.stream.isWAL).map(\.moment).min() ?? runs.map(\.moment).min())!
+            self.moment = max(self.moment, time)
+            if source.stream != .system { self.ends.append(SpaceEnd(name: source.space, time: time)) }
+            guard let end = runs.filter({ !$0.isComplete }).map(\.moment).min() else { continue }
+            let cause = walk.damage?.description ?? "a batch is missing"
+            self.losses.append("\(cause), so '\(source.space)' can be replayed only up to \(timestamp(end))")
+        }
+        guard self.purpose == .recovery || self.losses.isEmpty else {
+            throw BackupError(self.losses.joined(separator: "; "))
+        }
+    }
+
+    /// The catalog's end and a space's can differ by a moment.
+    private func compareSpaces(with catalog: CatalogMachine) throws {
+        let known = catalog.spaces.spaces.filter { !$0.isHidden && !$0.isStaged }
+        for space in self.plan.spaces where !known.contains(where: { $0.group.id == space.parent }) {
+            guard self.plan.isWhole else {
+                throw BackupError(
+                    "'\(space.name)' did not exist together with the others: restore it by itself, or with --at")
+            }
+            self.ends.removeAll { $0.name == space.name }
+        }
+        guard self.plan.isWhole else { return }
+        self.missing = known.filter { space in !self.plan.spaces.contains { $0.parent == space.group.id } }.map(\.name)
+    }
+
+    private func fillChunks(of runs: [BatchWalk.Run], key: HashKey) throws {
+        let buckets = runs.compactMap { run in
+            ((run.replay as? GroupReplay)?.replay.machine as? FilesMachine).map {
+                (source: run.part.chain.source, machine: $0)
+            }
+        }
+        guard !buckets.isEmpty else { return }
+        let stored = try self.repository.chunks(of: self.plan.archive.name)
+        let filler = try ChunkFiller(in: self.path + "/chunks", key: key)
+        for (source, machine) in buckets {
+            var lost = 0
+            var after: UInt64 = 0
+            while after < .max {
+                let page = machine.chunkPage(after: after, limit: Self.chunksPerPage)
+                for chunk in page.named {
+                    if try !self.copy(chunk, of: source.stream.group, among: stored, to: filler) { lost += 1 }
+                    try self.progress("loading \(source.space)", Int(chunk.length))
+                }
+                after = page.through
+            }
+            if lost > 0 {
+                self.losses.append("\(lost) chunks of '\(source.space)' are missing or corrupt in the archive")
+            }
+        }
+        try filler.finish()
+    }
+
+    /// False if the archive has no sound copy.
+    private func copy(_ chunk: Chunk, of group: GroupID, among stored: [ChunkKey: [UInt64]], to filler: ChunkFiller)
+        throws -> Bool
+    {
+        let key = ChunkKey(ContentsID(chunk), of: group)
+        for batch in stored[key] ?? [] {
+            do {
+                if try filler.add(
+                    chunk, self.repository.chunk(key, in: self.plan.archive.name, batch: batch), to: group)
+                {
+                    return true
+                }
+            } catch let error as BackupError where error.isDamage {
+                continue
+            }
+        }
+        return false
+    }
+
+    // MARK: The catalog
+
+    private func complete(_ draft: inout Salvage.Draft) throws {
+        for copy in self.copies { try copy.complete(&draft, isDurable: self.purpose == .recovery) }
+        let master = self.plan.parts[0].backup.bases.masterKey
+        let catalog = try CatalogSalvage(
+            draft, strategy: self.plan.archive.founding.strategy,
+            derivedMasterKey: S3Key(id: master.access_key, secret: master.secret_key))
+        var commands = [CatalogCommand.backups(self.record(after: catalog.backups))]
+        for space in catalog.spaces where !space.isHidden && space.group.id != .default && !draft.has(space.group.id) {
+            // A recovered cluster keeps what the operator has to restore or drop.
+            guard self.purpose != .recovery || space.isStaged else { continue }
+            commands += [.protect(name: space.name, isOn: false), .drop(name: space.name)]
+        }
+        let end = self.ends.map(\.time).min() ?? self.moment
+        catalog.complete(
+            &draft, loss: "recovered from the archive: writes after \(timestamp(end)) may be missing", then: commands)
+    }
+
+    /// A recovered cluster goes on archiving, in the next history. Any other must not write to the target at all.
+    private func record(after old: BackupRecord) -> BackupRecord {
+        guard self.purpose == .recovery else { return BackupRecord(version: old.version) }
+        var status = BackupStatus()
+        status.schedule = BackupStatus(version: old.version, json: old.status).schedule
+        status.schedule?.since = secondsSince1970()
+        status.history = self.plan.archive.name.history + 1
+        return BackupRecord(version: old.version, status: AdminJSON.encode(status), secrets: old.secrets)
+    }
+}

@@ -1,0 +1,99 @@
+import Archiving
+import BackupFormat
+import Replication
+
+/// Brings one stream from its base towards a limit.
+protocol StreamReplay: AnyObject {
+    var position: StreamPosition { get }
+    /// Of the last change that was applied, or of the base.
+    var time: WallTime { get }
+
+    /// Applies the changes that continue `position`. Returns false at the first one after the part's limit.
+    func take(_ stretch: Stretch) throws -> Bool
+}
+
+/// Reads an archive's batches once, in order, and feeds them to the replays of several streams.
+struct BatchWalk {
+    /// A leader that was just replaced may have vouched for a time at which its successor has written. So the walk goes on for a
+    /// while after an idle stream has reached its limit.
+    private static let margin = Nanoseconds.seconds(10)
+
+    struct Run {
+        let part: ReplayPlan.Part
+        let replay: any StreamReplay
+        /// The replay has every change up to this time.
+        fileprivate(set) var reached: WallTime
+        fileprivate var isOver = false
+
+        /// False if the archive is damaged on the way.
+        var isComplete: Bool {
+            self.part.limit.map { self.reached >= $0 } ?? (self.replay.position.index >= self.part.chain.tip.index)
+        }
+
+        /// The moment that its state is of.
+        var moment: WallTime { min(self.reached, self.part.limit ?? self.reached) }
+    }
+
+    private(set) var runs: [Run] = []
+    /// The first batch that could not be read.
+    private(set) var damage: BackupError?
+    private var places: [StreamID: Int] = [:]
+
+    /// At most one part of each stream.
+    mutating func add(_ part: ReplayPlan.Part, _ replay: any StreamReplay) {
+        self.places[part.chain.source.stream] = self.runs.count
+        self.runs.append(Run(part: part, replay: replay, reached: part.base.base.time))
+    }
+
+    mutating func walk(_ archive: StoredArchive, in repository: Repository, progress: (Int) throws -> Void) throws {
+        guard let first = self.runs.map(\.part.backup.bases.firstBatch).min() else { return }
+        var expected = first
+        for name in try repository.batches(of: archive.name, from: first) where name.number <= archive.lastBatch {
+            if self.runs.allSatisfy(\.isOver) { break }
+            if name.number > expected, self.damage == nil { self.damage = BackupError("batch \(expected) is missing") }
+            expected = name.number + 1
+            let batch: Batch
+            do { batch = try repository.batch(name) } catch let error as BackupError where error.isDamage {
+                self.damage = self.damage ?? error
+                continue
+            }
+            for stretch in batch.stretches { try self.take(stretch) }
+            for chain in batch.index?.chains ?? [] { self.follow(chain) }
+            try progress(batch.stretches.reduce(0) { $0 + $1.body.count })
+        }
+    }
+
+    private mutating func take(_ stretch: Stretch) throws {
+        guard let at = self.places[stretch.stream], !self.runs[at].isOver else { return }
+        let run = self.runs[at]
+        let isWithinLimit: Bool
+        do { isWithinLimit = try run.replay.take(stretch) } catch {
+            throw BackupError("replaying '\(run.part.chain.source.space)': \(error)")
+        }
+        if !isWithinLimit, let limit = run.part.limit {
+            self.runs[at].reached = limit
+            self.runs[at].isOver = true
+        } else {
+            self.advance(at, to: run.replay.position == stretch.to ? stretch.until : run.replay.time)
+        }
+    }
+
+    private mutating func follow(_ chain: Chain) {
+        guard let at = self.places[chain.source.stream], !self.runs[at].isOver,
+            self.runs[at].replay.position == chain.tip,
+            self.runs[at].part.chain.since == chain.since
+        else { return }
+        self.advance(at, to: chain.until)
+    }
+
+    private mutating func advance(_ at: Int, to time: WallTime) {
+        let run = self.runs[at]
+        let chain = run.part.chain
+        // What follows a closed chain belongs to another history.
+        let hasEnded = chain.state != .open && run.replay.position == chain.tip
+        let reached = max(run.reached, time, hasEnded ? chain.until : time)
+        self.runs[at].reached = reached
+        self.runs[at].isOver =
+            hasEnded || run.part.limit.map { reached.nanoseconds >= $0.nanoseconds + Self.margin } == true
+    }
+}
