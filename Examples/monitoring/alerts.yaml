@@ -86,6 +86,12 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.job }}: scheduled backups fail. Run kintsugi backup status."
+      - alert: KintsugiArchiveFailing
+        expr: max by (job) (kintsugi_archive_failing) > 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.job }}: recent writes are not archived. Run kintsugi backup status."
       - alert: KintsugiBackupTooOld
         expr: min by (job) (kintsugi_backup_age_seconds) > 2 * max by (job) (kintsugi_backup_interval_seconds > 0)
         for: 10m

@@ -24,7 +24,7 @@ from archiving import (
     utc,
     write,
 )
-from harness.nodes import HOST, NODES, Cluster, eventually
+from harness.nodes import ENVIRONMENT, HOST, NODES, Cluster, eventually
 from harness.testing import BINARY, PORT, Command, one_node, run, three_nodes
 from scripted_s3 import error, scripted_s3
 
@@ -84,7 +84,7 @@ def test_a_lost_site_is_recovered_and_the_old_one_is_fenced(tmp_path, key, vault
         kintsugi("backup", "schedule", *target, "--continuous")
         with loaded(spaces, PORTS) as loads:
             archived(kintsugi, *names)
-            kintsugi("user", "add", "web", "--write", "carts")
+            kintsugi("user", "add", "web", "--space", "carts", "--can", "write")
             kintsugi("files", "key", "create", "photos")
             before = (
                 kintsugi("user", "list"),
@@ -163,13 +163,14 @@ def test_what_the_old_site_took_after_a_recovery_is_listed_and_restorable(tmp_pa
 def test_a_failing_target_holds_up_no_write_and_leaves_a_gap_in_the_ledger(tmp_path, key, monkeypatch, fault):
     target = ("s3://vault/production", *key)
     released = threading.Event()
+    monkeypatch.setitem(ENVIRONMENT, "KINTSUGI_CHECKPOINT_BYTES", "1mb")
 
     def fail(request):
         if request.command == "PUT" and fault == "hung":
             released.wait()
         return error(507, "QuotaExceeded") if request.command == "PUT" and fault == "full" else None
 
-    with scripted_s3(monkeypatch) as server, one_node(tmp_path / "k", PORT, "--checkpoint-bytes", "1mb") as kintsugi:
+    with scripted_s3(monkeypatch) as server, one_node(tmp_path / "k", PORT) as kintsugi:
         busy, photos = Keys.create(kintsugi, "busy"), Objects.create(kintsugi, "photos")
         kintsugi("backup", "schedule", *target, "--continuous")
         archived(kintsugi, "busy", "photos")

@@ -1,6 +1,8 @@
 """An operator's commands that are under way when a fault strikes. They may fail, but have to end and do no harm."""
 
 import itertools
+import json
+import os
 import shutil
 import subprocess
 import threading
@@ -9,7 +11,8 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from typing import NamedTuple
+from datetime import UTC, datetime
+from typing import Any, NamedTuple
 
 from faults import Scene
 from harness.nodes import NODES, Failure, eventually
@@ -168,8 +171,56 @@ class Restore(Backup):
     def _drop_copies(self) -> bool:
         copies = [name for name in self._cluster.spaces() if "-copy" in name]
         for name in copies:
-            self._cluster.attempt("space", "drop", name, "--yes", at=self._scene.node)
+            self._cluster.attempt("space", "drop", name, "--yes", "--force", at=self._scene.node)
         return not copies
+
+
+class Rewind(Restore):
+    """The cluster archives throughout the fault, and each space is restored to a moment before it."""
+
+    def prepare(self) -> None:
+        Backup.prepare(self)
+        key = self._cluster.folder / "archive.key"
+        key.write_text(os.urandom(32).hex())
+        self._archive: list[object] = [self._target, "--key-file", key]
+        self._gaps = self._count_gaps()
+        self._cluster.insist("backup", "schedule", *self._archive, "--continuous")
+        eventually("the first bases", lambda: self._periods(time.time() - 10), 300)
+        self._save()
+
+    def _save(self) -> dict[str, int]:
+        """Notes what the spaces hold now. Returns how many periods each has, once the archive has that moment."""
+        self._saved = read_all({writer: writer.store for writer in self._writers}, self._scene.node)
+        moment = time.time() + 0.1
+        self._moment = datetime.fromtimestamp(moment, UTC).isoformat()
+        return eventually("the archive to catch up", lambda: self._periods(moment), 300)
+
+    def _ask(self, *words: str) -> Any:
+        return json.loads(self._cluster.attempt(*words, "--json", at=self._scene.node).stdout or "{}")
+
+    def _periods(self, moment: float) -> dict[str, int]:
+        rows = self._ask("backup", "status").get("archive", {}).get("spaces", [])
+        periods = {row["name"]: row["periods"] for row in rows if row["state"] == "archiving" and row["periods"]}
+        has_moment = all(space in periods and periods[space][-1]["until_ms"] > moment * 1000 for space in SPACES)
+        return {space: len(periods[space]) for space in SPACES} if has_moment else {}
+
+    def _count_gaps(self) -> int:
+        return sum(incident["cause"] == "archive gap" for incident in self._ask("incidents")["incidents"])
+
+    def jobs(self) -> list[Job]:
+        restore = ["backup", "restore", *self._archive, "--at", self._moment, "--replace"]
+        return [Job([space], [[*restore, "--space", space, "--as", f"{space}-copy"]]) for space in SPACES]
+
+    def finish(self) -> None:
+        try:
+            super().finish()
+            has_gap = max(self._save().values()) > 1
+            if has_gap and self._count_gaps() == self._gaps:
+                raise Failure("the archive has a gap that the ledger lacks")
+        finally:
+            self._cluster.insist("backup", "unschedule")
+        # Now through the fault, which the replay has to cross.
+        super().finish()
 
 
 class RotateKey(Command):
@@ -185,5 +236,6 @@ COMMANDS: dict[str, type[Command]] = {
     "alter": Alter,
     "backup": Backup,
     "restore": Restore,
+    "rewind": Rewind,
     "rotate-key": RotateKey,
 }

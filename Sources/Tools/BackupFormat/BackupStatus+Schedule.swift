@@ -42,7 +42,9 @@ extension BackupStatus {
     /// Whether the schedule's `verify --replay` is due: after its first interval, then daily, or hourly while it fails.
     package func isVerificationDue(at now: UInt32) -> Bool {
         let day: UInt32 = 86_400
-        guard let schedule, self.isContinuous, self.last_written != nil, self.fenced != true else { return false }
+        guard let schedule, self.isContinuous, self.fenced != true, let spaces = self.archive?.spaces,
+            spaces.contains(where: { $0.state == .archiving })
+        else { return false }
         guard let last = self.last_verified else {
             return Int(now) - Int(schedule.since) >= min(schedule.every_seconds, day)
         }

@@ -56,13 +56,15 @@ package struct Overview: Encodable, Sendable {
     var data: [ScrubStatus]
     var load: NodeReport.Load
     var last_hour: [NodeReport.Load]
+    /// Absent without a continuous schedule.
+    var archive: NodeReport.Archive?
     /// Nil in an event, if they are the same as in the one before.
     var incidents: [LedgerEntry]?
     package let verdict: Verdict
     let zoneTolerance: String?
 
     private enum CodingKeys: CodingKey {
-        case cluster, node, time, summary, nodes, spaces, data, load, last_hour, incidents
+        case cluster, node, time, summary, nodes, spaces, data, load, last_hour, archive, incidents
     }
 
     /// - Parameters:
@@ -87,6 +89,7 @@ package struct Overview: Encodable, Sendable {
             return node
         }
         self.spaces = Self.spaces(of: own)
+        self.archive = own.backups?.archive
         self.data = own.nodes.map { info in
             current.first { $0.status.id == info.id }?.scrub ?? ScrubStatus(id: info.id, state: "unknown")
         }

@@ -12,7 +12,7 @@ extension Situation {
         return Verdict(
             unserved: self.unserved, findings: findings.flatMap { $0 },
             unchecked: self.nodes(in: "up").filter { $0.resources == nil }.map(\.id),
-            isLedgerChecked: self.knowsLedger)
+            isLedgerChecked: self.knowsLedger, isFenced: self.own.backups?.is_fenced == true)
     }
 
     // MARK: Nodes

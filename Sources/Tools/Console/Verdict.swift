@@ -30,6 +30,8 @@ package struct Verdict: Equatable, Sendable {
     /// Nodes that are up, and of which nothing else is known.
     let unchecked: [Int]
     let isLedgerChecked: Bool
+    /// Another site has recovered from the archive.
+    var isFenced = false
 
     /// Whether all that the verdict covers is known.
     var isComplete: Bool { self.unchecked.isEmpty && self.isLedgerChecked }
@@ -41,6 +43,7 @@ package struct Verdict: Equatable, Sendable {
 
     /// A clause that explains the level.
     package var reason: String {
+        guard !self.isFenced else { return "another site has taken over, so no client is served" }
         guard self.unserved.isEmpty else { return "no node can serve \(listed(self.unserved))" }
         if let gravest = self.findings.first { return gravest.problem }
         let unknown = self.unchecked.isEmpty ? "the incidents" : named(self.unchecked)
@@ -53,7 +56,7 @@ package struct Verdict: Equatable, Sendable {
         switch self.level {
         case .healthy: self.isComplete ? "All is well." : "Serving: \(self.reason)."
         case .degraded: "Serving, but \(self.reason)."
-        case .unavailable: "Not serving \(listed(self.unserved))."
+        case .unavailable: self.isFenced ? "Fenced: \(self.reason)." : "Not serving \(listed(self.unserved))."
         }
     }
 }

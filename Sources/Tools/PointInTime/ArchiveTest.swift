@@ -11,9 +11,13 @@ package struct ArchiveTest {
     package struct Outcome {
         package var ends: [PastCluster.SpaceEnd] = []
         package var compared = 0
+        /// New spaces, whose first base is on its way.
+        package var untested: [String] = []
         /// As phrases.
         package var failures: [String] = []
     }
+
+    private static let timeForFirstBase = Nanoseconds.seconds(3600)
 
     private let archive: StoredArchive
     private let target: BackupTarget
@@ -26,12 +30,20 @@ package struct ArchiveTest {
     package func run(scratch parent: String?, progress: @escaping BackupProgress) throws -> Outcome {
         var outcome = Outcome()
         let followed = self.archive.namedSpaces.filter(\.isFollowed)
-        outcome.failures = followed.filter(\.periods.isEmpty).map { "'\($0.name)' has no base yet" }
+        guard let catalog = self.archive.catalog, let end = catalog.periods.last?.upperBound else {
+            throw BackupError("the archive has no base yet")
+        }
+        for space in followed where space.periods.isEmpty {
+            let isNew = space.chains.allSatisfy { $0.since.nanoseconds + Self.timeForFirstBase > end.nanoseconds }
+            if isNew {
+                outcome.untested.append(space.name)
+            } else {
+                outcome.failures.append("'\(space.name)' has no base")
+            }
+        }
         let repository = try self.target.open()
         for spaces in rounds(of: followed.filter { !$0.periods.isEmpty }, bytes: self.bytes) {
-            guard let plan = ReplayPlan(testing: spaces, in: self.archive) else {
-                throw BackupError("the catalog has no base")
-            }
+            let plan = ReplayPlan(testing: spaces, with: catalog, in: self.archive)
             do {
                 try Self.checkMemory(for: plan)
                 try self.target.whileReading(plan.backups) {

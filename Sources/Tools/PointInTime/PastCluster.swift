@@ -7,6 +7,7 @@ import Catalog
 import Chunks
 import Files
 import Formats
+import Glibc
 import Journal
 import Node
 import NodeCore
@@ -20,8 +21,11 @@ package final class PastCluster {
         case reading
         /// The same, and every checkpoint is compared.
         case test
-        /// It takes the old cluster's place. Where the archive is damaged, a space ends early.
-        case recovery
+        /// It takes the old cluster's place, and goes on archiving there. Where the archive is damaged, a space ends early.
+        case recovery(BackupTarget, history: Int)
+
+        var isRecovery: Bool { if case .recovery = self { true } else { false } }
+        var isTest: Bool { if case .test = self { true } else { false } }
     }
 
     package struct SpaceEnd {
@@ -109,12 +113,15 @@ package final class PastCluster {
             guard !part.chain.source.stream.isWAL else {
                 let replay = WALReplay(part)
                 replay.copy = try PostgresRebuild(part.base.base, in: self.path, read: reader.read)
+                if !self.purpose.isRecovery {
+                    try replay.copy?.requirePrograms(in: getenv("KINTSUGI_POSTGRES_BIN").map { String(cString: $0) })
+                }
                 return replay
             }
             let replay = try GroupReplay(part, from: reader, in: room)
             let end = (part.limit ?? part.chain.until).nanoseconds
             replay.comparison =
-                self.purpose == .test ? .always : .from(WallTime(nanoseconds: end - min(end, Self.comparedTime)))
+                self.purpose.isTest ? .always : .from(WallTime(nanoseconds: end - min(end, Self.comparedTime)))
             return replay
         } catch {
             let advice =
@@ -135,7 +142,7 @@ package final class PastCluster {
             let cause = walk.damage?.description ?? "a batch is missing"
             self.losses.append("\(cause), so '\(source.space)' can be replayed only up to \(timestamp(end))")
         }
-        guard self.purpose == .recovery || self.losses.isEmpty else {
+        guard self.purpose.isRecovery || self.losses.isEmpty else {
             throw BackupError(self.losses.joined(separator: "; "))
         }
     }
@@ -203,7 +210,7 @@ package final class PastCluster {
     // MARK: The catalog
 
     private func complete(_ draft: inout Salvage.Draft) throws {
-        for copy in self.copies { try copy.complete(&draft, isDurable: self.purpose == .recovery) }
+        for copy in self.copies { try copy.complete(&draft, isDurable: self.purpose.isRecovery) }
         let master = self.plan.parts[0].backup.bases.masterKey
         let catalog = try CatalogSalvage(
             draft, strategy: self.plan.archive.founding.strategy,
@@ -211,7 +218,7 @@ package final class PastCluster {
         var commands = [CatalogCommand.backups(self.record(after: catalog.backups))]
         for space in catalog.spaces where !space.isHidden && space.group.id != .default && !draft.has(space.group.id) {
             // A recovered cluster keeps what the operator has to restore or drop.
-            guard self.purpose != .recovery || space.isStaged else { continue }
+            guard !self.purpose.isRecovery || space.isStaged else { continue }
             commands += [.protect(name: space.name, isOn: false), .drop(name: space.name)]
         }
         let end = self.ends.map(\.time).min() ?? self.moment
@@ -219,13 +226,16 @@ package final class PastCluster {
             &draft, loss: "recovered from the archive: writes after \(timestamp(end)) may be missing", then: commands)
     }
 
-    /// A recovered cluster goes on archiving, in the next history. Any other must not write to the target at all.
+    /// The old schedule's target may not be the one that was read: a cluster that is made of a copy must not write to the
+    /// original. A temporary node writes to neither.
     private func record(after old: BackupRecord) -> BackupRecord {
-        guard self.purpose == .recovery else { return BackupRecord(version: old.version) }
+        guard case .recovery(let target, let history) = self.purpose else { return BackupRecord(version: old.version) }
         var status = BackupStatus()
         status.schedule = BackupStatus(version: old.version, json: old.status).schedule
         status.schedule?.since = secondsSince1970()
-        status.history = self.plan.archive.name.history + 1
-        return BackupRecord(version: old.version, status: AdminJSON.encode(status), secrets: old.secrets)
+        status.schedule?.target = target.location
+        status.schedule?.tls_ca = nil
+        status.history = history
+        return BackupRecord(version: old.version, status: AdminJSON.encode(status), secrets: AdminJSON.encode(target))
     }
 }

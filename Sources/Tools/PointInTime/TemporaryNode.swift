@@ -11,8 +11,7 @@ import Replication
 package final class TemporaryNode {
     /// PostgreSQL first replays its WAL.
     private static let startLimit = Nanoseconds.seconds(3600)
-    /// For a node that shows no sign of work.
-    private static let idleLimit = Nanoseconds.seconds(120)
+    private static let patienceForProblem = Nanoseconds.seconds(30)
 
     package let past: PastCluster
     package let password = (0..<2).map { _ in String(UInt64.random(in: 1 << 60 ... .max), radix: 16) }.joined()
@@ -90,7 +89,7 @@ package final class TemporaryNode {
     private func awaitSpaces() throws {
         let cluster = try self.connect()
         let names = Set(self.past.ends.map(\.name))
-        try self.wait(atMost: Self.idleLimit, "does not load its spaces") {
+        try self.wait(atMost: Self.startLimit, "does not load its spaces") {
             self.definitions = try cluster.ask(.backup(.allSpaces), for: [SpaceDefinition].self).filter {
                 names.contains($0.name)
             }
@@ -100,10 +99,15 @@ package final class TemporaryNode {
             _ = try cluster.ask(
                 .space(.alter(name: space.name, settings: SpaceSettings(minCopies: 1))), for: SpaceList.self)
         }
+        var untroubledAt = monotonicNow()
         try self.wait(atMost: Self.startLimit, "does not serve its spaces") {
             let spaces = try cluster.ask(.space(.list), for: SpaceList.self).spaces.filter { names.contains($0.name) }
-            if let stuck = self.program.lines.last(where: { $0.contains("PostgreSQL") && $0.contains(" ERROR") }) {
-                throw BackupError("the temporary node cannot run PostgreSQL: \(stuck)")
+            let troubled = spaces.lazy.compactMap { space in
+                space.postgres?.copies.compactMap(\.problem).first.map { (space.name, $0) }
+            }.first
+            if troubled == nil { untroubledAt = monotonicNow() }
+            if let (name, problem) = troubled, monotonicNow() - untroubledAt > Self.patienceForProblem {
+                throw BackupError("PostgreSQL cannot serve '\(name)': \(problem)")
             }
             return spaces.allSatisfy(\.leaderless.isEmpty)
         }

@@ -51,6 +51,14 @@ package struct PostgresRebuild {
         _ = try read(member.paddingBytes)
     }
 
+    /// - Parameter programs: PostgreSQL's directory, or nil to look in the usual places.
+    package func requirePrograms(in programs: String?) throws {
+        let version = try self.directory.read("data/PG_VERSION").trimmed
+        guard !Installation.all(in: programs).contains(where: { "\($0.version)" == version }) else { return }
+        throw Failure(
+            "this machine lacks PostgreSQL \(version): install it, or name its programs in KINTSUGI_POSTGRES_BIN")
+    }
+
     /// The bytes follow those before. A later timeline begins with them.
     package mutating func append(_ bytes: ArraySlice<UInt8>, on timeline: Int) throws {
         guard !bytes.isEmpty else { return }

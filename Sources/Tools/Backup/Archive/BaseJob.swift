@@ -36,7 +36,7 @@ struct BaseJob {
             if let error = archive?.error, archive?.batch == nil { throw BackupError(error) }
             if let batch = archive?.batch, let end = try self.repository.end(of: self.context.name, from: batch) {
                 let chains = end.index.chains.filter { $0.state == .open }
-                return try self.run(chains, suffix: BackupName.baseSuffix, firstBatch: end.batch)
+                return try self.run(chains, suffix: BackupName.baseSuffix, after: end.batch)
             }
             self.context.pause(.milliseconds(200))
         }
@@ -47,8 +47,10 @@ struct BaseJob {
         try self.repository.prune(self.context.name.cluster + BackupName.baseSuffix, by: policy, at: secondsSince1970())
     }
 
-    /// - Parameter firstBatch: one that is stored already.
-    func run(_ chains: [Chain], suffix: String, firstBatch: UInt64) throws -> Manifest {
+    /// - Parameter batch: one that is stored already.
+    func run(_ chains: [Chain], suffix: String, after batch: UInt64) throws -> Manifest {
+        // Another uploader, whose numbers lag, may store what follows these bases.
+        let firstBatch = batch - min(batch, 16)
         let founding = try self.links.ask(.founding, at: self.context.node, for: Founding.self)
         let masterKey = try self.links.cluster.ask(.files(.environment), for: FilesEnvironment.self)
         return try BackupWriter.write(

@@ -46,7 +46,7 @@ struct ExtraBases {
                 self.progress.state.withLock { $0.baseFailure = nil }
                 continue
             }
-            let failure = self.take(needy, firstBatch: batch)
+            let failure = self.take(needy, after: batch)
             try self.list(after: status.last_written)
             self.progress.state.withLock { $0.baseFailure = failure }
             if failure != nil { self.context.pause(pause) }
@@ -55,9 +55,9 @@ struct ExtraBases {
     }
 
     /// Returns why not all of them have a base now.
-    private func take(_ chains: [Chain], firstBatch: UInt64) -> String? {
+    private func take(_ chains: [Chain], after batch: UInt64) -> String? {
         do {
-            let manifest = try BaseJob(self.context).run(chains, suffix: BackupName.extraSuffix, firstBatch: firstBatch)
+            let manifest = try BaseJob(self.context).run(chains, suffix: BackupName.extraSuffix, after: batch)
             return manifest.missing == nil ? nil : manifest.shortfall
         } catch { return "taking a base: \(error)" }
     }

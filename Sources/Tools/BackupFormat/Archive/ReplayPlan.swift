@@ -54,8 +54,7 @@ package struct ReplayPlan {
     }
 
     /// For a test of the archive. It starts one base earlier, so that a whole interval of changes is replayed.
-    package init?(testing spaces: [SpacePeriods], in archive: StoredArchive) {
-        guard let catalog = archive.catalog, !catalog.periods.isEmpty else { return nil }
+    package init(testing spaces: [SpacePeriods], with catalog: SpacePeriods, in archive: StoredArchive) {
         self.init(spaces, catalog, isWhole: false, at: nil, in: archive, skippingBases: 1)
     }
 

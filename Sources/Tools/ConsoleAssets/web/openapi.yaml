@@ -138,6 +138,30 @@ components:
         done: {type: integer}
         total: {type: integer}
         seconds_left: {type: integer, description: An estimate}
+    Archive:
+      type: object
+      description: The continuous archive. Absent without a continuous schedule
+      required: [lag_seconds, is_failing, is_unverified, spaces]
+      properties:
+        lag_seconds: {type: integer, description: At most so many seconds of writes are not archived}
+        is_failing: {type: boolean}
+        is_unverified: {type: boolean, description: The last scheduled replay failed}
+        spaces:
+          type: array
+          items:
+            type: object
+            required: [name, state, periods]
+            properties:
+              name: {type: string}
+              state: {type: string, enum: [archiving, awaiting base, dropped, ended]}
+              periods:
+                type: array
+                items:
+                  type: object
+                  required: [from_ms, until_ms]
+                  properties:
+                    from_ms: {type: integer}
+                    until_ms: {type: integer}
     Overview:
       type: object
       required: [cluster, node, time, summary, nodes, spaces, data, load, last_hour, incidents]
@@ -151,6 +175,7 @@ components:
         data: {type: array, items: {$ref: "#/components/schemas/Scrub"}}
         load: {$ref: "#/components/schemas/Load"}
         last_hour: {type: array, items: {$ref: "#/components/schemas/Load"}, description: By minute}
+        archive: {$ref: "#/components/schemas/Archive"}
         incidents: {type: array, items: {$ref: "#/components/schemas/Incident"}}
     Summary:
       type: object

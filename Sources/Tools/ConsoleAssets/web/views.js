@@ -218,7 +218,20 @@ function nowPage(overview) {
 
 // Spaces and data
 
-function spacesPage({ spaces, node }) {
+function archiveSection(archive) {
+  const moment = (milliseconds) => date(new Date(milliseconds).toISOString());
+  const note = (space) => space.state !== "archiving" && html`<br>${state(space.state)}`;
+  return html`<h2>Restorable periods</h2>
+    <p class="lead">${archive.is_failing && state("The archive fails.", true)}
+      At most ${archive.lag_seconds + 1} s of writes are not archived yet.</p>
+    ${table(archive.spaces, [
+      ["Space", "", (s) => html`<b>${s.name}</b>${note(s)}`],
+      ["From", "r", (s) => s.periods.map((period) => html`${moment(period.from_ms)}<br>`)],
+      ["Until", "r", (s) => s.periods.map((period) => html`${moment(period.until_ms)}<br>`)],
+    ])}`;
+}
+
+function spacesPage({ spaces, node, archive }) {
   const out = spaces.filter((space) => space.failures_tolerated < 0).length;
   return html`<h1 class="${out ? "broken" : ""}">${counted(spaces.length, "space")}, ${out ? `${out} unavailable` : "all available"}</h1>
     <p class="lead">As node ${node} sees them.</p>
@@ -234,7 +247,7 @@ function spacesPage({ spaces, node }) {
       ["Failures tolerated", "r", (s) => s.failures_tolerated < 0 ? state("unavailable", true) : s.failures_tolerated],
       ...(spaces.some((s) => s.critical_zones) ? [["Survives a zone", "r wide", (s) =>
         s.critical_zones?.length ? state(`not ${s.critical_zones.join(", ")}`, true) : "any one"]] : []),
-    ])}`;
+    ])}${archive && archiveSection(archive)}`;
 }
 
 function scrubCard(scrub) {

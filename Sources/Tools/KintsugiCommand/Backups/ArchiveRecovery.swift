@@ -46,13 +46,19 @@ struct ArchiveRecovery: ParsableArguments {
                     """)
         }
         try Salvage.requireEmpty(directory)
+        // With --id, the cluster's latest history may be another. Its site has to stop too.
+        let latest = try StoredArchive.all(in: repository).first { $0.name.cluster == found.name.cluster } ?? found
+        if latest.name != found.name { _ = try Self.promote(latest, in: repository) }
         let last = try Self.promote(found, in: repository)
+        let purpose = PastCluster.Purpose.recovery(target, history: latest.name.history + 1)
         // The old site may have stored another base meanwhile.
         let backups =
             try StoredArchive.all(in: repository, upTo: self.id).first { $0.name == found.name }?.backups
             ?? found.backups
         let plan = try ReplayPlan([], at: nil, from: [StoredArchive(backups, through: last, in: repository)])
-        let past = try target.whileReading(plan.backups) { try Self.replay(plan, into: directory, from: repository) }
+        let past = try target.whileReading(plan.backups) {
+            try Self.replay(plan, for: purpose, into: directory, from: repository)
+        }
         try repository.noteRecovery(of: found.name, through: last)
         Self.report(
             Receipt(
@@ -95,13 +101,15 @@ struct ArchiveRecovery: ParsableArguments {
     }
 
     /// After a failure it empties the directory again, so that the command can be repeated.
-    private static func replay(_ plan: ReplayPlan, into directory: String, from repository: Repository) throws
+    private static func replay(
+        _ plan: ReplayPlan, for purpose: PastCluster.Purpose, into directory: String, from repository: Repository
+    ) throws
         -> PastCluster
     {
         let before = Set(Files.list(directory))
         do {
             return try withInterruptibleProgress {
-                try PastCluster(plan, for: .recovery, at: directory, from: repository, progress: $0)
+                try PastCluster(plan, for: purpose, at: directory, from: repository, progress: $0)
             }
         } catch {
             for name in Files.list(directory) where !before.contains(name) { Scratch.remove("\(directory)/\(name)") }

@@ -47,6 +47,7 @@ extension BackupCommand {
                 seconds: Double((monotonicNow() - began) / 100_000_000) / 10)
             if !self.target.json { for end in replayed.spaces { print("replayed \(end.space) up to \(end.time)") } }
             fflush(nil)
+            for name in outcome.untested { note("Warning: \(name) is new, and has no base to test yet.") }
             guard outcome.failures.isEmpty else { throw BackupError(outcome.failures.joined(separator: "; ")) }
             print(
                 self.target.json
