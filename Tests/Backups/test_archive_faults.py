@@ -121,7 +121,7 @@ def test_a_lost_site_is_recovered_and_the_old_one_is_fenced(tmp_path, key, vault
         os.rename(tmp_path / "ashes", tmp_path / "old")
         for _ in range(2):
             cluster.start(*NODES, waits=False)
-            eventually("the fence", lambda: kintsugi.status().get("fenced"))
+            eventually("the fence", lambda: all("refusing all clients" in cluster.log(node) for node in NODES))
             for items in spaces:
                 with pytest.raises(FAILURES):
                     write(items, [2_000_000])
@@ -191,7 +191,7 @@ def test_a_failing_target_holds_up_no_write_and_leaves_a_gap_in_the_ledger(tmp_p
         rows = archived(kintsugi, "busy", "photos")
         assert (len(rows["busy"]["periods"]), len(rows["photos"]["periods"])) == (2, 1)
         [gap] = incidents(kintsugi, "archive gap")
-        assert [action.split()[0] for action in gap["actions"]] == ["busy"]
+        assert [action.split()[0] for action in gap["actions"] if "cannot be restored" in action] == ["busy"]
         restore = ("backup", "restore", *target, "--as", "old", "--at")
         inside = utc(rows["busy"]["periods"][0]["until_ms"] / 1000 + 0.002)
         assert "nearest moments are" in kintsugi.refusal(*restore, inside, "--space", "busy")

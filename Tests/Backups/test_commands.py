@@ -25,9 +25,9 @@ def database(name):
     return psycopg.connect(host=HOST, port=PORT + 201, dbname=name, autocommit=True)
 
 
-def change_byte(path, offset):
+def change_byte(path, offset, by=1):
     data = bytearray(path.read_bytes())
-    data[offset] = (data[offset] + 1) % 256
+    data[offset] = (data[offset] + by) % 256
     path.write_bytes(data)
 
 
@@ -38,7 +38,7 @@ def change_byte(path, offset):
         ("b/packs/*", os.unlink, "missing"),
         ("b/packs/*", lambda path: os.truncate(path, 10), "truncated"),
         ("b/backups/*", lambda path: change_byte(path, 100), "corrupt manifest"),
-        ("b/backups/*", lambda path: change_byte(path, 15), "newer format"),
+        ("b/backups/*", lambda path: change_byte(path, 15, by=2), "newer format"),
         ("key", lambda path: path.write_text("x" * 32), "another key"),
     ],
 )

@@ -4,6 +4,7 @@ import os
 import tarfile
 from pathlib import Path
 
+import archiving
 import every_kind
 import pytest
 
@@ -12,6 +13,7 @@ from harness.testing import PORT, one_node
 
 FIXTURES = Path(__file__).parents[1] / "Fixtures/backups"
 RELEASES = ["41717ba"]
+ARCHIVED = {"carts": archiving.Keys, "notes": archiving.Rows, "photos": archiving.Objects}
 
 
 @pytest.fixture
@@ -45,3 +47,33 @@ def test_a_backup_of_a_release_restores_and_is_built_on(release, tmp_path, key):
         every_kind.check(kintsugi)
         assert kintsugi("backup", "create", *target)["new_bytes"] < released["new_bytes"] / 2
         kintsugi("backup", "verify", *target)
+
+
+def record_archive(folder, key):
+    """Without stock PostgreSQL, whose base is large, and needs the version that made it."""
+    with one_node(folder / "recorded", PORT) as kintsugi:
+        spaces = [kind.create(kintsugi, name) for name, kind in ARCHIVED.items()]
+        for items in spaces:
+            archiving.write(items, range(4))
+        kintsugi("backup", "schedule", folder / "target", "--continuous", *key)
+        archiving.archived(kintsugi, *ARCHIVED)
+        for items in spaces:
+            archiving.write(items, range(4, 12))
+            items.destroy(items.connect(PORT + 1))
+        archiving.archived(kintsugi, *ARCHIVED)
+    with tarfile.open(FIXTURES / "archive-8.tar.xz", "w:xz") as archive:
+        archive.add(folder / "target", ".")
+
+
+def test_an_archive_of_version_8_replays(tmp_path, key):
+    if os.environ.get("RECORD_RELEASE") == "archive-8":
+        record_archive(tmp_path, key)
+    target = (tmp_path / "b", *key)
+    with tarfile.open(FIXTURES / "archive-8.tar.xz") as archive:
+        archive.extractall(tmp_path / "b")
+    with one_node(tmp_path / "k", PORT) as kintsugi:
+        events = kintsugi("backup", "events", *target, "--since", "2026-01-01 00:00Z")["events"]
+        assert [event["space"] for event in events] == list(ARCHIVED)
+        for event, kind in zip(events, ARCHIVED.values(), strict=True):
+            kintsugi("backup", "restore", *target, "--space", event["space"], "--before", event["id"])
+            assert kind(kintsugi, event["space"]).read(PORT + 1) == set(range(12))

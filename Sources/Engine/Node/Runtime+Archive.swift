@@ -12,7 +12,8 @@ extension Runtime {
     func followArchive() {
         let status = self.backupStatus
         let since = status.archivedUntil.map { WallTime(nanoseconds: min($0, .max / 1_000_000) * 1_000_000) }
-        let demand = ArchiveDemand(keepsSince: since, isFenced: status.fenced == true)
+        // A node that is starting takes no clients anyway, and has to reach its spaces to finish that.
+        let demand = ArchiveDemand(keepsSince: since, isFenced: status.fenced == true && self.hasServed)
         guard demand != self.core.archive else { return }
         self.begin()
         self.core.archive = demand

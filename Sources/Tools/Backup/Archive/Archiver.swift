@@ -14,6 +14,9 @@ final class Archiver {
     /// A call to the target that has taken so long is reported, although it may still succeed.
     private static let silenceLimit = 3 * Uploader.heartbeat
 
+    /// One that the next attempt mends, as after a failover, is not reported.
+    private static let patienceForFailure = Nanoseconds.seconds(3)
+
     let context: ArchiveContext
     private let progress = ArchiveProgress()
     private let chunks: ChunkUploader
@@ -30,7 +33,10 @@ final class Archiver {
         self.cluster = cluster
         self.logger = logger
         chunks.start()
-        context.keepRunning("archive", failed: { reason in progress.state.withLock { $0.failure = reason } }) {
+        context.keepRunning(
+            "archive",
+            failed: { reason in progress.state.withLock { $0.failure = (reason, $0.failure?.since ?? monotonicNow()) } }
+        ) {
             var uploader = try BatchUploader(context, progress, chunks)
             try uploader.run()
         }
@@ -81,7 +87,8 @@ final class Archiver {
         let isSilent = monotonicNow() - self.lastBatch.at > Self.silenceLimit
         var status = previous ?? ArchiveStatus(node: self.context.node)
         status.node = self.context.node
-        status.error = state.failure ?? (isSilent ? "the target is slow or does not answer" : nil)
+        let failure = state.failure.flatMap { monotonicNow() - $0.since > Self.patienceForFailure ? $0.reason : nil }
+        status.error = failure ?? (isSilent ? "the target is slow or does not answer" : nil)
         status.error = status.error ?? self.chunks.failure.withLock { $0 } ?? state.baseFailure
         status.error = status.error.map { String(decoding: $0.utf8.prefix(500), as: UTF8.self) }
         guard let index = state.index, let bases = state.bases else { return status.error == nil ? nil : status }

@@ -13,7 +13,8 @@ final class ArchiveProgress: Sendable {
         var batch: UInt64?
         /// Nil until they are listed.
         var bases: [Base]?
-        var failure: String?
+        /// Until the next batch is stored.
+        var failure: (reason: String, since: UInt64)?
         var baseFailure: String?
         /// Chains that have broken, until the ledger has them.
         var gaps: [Chain] = []

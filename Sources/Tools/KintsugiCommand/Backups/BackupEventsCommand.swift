@@ -16,7 +16,7 @@ extension BackupCommand {
             discussion: """
                 Finds flushes, dropped and truncated tables, mass deletions and dropped spaces, by replaying the archive. \
                 Times are in UTC. Give an event to `backup restore --before` or `backup open --before`.
-                  kintsugi backup events /backups --space shop --since 2h --key-file backup.key
+                  kintsugi backup events /backups --space shop --since 2h --key-file key
                 """)
 
         @OptionGroup var location: BackupLocation

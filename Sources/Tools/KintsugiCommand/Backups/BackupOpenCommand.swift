@@ -13,7 +13,7 @@ extension BackupCommand {
             discussion: """
                 Copy back one table, key or file with the usual clients, or rehearse a recovery. It listens on loopback \
                 only, and changes neither the cluster nor the archive. Writes to it are thrown away at the end.
-                  kintsugi backup open /backups --space shop --at '10m ago' --key-file backup.key
+                  kintsugi backup open /backups --space shop --at '10m ago' --key-file key
                 """)
 
         @OptionGroup var location: BackupLocation

@@ -16,7 +16,8 @@ extension BackupCommand {
                 builds each space beside the live one, and swaps them when it is whole.
                   kintsugi backup restore /backups --dir /tmp/new
                   kintsugi backup restore /backups --space shop --as shop-old --dir /tmp/k
-                  kintsugi backup restore /backups --space shop --at '10m ago' --as shop-old --dir /tmp/k
+                  kintsugi backup restore /backups --space shop --at '10m ago' \\
+                    --as shop-old --dir /tmp/k
                   kintsugi backup restore /backups --space shop --replace --dir /tmp/k
                   kintsugi backup restore /backups --space photos --prefix 2024/ --dir /tmp/k
                 """)

@@ -22,7 +22,8 @@ struct RecoverCommand: ParsableCommand {
             key: no node of the old one can rejoin. Users and S3 keys stay. Writes that only the lost nodes had are missing, \
             and the command names each space or shard that no survivor has.
             If no disk is left, use the archive. This fences the old cluster for good; rehearse with `backup open`:
-              kintsugi recover --dir /var/lib/new --from /backups --key-file backup.key --accept-loss --stopped
+              kintsugi recover --dir /var/lib/new --from /backups \\
+                --key-file backup.key --accept-loss --stopped
             """)
 
     @Option(help: ArgumentHelp("An empty directory for the new cluster's node.", valueName: "path"))
