@@ -48,8 +48,13 @@ def test_a_moment_is_opened_restored_or_refused(kintsugi, target):
     kintsugi(*restore)
     assert carts.read(REDIS) == {1, 2}
     assert "already has carts" in kintsugi.refusal(*restore, "--at", first)
+    write(carts, [3])
     assert kintsugi(*restore, "--at", first, "--replace")["as_of"] == [{"space": "carts", "time": first}]
     assert carts.read(REDIS) == {1}
+    # The restore has waited for the archive, so it can be undone too.
+    replaced = kintsugi("backup", "events", *target)["events"][-1]
+    kintsugi(*restore, "--before", replaced["id"], "--as", "undone")
+    assert Keys(kintsugi, "undone").read(REDIS) == {1, 2, 3}
     actions = [action for incident in incidents(kintsugi, "restored") for action in incident["actions"]]
     assert f"restored carts as of {first}; later writes to it were given up" in actions
 
@@ -110,6 +115,16 @@ def test_old_batches_and_chunks_expire_and_the_rest_replays(kintsugi, target):
     assert "error" not in eventually("the schedule's test", lambda: kintsugi.status().get("last_verified"))
     kintsugi("backup", "restore", *target, "--space", "photos", "--as", "copy")
     assert Objects(kintsugi, "copy").read(REDIS) == {0}
+
+
+@pytest.mark.long
+def test_a_removed_base_is_replaced(kintsugi, target):
+    kintsugi("backup", "schedule", *target, "--continuous")
+    archived(kintsugi, "default")
+    removed = kintsugi.status()["last_written"]
+    kintsugi("backup", "remove", *target, "--id", removed)
+    eventually("a new base", lambda: run("backup", "verify", *target, "--replay")[0] == 0, 40)
+    assert removed not in [backup["id"] for backup in kintsugi("backup", "list", *target)["backups"]]
 
 
 def test_damage_fails_the_test_and_the_restore_and_a_recovery_ends_before_it(kintsugi, target, tmp_path):

@@ -145,7 +145,7 @@ def test_what_the_old_site_took_after_a_recovery_is_listed_and_restorable(tmp_pa
         Command()("recover", "--dir", tmp_path / "new", "--from", *target, "--accept-loss", "--stopped")
         server.script = lambda _: None
         eventually("the fence", lambda: kintsugi.status().get("fenced"))
-        with pytest.raises(redis.RedisError):
+        with pytest.raises(redis.RedisError, match="another site has taken over"):
             write(carts, [3])
         assert "another site has taken over" in str(run("status", *kintsugi.flags)[1])
 
@@ -157,6 +157,22 @@ def test_what_the_old_site_took_after_a_recovery_is_listed_and_restorable(tmp_pa
             "backup", "restore", *target, "--space", "carts", "--id", backup, "--at", "latest", "--as", "remainder"
         )
         assert Keys(kintsugi, "remainder").read(PORT + 1) == {1, 2}
+
+
+@pytest.mark.long
+def test_a_second_recovery_fences_the_cluster_of_the_first(tmp_path, key):
+    target = (tmp_path / "vault", *key)
+    with one_node(tmp_path / "old", PORT) as kintsugi:
+        kintsugi("backup", "schedule", *target, "--continuous")
+        archived(kintsugi, "default")
+    first, second = (
+        Command()("recover", "--dir", tmp_path / name, "--from", *target, "--accept-loss", "--stopped")
+        for name in ["first", "second"]
+    )
+    with serving(tmp_path, first, PORT + 21), serving(tmp_path, second, PORT + 22):
+        eventually("the fence", lambda: Command("--connect", f"{HOST}:{PORT + 21}").status().get("fenced"))
+        archived(Command("--connect", f"{HOST}:{PORT + 22}"), "default")
+        assert redis.Redis(HOST, PORT + 22).set("serves", 1)
 
 
 @pytest.mark.parametrize("fault", ["full", pytest.param("hung", marks=pytest.mark.long)])

@@ -21,12 +21,32 @@ extension Runtime {
         self.scheduleTurn()
     }
 
-    /// Waits until the archive has the space's last writes, so that the drop can be undone.
+    /// So that the drop can be undone.
     func dropOnceArchived(_ name: String, _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void) {
+        self.awaitArchive(of: [name]) { isArchived in
+            guard !isArchived else { return self.change(.drop(name: name), answer) }
+            let reason = """
+                the archive lacks the last writes to '\(name)', so nothing is dropped: see `kintsugi backup status`, or give \
+                them up with `kintsugi space drop \(name) --force`
+                """
+            answer(.failure(SpaceRefusal(.refused, reason)))
+        }
+    }
+
+    /// A restore may be urgent, so it goes on if the archive does not catch up. The uploader records that as a gap.
+    func swapOnceArchived(_ staged: [String], _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void) {
+        let replaced = self.core.spaces.filter { $0.isStaged && staged.contains($0.name) }.map(\.lastingName)
+        self.awaitArchive(of: replaced) { _ in self.change(.swap(staged: staged), answer) }
+    }
+
+    /// Waits until it has the last writes of those spaces that it follows, and that could be dropped.
+    private func awaitArchive(of names: [String], _ done: @escaping (Bool) -> Void) {
         var status = self.backupStatus
-        guard status.isContinuous, let space = self.core.spaces.first(where: { $0.name == name }),
-            !space.isStaged, !space.isProtected, space.group.id != .default, status.schedule?.covers(name) == true
-        else { return self.change(.drop(name: name), answer) }
+        let spaces = self.core.spaces.filter { space in
+            names.contains(space.name) && !space.isStaged && !space.isProtected && space.group.id != .default
+                && status.schedule?.covers(space.name) == true
+        }
+        guard status.isContinuous, !spaces.isEmpty else { return done(true) }
 
         let now = Clock.wall.milliseconds
         status.awaited_ms = now
@@ -34,12 +54,8 @@ extension Runtime {
             version: status.version, status: AdminJSON.encode(status), secrets: self.core.backups.secrets)
         // If another change comes first, the uploader's next regular report ends the wait.
         self.write(CatalogCommand.backups(record).encoded(), to: .system) { _ in }
-        self.when({ self.backupStatus.hasArchived(name, until: now) }, atMost: Self.patienceForArchive) { isArchived in
-            guard !isArchived else { return self.change(.drop(name: name), answer) }
-            let reason =
-                "the archive lacks the last writes to '\(name)', so nothing is dropped: see `kintsugi backup status`, or give them up with `kintsugi space drop \(name) --force`"
-            answer(.failure(SpaceRefusal(.refused, reason)))
-        }
+        let isArchived = { spaces.allSatisfy { self.backupStatus.hasArchived($0.name, until: now) } }
+        self.when(isArchived, atMost: Self.patienceForArchive, done)
     }
 }
 

@@ -8,6 +8,8 @@ package struct Outage: Sendable, Equatable {
     /// lost its link to a space's leader.
     package var spaces: Set<GroupID> = []
 
+    package static let fenceReason = "another site has taken over from this cluster"
+
     package init() {}
 
     package var lacksMajority: Bool { self.isCutOff && !self.isFenced }

@@ -294,7 +294,7 @@ extension RedisConnection {
         guard !self.server.outage.affects(self.space) else {
             return self.fail(
                 self.server.outage.isFenced
-                    ? "MASTERDOWN another site has taken over from this cluster: see `kintsugi backup status`"
+                    ? "MASTERDOWN \(Outage.fenceReason)"
                     : "MASTERDOWN this node is cut off from the other nodes: connect to another one")
         }
         if self.version == 2, !self.subscriptions.isEmpty || !self.sentinelChannels.isEmpty {

@@ -103,6 +103,7 @@ package final class S3Server: SpaceServer {
     }
 
     package func outageChanged(_ outage: Outage) {
+        self.listener?.isFenced.store(outage.isFenced, ordering: .relaxed)
         self.listener?.isCutOff.store(outage.isCutOff, ordering: .relaxed)
     }
 
@@ -133,6 +134,7 @@ final class S3Listener: Sendable {
 
     /// The node has lost its majority: each request is answered with 503, and ends its connection.
     let isCutOff = Atomic(false)
+    let isFenced = Atomic(false)
 
     init(_ service: S3Service, _ options: S3ServerOptions) {
         self.service = service
@@ -216,7 +218,9 @@ final class S3Listener: Sendable {
                             RequestSource(.s3, space: exchange.space), since: arrival, hasFailed: !exchange.hasSucceeded
                         )
                     }
-                    if self.isCutOff.load(ordering: .relaxed) { return try await exchange.turnAway() }
+                    if self.isCutOff.load(ordering: .relaxed) {
+                        return try await exchange.turnAway(isFenced: self.isFenced.load(ordering: .relaxed))
+                    }
                     guard try await exchange.run() else { break }
                 }
             }

@@ -17,7 +17,7 @@ package struct ArchiveTest {
         package var failures: [String] = []
     }
 
-    private static let timeForFirstBase = Nanoseconds.seconds(3600)
+    private static let timeForFirstBase = Nanoseconds.seconds(600)
 
     private let archive: StoredArchive
     private let target: BackupTarget
@@ -41,6 +41,7 @@ package struct ArchiveTest {
                 outcome.failures.append("'\(space.name)' has no base")
             }
         }
+        guard followed.contains(where: { !$0.periods.isEmpty }) else { throw BackupError("no space has a base yet") }
         let repository = try self.target.open()
         for spaces in rounds(of: followed.filter { !$0.periods.isEmpty }, bytes: self.bytes) {
             let plan = ReplayPlan(testing: spaces, with: catalog, in: self.archive)

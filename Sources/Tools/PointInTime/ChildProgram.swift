@@ -3,6 +3,9 @@ import Glibc
 import Platform
 import Replication
 
+/// For a process that a `ChildProgram` has started. The end of its parent is no crash.
+package func exitWithParent() { signal(SIGQUIT) { _ in _exit(1) } }
+
 /// Another process of this program. It ends with this object, and with the thread that started it.
 final class ChildProgram {
     private static let maxOutputBytes = 64 << 10

@@ -38,6 +38,9 @@ package final class TemporaryNode {
             try progress(activity, bytes)
         }
         try scratch.checkRoom(for: plan.parts.reduce(0) { $0 + $1.base.space.bytes })
+        let search = try EventSearch(
+            of: [], since: WallTime(nanoseconds: 0), in: repository, scratch: scratch, progress: progress)
+        let plan = try search.aligningShards(of: plan)
         self.past = try PastCluster(plan, for: purpose, at: self.directory, from: repository, progress: self.progress)
 
         let passwordFile = scratch.path + "/password"

@@ -37,7 +37,7 @@ extension AdminService {
             else {
                 return completion(.failure(SpaceRequest.usage))
             }
-            self.withSwapVersion(completion) { self.node.change(.swap(staged: staged), reply) }
+            self.withSwapVersion(completion) { self.node.swapOnceArchived(staged, reply) }
         case .protect(let name, let isOn):
             guard name.utf8.count <= UInt8.max else { return completion(.failure(SpaceRequest.usage)) }
             self.withSwapVersion(completion) { self.node.change(.protect(name: name, isOn: isOn), reply) }

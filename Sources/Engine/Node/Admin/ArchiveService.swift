@@ -37,6 +37,11 @@ struct ArchiveService {
             self.node.snapshots.read(loan: loan, needsRoom: needsRoom, self.onCoreLoop(reply))
         case .query(let group, let query):
             guard self.isBucket(group) else { return reply(Self.later("there is no such bucket")) }
+            // A fenced node answers no read, and its state no longer changes.
+            guard !self.node.core.outage.isFenced else {
+                let local = query.withUnsafeBytes { self.node.core.localRead($0, in: group) }
+                return reply(local.isEmpty ? Self.later("the bucket is being loaded") : .success(local))
+            }
             self.node.read(query, in: group) { answer in
                 guard case .reply(let bytes) = answer else { return reply(Self.later("the bucket does not answer")) }
                 reply(.success(bytes))

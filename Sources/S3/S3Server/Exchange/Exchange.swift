@@ -235,11 +235,14 @@ final class Exchange {
     }
 
     /// Answers without looking at the request, and ends the connection.
-    func turnAway() async throws {
+    func turnAway(isFenced: Bool) async throws {
         self.isKeptAlive = false
         try await self.refuse(
             S3Error(
-                .serviceUnavailable, "ServiceUnavailable", "This node is cut off from the other nodes: use another one."
+                .serviceUnavailable, "ServiceUnavailable",
+                isFenced
+                    ? "This node does not serve: \(Outage.fenceReason)."
+                    : "This node is cut off from the other nodes: use another one."
             ))
     }
 

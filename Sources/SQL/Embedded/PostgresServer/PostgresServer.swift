@@ -150,6 +150,8 @@ package final class PostgresServer: Sendable {
         }
     }
 
+    var isFenced: Bool { self.outage.withLock { $0.isFenced } }
+
     func cannotServe(_ database: String) -> Bool { self.outage.withLock { $0.affects(database) } }
 
     /// Idle sessions end now, and the others when their statements have been answered.

@@ -62,7 +62,9 @@ final class SpaceDatabases: DatabaseDirectory {
     func names(in outage: Outage) -> DatabaseOutage {
         let spaces = self.spaces.value
         let databases = spaces.names(of: .database).map { ($0, outage.affects(spaces.group(of: $0, .database))) }
-        return DatabaseOutage(isCutOff: outage.isCutOff, databases: Dictionary(uniqueKeysWithValues: databases))
+        return DatabaseOutage(
+            isCutOff: outage.isCutOff, isFenced: outage.isFenced, databases: Dictionary(uniqueKeysWithValues: databases)
+        )
     }
 
     func database(named name: String) throws(DatabaseError) -> Database? {

@@ -104,7 +104,7 @@ final class Archiver {
         guard !gaps.isEmpty, let bases = self.progress.value.bases else { return }
         let costly = gaps.filter { chain in bases.contains { $0.starts(chain) } }
         let actions = Dictionary(grouping: costly, by: \.source.space).sorted { $0.key < $1.key }.map { name, chains in
-            "\(name) cannot be restored to moments between \(timestamp(chains.map(\.until).min()!)) and its next base"
+            "\(name) cannot be restored to moments after \(timestamp(chains.map(\.until).min()!)), until it has a new base"
         }
         if !actions.isEmpty { _ = try self.cluster.ask(.backup(.note(.gap, actions: actions)), for: BackupStatus.self) }
         self.progress.state.withLock { $0.gaps.removeFirst(gaps.count) }

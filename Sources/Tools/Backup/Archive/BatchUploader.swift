@@ -32,7 +32,7 @@ struct BatchUploader {
     /// For so long a round waits for the chunks that its entries name.
     private static let patienceForChunks = Nanoseconds.milliseconds(300)
     /// For so long a drop may wait.
-    private static let awaitedMilliseconds: UInt64 = 10_000
+    private static let awaitedTime = Nanoseconds.seconds(10)
 
     private let context: ArchiveContext
     private let progress: ArchiveProgress
@@ -41,6 +41,8 @@ struct BatchUploader {
     private let repository: Repository
     private let key: HashKey
     private var uploader: Uploader
+    /// Of spaces that were dropped or replaced while the archive was behind.
+    private var cutShort: [Chain] = []
 
     /// Continues where the target's archive ends.
     init(_ context: ArchiveContext, _ progress: ArchiveProgress, _ chunks: ChunkUploader) throws {
@@ -81,13 +83,17 @@ struct BatchUploader {
     private var isAwaited: Bool {
         guard let awaited = self.context.status.awaited_ms else { return false }
         let hasPassed = self.uploader.archived.until?.milliseconds ?? 0 >= awaited
-        return !hasPassed && self.now.milliseconds < awaited &+ Self.awaitedMilliseconds
+        return !hasPassed && self.now.milliseconds < awaited &+ Self.awaitedTime / 1_000_000
     }
 
     private mutating func followSpaces() throws {
         let request = ArchiveRequest.sources(followed: self.uploader.followed)
         let list = try self.links.ask(request, at: self.context.node, for: SourceList.self)
         let selection = self.context.selection
+        self.cutShort += self.uploader.archived.chains.filter {
+            $0.state == .open && list.dropped.contains($0.source.stream)
+                && $0.until.nanoseconds + Self.awaitedTime < self.now.nanoseconds
+        }
         self.uploader.follow(list, at: self.now) { $0.stream == .system || selection.contains($0.space) }
         if let bases = self.progress.value.bases { self.uploader.forgetChains(without: bases) }
     }
@@ -172,7 +178,8 @@ struct BatchUploader {
         let isFenced = try self.repository.isPromoted(self.context.name)
         self.uploader.stored(batch, at: self.now)
         let index = self.uploader.archived
-        let gaps = self.uploader.takeGaps()
+        let gaps = self.uploader.takeGaps() + self.cutShort
+        self.cutShort = []
         self.progress.state.withLock { state in
             state.index = index
             state.batch = batch.number

@@ -8,7 +8,7 @@ import Synchronization
 /// Keeps track of the target's bases, and takes one at once for each chain that has none: that of a new space, or after a gap.
 struct ExtraBases {
     /// In which it notices that somebody else has deleted a backup.
-    private static let listingInterval = Nanoseconds.seconds(60)
+    private static let listingInterval = Nanoseconds.seconds(10)
     private static let longestPause = Nanoseconds.seconds(60)
 
     private let context: ArchiveContext
@@ -42,7 +42,7 @@ struct ExtraBases {
             }
             // The schedule's first backup takes them all.
             let isFirstOver = status.last_written != nil || status.last_failure != nil
-            guard let batch = state.batch, !needy.isEmpty, isFirstOver, !state.isFenced else {
+            guard let batch = state.batch, !needy.isEmpty, isFirstOver else {
                 self.progress.state.withLock { $0.baseFailure = nil }
                 continue
             }

@@ -17,6 +17,8 @@ package struct ArchiveName: Hashable, Sendable, CustomStringConvertible {
 
     /// The empty object that fences the cluster.
     var marker: String { "promoted.\(self)" }
+    /// Begins the name of an empty object, by which a recovery takes the history that follows it.
+    static func claim(of cluster: String) -> String { "claimed.\(cluster)-" }
     /// Begins the name of an empty object. The number of the last batch that a recovery has used follows.
     var receipt: String { "recovered.\(self)." }
 }

@@ -9,7 +9,7 @@ package struct ReplayPlan {
         package let backup: BaseBackup
         package let base: BaseBackup.Part
         /// Changes of a later time are left out. Nil takes all that the archive has.
-        package let limit: WallTime?
+        package var limit: WallTime?
 
         package init(_ chain: Chain, from start: (backup: BaseBackup, part: BaseBackup.Part), until limit: WallTime?) {
             self.chain = chain
@@ -24,10 +24,13 @@ package struct ReplayPlan {
 
     package let archive: StoredArchive
     /// The catalog's comes first.
-    package private(set) var parts: [Part] = []
+    package var parts: [Part] = []
     package let spaces: [SpacePeriods]
     /// The spaces were not chosen by name.
     package let isWhole: Bool
+
+    /// The moment is the last before an event, which may reach the shards of a cache at different times.
+    package var isBeforeEvent = false
 
     /// Those that the restore reads.
     package var backups: [BackupName] { Array(Set(self.parts.map(\.backup.name))) }
@@ -104,14 +107,19 @@ package struct ReplayPlan {
                 let held = Set(archives.flatMap(\.namedSpaces).map(\.name)).sorted().joined(separator: ", ")
                 return BackupError("the archive has no space '\(name)', only \(held)")
             }
-            guard !periods.isEmpty else { return BackupError("the archive has no base of \(subject) yet") }
+            guard !periods.isEmpty else {
+                return BackupError(
+                    "no moment of \(subject) can be restored: the archive lacks its base, or the catalog's")
+            }
             guard let moment, !spaces.contains(where: { $0.contains(moment) }) else { continue }
             let before = periods.map(\.upperBound).filter { $0 < moment }.max().map { timestamp($0) }
             let after = periods.filter { $0.lowerBound > moment }.map(\.firstMillisecond).min().map { timestamp($0) }
             let nearest = [before, after].compactMap { $0 }
+            let advice = after == nil ? ", which `--at latest` takes" : ""
             return BackupError(
                 "\(subject) cannot be restored to \(timestamp(moment)): the nearest "
-                    + "\(nearest.count == 1 ? "moment is" : "moments are") \(nearest.joined(separator: " and "))")
+                    + "\(nearest.count == 1 ? "moment is" : "moments are") \(nearest.joined(separator: " and "))\(advice)"
+            )
         }
         return BackupError("these spaces are in different archives: restore them one by one")
     }

@@ -70,6 +70,18 @@ extension Repository {
         if try !self.isPromoted(archive) { try self.store.put([], as: archive.marker, in: .backups) }
     }
 
+    /// Includes one that a recovery has claimed, and whose cluster has stored nothing yet.
+    package func lastHistory(of cluster: String) throws -> Int {
+        let claims = try self.store.list(.backups).keys.compactMap {
+            $0.removing(prefix: ArchiveName.claim(of: cluster))
+        }
+        return claims.compactMap { UInt16($0) }.max().map { Int($0) } ?? 0
+    }
+
+    package func claim(_ archive: ArchiveName) throws {
+        try self.store.put([], as: ArchiveName.claim(of: archive.cluster) + "\(archive.history)", in: .backups)
+    }
+
     /// What later batches hold, the recovered cluster lacks.
     package func noteRecovery(of archive: ArchiveName, through batch: UInt64) throws {
         guard try self.lastRecoveredBatch(of: archive) != batch else { return }

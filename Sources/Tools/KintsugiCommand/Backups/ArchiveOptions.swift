@@ -55,7 +55,9 @@ struct ArchiveMoment: ParsableArguments {
                 \.periods.last?.upperBound)
             moment = min(WallTime(nanoseconds: backup.bases.finished), ends.min() ?? WallTime(nanoseconds: .max))
         }
-        return try ReplayPlan(spaces, at: moment, from: archives)
+        var plan = try ReplayPlan(spaces, at: moment, from: archives)
+        plan.isBeforeEvent = self.before != nil
+        return plan
     }
 }
 

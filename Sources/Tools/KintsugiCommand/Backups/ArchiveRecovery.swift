@@ -46,11 +46,10 @@ struct ArchiveRecovery: ParsableArguments {
                     """)
         }
         try Salvage.requireEmpty(directory)
-        // With --id, the cluster's latest history may be another. Its site has to stop too.
-        let latest = try StoredArchive.all(in: repository).first { $0.name.cluster == found.name.cluster } ?? found
-        if latest.name != found.name { _ = try Self.promote(latest, in: repository) }
-        let last = try Self.promote(found, in: repository)
-        let purpose = PastCluster.Purpose.recovery(target, history: latest.name.history + 1)
+        let next = try Self.fenceLaterHistories(than: found.name, in: repository)
+        let last = try Self.promote(found.name, from: found.lastBatch, in: repository)
+        try repository.claim(next)
+        let purpose = PastCluster.Purpose.recovery(target, history: next.history)
         // The old site may have stored another base meanwhile.
         let backups =
             try StoredArchive.all(in: repository, upTo: self.id).first { $0.name == found.name }?.backups
@@ -67,13 +66,25 @@ struct ArchiveRecovery: ParsableArguments {
                 missing: past.missing, warnings: past.losses), json: json)
     }
 
-    /// Returns the last batch that counts.
-    private static func promote(_ archive: StoredArchive, in repository: Repository) throws -> UInt64 {
-        func latest() throws -> UInt64 {
-            try repository.batches(of: archive.name, from: archive.lastBatch).last?.number ?? archive.lastBatch
+    /// An earlier recovery may have made a cluster too, and only one may go on. Returns the next history.
+    private static func fenceLaterHistories(than archive: ArchiveName, in repository: Repository) throws -> ArchiveName
+    {
+        var later = archive
+        later.history = max(archive.history, try repository.lastHistory(of: archive.cluster))
+        if later != archive {
+            _ = try Self.promote(later, from: 0, in: repository)
+            note("Warning: a cluster that an earlier recovery has made is fenced too. This one has none of its writes.")
         }
+        later.history += 1
+        return later
+    }
+
+    /// Returns the last batch that counts.
+    private static func promote(_ archive: ArchiveName, from known: UInt64, in repository: Repository) throws -> UInt64
+    {
+        func latest() throws -> UInt64 { try repository.batches(of: archive, from: known).last?.number ?? known }
         // An earlier attempt has fenced the old site, which may still be uploading.
-        if try repository.isPromoted(archive.name) { return try latest() }
+        if try repository.isPromoted(archive) { return try latest() }
         var promotion = Promotion()
         while true {
             switch promotion.step {
@@ -87,7 +98,7 @@ struct ArchiveRecovery: ParsableArguments {
                 while monotonicNow() < deadline, try latest() == first { sleep(1) }
                 promotion.done()
             case .storeMarker:
-                try repository.markPromoted(archive.name)
+                try repository.markPromoted(archive)
                 promotion.done()
             case .refuse:
                 throw CommandFailure(

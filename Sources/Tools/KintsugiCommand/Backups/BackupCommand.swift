@@ -128,7 +128,13 @@ struct BackupCommand: ParsableCommand {
 
         func perform() throws {
             let repository = try self.location.target().open()
-            try repository.remove(repository.find(self.id), at: secondsSince1970())
+            let name = try repository.find(self.id)
+            try repository.remove(name, at: secondsSince1970())
+            if name.isBase, name.isFinished {
+                note(
+                    "Warning: it held bases, so moments that no earlier base leads to are gone: see `kintsugi backup list`."
+                )
+            }
             print(self.target.json ? encoded(Summary(id: self.id, state: "removed")) : "removed \(self.id)")
         }
     }

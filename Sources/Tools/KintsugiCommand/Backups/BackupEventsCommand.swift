@@ -48,12 +48,13 @@ extension BackupCommand {
                 throw CommandFailure.usage(
                     "--since takes a duration such as 2h, or a time such as \(MomentParser.examples).")
             }
-            let archives = try self.archives()
+            let origin = try self.location.target()
+            let archives = try self.archives(in: origin)
             let search = try withInterruptibleProgress { progress in
                 var search = try EventSearch(
-                    of: self.space, since: since, in: self.location.target(),
+                    of: self.space, since: since, in: origin.open(),
                     scratch: Scratch(in: self.scratch.scratch), progress: progress)
-                for archive in archives { try search.search(archive) }
+                for archive in archives { try search.search(archive, in: origin) }
                 return search
             }
             let rows = search.events.map {
@@ -68,8 +69,8 @@ extension BackupCommand {
             if !search.failures.isEmpty { throw ExitCode(1) }
         }
 
-        private func archives() throws -> [StoredArchive] {
-            let archives = try StoredArchive.all(in: self.location.existingRepository())
+        private func archives(in origin: BackupTarget) throws -> [StoredArchive] {
+            let archives = try StoredArchive.all(in: origin.existingRepository())
             guard !archives.isEmpty else { throw ReplayPlan.noArchive }
             let known = Set(archives.flatMap(\.namedSpaces).map(\.name))
             if let unknown = self.space.first(where: { !known.contains($0) }) {

@@ -45,7 +45,7 @@ extension BackupCommand {
 
         func perform() throws {
             let origin = try self.location.target()
-            let repository = try self.location.existingRepository()
+            let repository = try origin.existingRepository()
             let plan = try self.moment.plan(of: self.space, id: self.id, in: repository)
             let node = try origin.whileReading(plan.backups) {
                 try withInterruptibleProgress {

@@ -41,16 +41,7 @@ struct BackupLocation: ParsableArguments {
         }
     }
 
-    /// A mistyped directory must not look like an empty target.
-    func existingRepository() throws -> Repository {
-        let target = try self.target()
-        let repository = try target.open()
-        // The listing comes first, because it has a time limit.
-        guard try !repository.backups().isEmpty || !target.isDirectory || access(target.location, F_OK) == 0 else {
-            throw BackupError("\(target.location): \(String(cString: strerror(errno)))")
-        }
-        return repository
-    }
+    func existingRepository() throws -> Repository { try self.target().existingRepository() }
 
     /// The file may be a pipe, as in `--key-file <(pass show backups)`.
     private static func key(in path: String) throws -> String {
@@ -63,6 +54,18 @@ struct BackupLocation: ParsableArguments {
             $1 = fread($0.baseAddress, 1, $0.count, file)
         }
         do { return try Seal.key(inFile: bytes) } catch { throw CommandFailure.configuration("\(path): \(error).") }
+    }
+}
+
+extension BackupTarget {
+    /// A mistyped directory must not look like an empty target.
+    func existingRepository() throws -> Repository {
+        let repository = try self.open()
+        // The listing comes first, because it has a time limit.
+        guard try !repository.backups().isEmpty || !self.isDirectory || access(self.location, F_OK) == 0 else {
+            throw BackupError("\(self.location): \(String(cString: strerror(errno)))")
+        }
+        return repository
     }
 }
 

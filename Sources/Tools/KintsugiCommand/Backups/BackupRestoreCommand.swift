@@ -3,6 +3,8 @@ import Archiving
 import ArgumentParser
 import Backup
 import BackupFormat
+import ByteText
+import Platform
 import PointInTime
 import Replication
 import Terminal
@@ -57,10 +59,16 @@ extension BackupCommand {
             summary.state = "complete"
             summary.missing = nil
             summary.warnings = warnings
-            let moments = zip(summary.spaces ?? [], summary.as_of ?? []).map { "restored \($0) as of \($1.time)" }
+            let moments = zip(summary.spaces ?? [], summary.as_of ?? []).map {
+                "restored \(self.subject($0)) as of \($1.time)"
+            }
             print(
                 self.target.json
                     ? encoded(summary) : moments.isEmpty ? "restored \(summary.text)" : moments.joined(separator: "\n"))
+        }
+
+        private func subject(_ space: String) -> String {
+            self.prefix.map { "the objects under '\($0.escapedForTerminal())' in \(space)" } ?? space
         }
 
         /// Without a moment, whichever is newer: an archive's end, or an ordinary backup.
@@ -108,6 +116,11 @@ extension BackupCommand {
             let plan = try self.moment.plan(of: self.space, id: self.id, in: repository)
             let cluster = try self.target.backupClient()
             try self.refuseEarly(plan, in: cluster)
+            if self.replace,
+                try cluster.ask(.backup(.status), for: BackupStatus.self).isArchiveFailing(at: realTime() / 1_000_000)
+            {
+                warn("the archive fails, so the latest writes that this restore replaces cannot be restored afterwards")
+            }
             let scratch = try Scratch(in: self.scratch.scratch)
             return try withInterruptibleProgress { progress in
                 let (past, copy) = try origin.whileReading(plan.backups) {
@@ -147,7 +160,7 @@ extension BackupCommand {
                     self.replace
                     ? "later writes to \(self.prefix == nil ? "it" : "those objects") were given up"
                     : "no live data was replaced"
-                return "restored \(self.prefix == nil ? "" : "objects of ")\(name)\(origin) as of \(end.time); \(loss)"
+                return "restored \(self.subject(name))\(origin) as of \(end.time); \(loss)"
             }
             let perIncident = 16
             for start in stride(from: 0, to: actions.count, by: perIncident) {

@@ -53,6 +53,10 @@ extension BackupCommand {
             (schedule.encrypted, schedule.max_rate) = (destination.key != nil, try self.rate.bytes())
             schedule.tls_ca = self.target.trust.authority.map(KeptSettings.anchored)
             let cluster = try self.target.backupClient()
+            guard try cluster.ask(.backup(.status), for: BackupStatus.self).fenced != true else {
+                throw BackupError(
+                    "another site has taken over from this cluster: see `kintsugi backup unschedule --help`")
+            }
             try self.addOptions(to: &schedule, for: cluster)
             var job = try BackupJob(of: cluster, to: destination, maxRate: 0)
             job.selection = self.spaces.selection

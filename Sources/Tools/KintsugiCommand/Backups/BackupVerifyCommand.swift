@@ -58,6 +58,7 @@ extension BackupCommand {
         /// The test shares its machine with a node, which comes first.
         private static func scheduledTarget() throws -> BackupTarget {
             _ = nice(10)
+            exitWithParent()
             return try BackupTarget(secrets: Array((readLine() ?? "").utf8))
         }
 

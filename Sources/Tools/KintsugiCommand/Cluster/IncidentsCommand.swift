@@ -41,10 +41,14 @@ struct IncidentsCommand: ParsableCommand {
         ([Self.heading] + incidents.flatMap { [Self.row($0)] + Self.notes(on: $0) }).joined(separator: "\n")
     }
 
-    /// What the node has said of a fault of PostgreSQL that lasts, such as how much room a copy needs.
+    /// What the node has said of a fault of PostgreSQL that lasts, such as how much room a copy needs. And what a gap or a
+    /// restore has cost.
     private static func notes(on incident: IncidentInfo) -> [String] {
-        guard incident.cause == "postgres failed", incident.state != "closed" else { return [] }
-        return (incident.actions ?? []).map { "      " + $0.escapedForTerminal() }
+        let isOfArchive = ["archive gap", "restored"].contains(incident.cause)
+        guard isOfArchive || incident.cause == "postgres failed" && incident.state != "closed" else { return [] }
+        return (incident.actions ?? []).filter { !$0.hasSuffix(" is in full service") }.map {
+            "      " + $0.escapedForTerminal()
+        }
     }
 
     static func row(_ incident: IncidentInfo) -> String {

@@ -11,6 +11,7 @@ import Journal
 import Listening
 import LocalCluster
 import Node
+import PointInTime
 import PostgresServer
 import RedisServer
 import Replication
@@ -39,7 +40,10 @@ struct ServeCommand: AsyncParsableCommand {
 
     func run() async throws {
         Self.raiseDescriptorLimit()
-        if let asOf { setNodeClock(to: WallTime(nanoseconds: asOf)) }
+        if let asOf {
+            setNodeClock(to: WallTime(nanoseconds: asOf))
+            exitWithParent()
+        }
         let settings = try self.flags.settings()
         var configuration = try Self.configuration(from: settings)
         let record = Self.serviceRecord(configuration, settings)

@@ -35,6 +35,11 @@ package struct ArchiveEvent: Equatable, Sendable {
 
     package var id: EventID { EventID(self.time) }
 
+    /// Whether both can be parts of one command or one run of deletions.
+    func isAlike(_ other: ArchiveEvent) -> Bool {
+        (self.space, self.kind, self.text) == (other.space, other.kind, other.text)
+    }
+
     package var description: String {
         let amount = self.count.map { "\(Self.grouped($0)) \(self.unit)" }
         return [self.text.isEmpty ? nil : self.text, amount].compactMap { $0 }.joined(separator: ", ")

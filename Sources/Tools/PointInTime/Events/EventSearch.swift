@@ -7,7 +7,9 @@ import Journal
 import NodeCore
 import Pages
 import Platform
+import PostgresFailover
 package import Replication
+import StockPostgres
 
 /// Replays an archive from a moment on, and notes what looks like a mistake.
 package struct EventSearch {
@@ -20,20 +22,18 @@ package struct EventSearch {
 
     private let names: [String]
     private let since: WallTime
-    private let target: BackupTarget
     private let repository: Repository
     private let scratch: Scratch
     private let progress: BackupProgress
 
     /// - Parameter names: of spaces; empty for all.
     package init(
-        of names: [String], since: WallTime, in target: BackupTarget, scratch: Scratch,
+        of names: [String], since: WallTime, in repository: Repository, scratch: Scratch,
         progress: @escaping BackupProgress
     ) throws {
         self.names = names
         self.since = since
-        self.target = target
-        self.repository = try target.open()
+        self.repository = repository
         self.scratch = scratch
         self.progress = { activity, bytes in
             try scratch.checkRoom()
@@ -41,21 +41,41 @@ package struct EventSearch {
         }
     }
 
-    package mutating func search(_ archive: StoredArchive) throws {
+    package mutating func search(_ archive: StoredArchive, in target: BackupTarget) throws {
         let spaces = archive.namedSpaces.filter { self.names.isEmpty || self.names.contains($0.name) }
         let parts = spaces.flatMap(\.chains).compactMap { self.part(of: $0, in: archive) }
         var found = spaces.compactMap(Self.drop)
         for round in rounds(
             of: parts, bytes: \.base.space.bytes, clashes: { $0.chain.source.stream == $1.chain.source.stream })
         {
-            let outcome = try self.target.whileReading(Array(Set(round.map(\.backup.name)))) {
+            let outcome = try target.whileReading(Array(Set(round.map(\.backup.name)))) {
                 try self.replay(round, of: archive)
             }
-            found += outcome.events
+            found += outcome.events.values.joined()
             self.failures += outcome.failures
         }
         found = Self.merged(found) + (try self.remainder(of: archive, in: spaces))
         self.events = (self.events + found.filter { $0.time >= self.since }).sorted { $0.time < $1.time }
+    }
+
+    /// Lets each shard of a cache run up to its own part of the event. Their clocks differ, so one time for all could leave
+    /// out a write that another shard had acknowledged before the mistake was sent.
+    func aligningShards(of plan: ReplayPlan) throws -> ReplayPlan {
+        var aligned = plan
+        let shards = plan.parts.indices.filter { plan.parts[$0].chain.source.slots != nil }
+        guard plan.isBeforeEvent, let moment = shards.first.flatMap({ plan.parts[$0].limit }) else { return plan }
+        var longer = shards.map { plan.parts[$0] }
+        for at in longer.indices { longer[at].limit = WallTime(nanoseconds: moment.nanoseconds + Self.shardSpread) }
+        let events = try self.replay(longer, of: plan.archive).events
+        // Only a cache that the event belongs to has an event within its microsecond.
+        let first = events.values.joined().filter { $0.id.momentBefore == moment }
+        for at in shards {
+            let own = events[plan.parts[at].chain.source.stream]?.filter { event in
+                event.time > moment && first.contains { $0.isAlike(event) }
+            }
+            if let event = own?.min(by: { $0.time < $1.time }) { aligned.parts[at].limit = event.id.momentBefore }
+        }
+        return aligned
     }
 
     /// From the last base before the search begins. A supervised space's own log has none of its data.
@@ -76,7 +96,7 @@ package struct EventSearch {
     }
 
     private func replay(_ parts: [ReplayPlan.Part], of archive: StoredArchive) throws -> (
-        events: [ArchiveEvent], failures: [String]
+        events: [StreamID: [ArchiveEvent]], failures: [String]
     ) {
         let path = self.scratch.path + "/node"
         try Files.makeDirectory(path)
@@ -87,12 +107,13 @@ package struct EventSearch {
         for part in parts { walk.add(part, try self.watchedReplay(of: part, in: room)) }
         try walk.walk(archive, in: self.repository) { try self.progress("searching", $0) }
 
-        let events = walk.runs.flatMap { run in
-            ((run.replay as? GroupReplay)?.watch?.finish() ?? (run.replay as? WALReplay)?.watch?.finish() ?? []).map {
-                event in
-                var event = event
-                event.space = run.part.chain.source.space
-                return event
+        var events: [StreamID: [ArchiveEvent]] = [:]
+        for run in walk.runs {
+            let source = run.part.chain.source
+            let found = (run.replay as? GroupReplay)?.watch?.finish() ?? (run.replay as? WALReplay)?.watch?.finish()
+            for var event in found ?? [] {
+                event.space = source.space
+                events[source.stream, default: []].append(event)
             }
         }
         let cause = walk.damage?.description ?? "a batch is missing"
@@ -129,9 +150,7 @@ package struct EventSearch {
             let recent = merged.indices.reversed().prefix {
                 event.time.nanoseconds - merged[$0].time.nanoseconds <= Self.shardSpread
             }
-            let same = recent.first {
-                (merged[$0].space, merged[$0].kind, merged[$0].text) == (event.space, event.kind, event.text)
-            }
+            let same = recent.first { merged[$0].isAlike(event) }
             if let same, let count = event.count {
                 merged[same].count? += count
             } else {
@@ -149,15 +168,47 @@ package struct EventSearch {
         let recovered = try self.repository.end(of: archive.name, from: 0, through: last)?.index.chains ?? []
         var changed: Set<StreamID> = []
         for name in try self.repository.batches(of: archive.name, from: last + 1) {
-            changed.formUnion(try self.repository.batch(name).stretches.map(\.stream))
+            for stretch in try self.repository.batch(name).stretches where !changed.contains(stretch.stream) {
+                let kind = spaces.lazy.flatMap(\.chains).first { $0.source.stream == stretch.stream }?.source.kind
+                if try stretch.hasClientWrites(kind: kind, key: HashKey(archive.founding.cluster)) {
+                    changed.insert(stretch.stream)
+                }
+            }
+        }
+        // Nothing tells what a gap has held.
+        for chain in spaces.flatMap(\.chains)
+        where !recovered.contains(where: { $0.source.stream == chain.source.stream && $0.since == chain.since }) {
+            changed.insert(chain.source.stream)
         }
         return spaces.filter { $0.chains.contains { changed.contains($0.source.stream) } }.map { space in
             let end = recovered.filter { $0.source.parent == space.parent && $0.state == .open }.map(\.until).min()
             let text =
-                "the old site went on after the recovery: restore its last state with --id \(backup) --at latest --as NAME"
+                "lost: the old site may have later writes. Restore its last state with --id \(backup) --at latest --as NAME"
             var event = ArchiveEvent(.lost, at: end ?? space.chains[0].since, text)
             event.space = space.name
             return event
         }
+    }
+}
+
+extension Stretch {
+    /// A node that starts adds entries too, and tests its primary.
+    fileprivate func hasClientWrites(kind: SpaceKind?, key: HashKey) throws -> Bool {
+        guard !self.stream.isWAL else {
+            var reader = WALReader(self.body[...], at: self.from.index, segmentBytes: PostgresRebuild.segmentBytes)
+            reader.readAll()
+            return reader.commits > 0
+        }
+        guard kind != .postgres else { return false }
+        var hasWrites = false
+        for entry in try self.entries(key: key) {
+            entry.forEachCommand { command in
+                switch kind == .files ? try? FilesCommand(command) : nil {
+                case .claim?, .settle?, .locate?, .place?, .whole?, .dismiss?, .pack?: break
+                default: hasWrites = true
+                }
+            }
+        }
+        return hasWrites
     }
 }

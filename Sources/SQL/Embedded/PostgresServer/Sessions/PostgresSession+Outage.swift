@@ -1,9 +1,11 @@
 import Database
+import Replication
 import Synchronization
 
 /// The databases that a node cannot serve because it is cut off, by name.
 struct DatabaseOutage: Sendable {
     var isCutOff = false
+    var isFenced = false
     /// For each database of the cluster, whether it is affected.
     var databases: [String: Bool] = [:]
 
@@ -30,7 +32,7 @@ extension PostgresSession {
         guard self.server.cannotServe(parameters["database"] ?? parameters["user"] ?? "") else { return }
         let settings = Self.settings(inOptions: parameters["options"] ?? "") + parameters.map { ($0.key, $0.value) }
         guard !settings.contains(where: { $0.0.lowercased() == "kintsugi.read" && $0.1 == "stale" }) else { return }
-        throw Self.cutOff("57P03")
+        throw self.cutOff("57P03")
     }
 
     /// Between two queries.
@@ -48,11 +50,12 @@ extension PostgresSession {
                 hint: "Connect again, repeat LISTEN, and read what may have changed.")
         }
         if self.cancellation.isMoving, self.cancellation.isGone { return PostgresError(DatabaseError.moved) }
-        return self.server.cannotServe(self.facts.database) ? Self.cutOff("57P01") : nil
+        return self.server.cannotServe(self.facts.database) ? self.cutOff("57P01") : nil
     }
 
-    private static func cutOff(_ code: String) -> PostgresError {
-        PostgresError(
+    private func cutOff(_ code: String) -> PostgresError {
+        guard !self.server.isFenced else { return PostgresError(code, Outage.fenceReason) }
+        return PostgresError(
             code, "this node is cut off from the other nodes",
             hint: "Connect to another node. `options=-ckintsugi.read=stale` reads what this one has.")
     }
