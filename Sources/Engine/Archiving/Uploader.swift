@@ -12,6 +12,8 @@ package struct Uploader: Sendable {
     package static let indexDistance: UInt64 = 16
     /// No more is fetched for a batch of this size, nor for buckets while so much waits for its chunks.
     package static let batchBytes = 8 << 20
+    /// By so many batches, an uploader may be ahead of another that runs at the same time.
+    package static let overlap: UInt64 = 16
     /// For a node that does not answer, and may be the only one that can continue a chain.
     private static let patience = Nanoseconds.seconds(10)
     /// With more chains, only some batches have the index.
@@ -45,6 +47,12 @@ package struct Uploader: Sendable {
 
     /// The batch has no room for more, so the nodes may have more.
     package var isFull: Bool { self.bytes >= Self.batchBytes }
+
+    /// A restore from a base that begins now reads the batches from this one on. `nextNumber` would not do:
+    ///
+    /// 1. A is being replaced by B. A stores batch 2, and takes a base at entry 33.
+    /// 2. B is slower. Its own batch 2 has the entries up to 35, and its later batches continue that one.
+    package var firstBatchOfBase: UInt64 { max(self.nextNumber, Self.overlap + 1) - Self.overlap }
 
     // MARK: Streams
 
@@ -218,5 +226,25 @@ package struct Uploader: Sendable {
         self.archived = index
         self.indexed = (batch.number, now)
         self.hasChainsChanged = false
+    }
+}
+
+/// Where two uploaders have run at once, the latest batch may not be the one that got furthest:
+///
+/// 1. B replaces A, stores batch 9 with the entries up to 53, and reports that. The nodes drop those entries.
+/// 2. A's own batch 9 arrives, which ends at 43. A successor that continues it finds a gap.
+extension Uploader {
+    /// The first number that two recent batches share, if any. A successor then continues the `furthest` of the indexes
+    /// from that number on, and otherwise the latest index.
+    ///
+    /// - Parameter numbers: of the listed batches, in order.
+    package static func firstContested(among numbers: [UInt64]) -> UInt64? {
+        guard let latest = numbers.last else { return nil }
+        return zip(numbers, numbers.dropFirst()).first { $0 == $1 && latest - $0 <= Self.overlap }?.0
+    }
+
+    /// - Parameter indexes: in the order of their batches. Of equals, the later one counts.
+    package static func furthest(of indexes: some BidirectionalCollection<ArchiveIndex>) -> ArchiveIndex? {
+        indexes.reversed().max { $0.until?.nanoseconds ?? 0 < $1.until?.nanoseconds ?? 0 }
     }
 }

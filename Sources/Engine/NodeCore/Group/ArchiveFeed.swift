@@ -15,7 +15,18 @@ package struct ArchiveDemand: Equatable, Sendable {
         self.isFenced = isFenced
     }
 
-    func keeps(_ entry: Entry) -> Bool { self.keepsSince.map { entry.time >= $0 } ?? false }
+    /// Asked from the newest entry backwards, up to the first that may go. An inherited time tells nothing:
+    ///
+    /// 1. A group is idle, and the archive complete up to now.
+    /// 2. A new leader's first entry has the time of the last write. A checkpoint would drop it, and leave a gap.
+    func keeps(_ entry: Entry) -> Bool {
+        self.keepsSince.map { entry.time >= $0 || entry.mayInheritTime } ?? false
+    }
+}
+
+extension Entry {
+    /// A replica makes these by itself, with the time of the entry before. They change no client's data.
+    package var mayInheritTime: Bool { self.kind == .empty || self.kind == .membership }
 }
 
 /// Gives the archive's uploader what one node has. It changes nothing, and wakes no group.
@@ -106,10 +117,16 @@ package struct ArchiveFeed {
         return stretch
     }
 
-    /// A time that no later entry falls below. Only a leader can tell.
+    /// The others may have had a new leader for as long as it stood still, and it has yet to hear of that.
+    private var wasFrozen: Bool {
+        self.core.presence.isPaused(now: self.core.now)
+            || self.core.now - self.core.presence.awakeSince < Self.idleMargin
+    }
+
+    /// A time that no later change falls below. Only a leader can tell.
     private func present(of group: Group, after index: LogIndex) -> WallTime? {
         let decider = group.replica.strategy.isAppointed ? self.core.system : group
-        guard self.leads(group), self.core.canDecide(decider) else { return nil }
+        guard self.leads(group), self.core.canDecide(decider), !self.wasFrozen else { return nil }
         let now = self.core.time(of: group).nanoseconds
         let present = WallTime(nanoseconds: now - min(now, Self.idleMargin))
         guard index < group.replica.lastIndex else { return present }
