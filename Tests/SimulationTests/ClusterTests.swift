@@ -176,6 +176,11 @@ import Testing
     /// What may show it.
     private static func invariants(of bug: PlantedBug) -> [SimulationInvariant] {
         switch bug {
+        case .archivesUnagreed: [.archiveHoldsAgreed]
+        case .compactsUnarchived, .collectsUnarchived: [.archiveHasNoGap]
+        case .joinsHistories: [.archiveReplays]
+        case .completesWithoutChunks: [.archiveHasChunks]
+        case .promotesBeforeMarker: [.promotionMissesNothing]
         case .balancesForEver: [.balanced]
         case .countsPlacedCopies: [.majorityHasIt]
         case .servesByCatalog: [.oneShardASlot]

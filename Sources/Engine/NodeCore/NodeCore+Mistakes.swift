@@ -6,6 +6,9 @@ extension NodeCore {
     /// By this node's copy of the catalog.
     package func record(of id: GroupID) -> GroupRecord? { self.catalog.records[id] }
 
+    /// The group's share of the limit that all logs have together.
+    package func logShare(of id: GroupID) -> Int? { self.groups[id].map(self.maxLogBytes(of:)) }
+
     /// It hears all peers, and knows who leads the system group.
     package var trustsEverybody: Bool {
         self.peers.allSatisfy { $0.isConnected && !$0.isUnreachable } && self.wake(.system)?.replica.leader != nil

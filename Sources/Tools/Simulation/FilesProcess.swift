@@ -220,7 +220,8 @@ final class FilesProcess {
 
     private func reconcile() {
         self.rest = nil
-        let view = self.core.contentsView
+        var view = self.core.contentsView
+        if self.bug == .collectsUnarchived { view.unarchivedSince = nil }
         var progress = self.reconciler.progress
         if self.bug == .countsWithoutChunks { (progress.round, progress.missing) = (view.round, 0) }
         self.core.contentsChanged(progress, of: self.group)
@@ -268,6 +269,7 @@ final class FilesProcess {
             do { try self.world.checkRemoval(of: names, by: self.header?.placement ?? Placement()) } catch {
                 self.world.after(0) { _ in throw error }
             }
+            self.world.archive?.noteRemoval(of: names, from: self.disk)
             self.disk.remove(names)
             self.reconcile()
         case .survey(let names, let members): self.survey(names, at: members[...], [], view)

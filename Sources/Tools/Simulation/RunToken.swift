@@ -15,6 +15,7 @@ extension SimulationOptions {
         if self.faultTime != defaults.faultTime { token += "+ticks=\(self.ticks)" }
         if self.workload != defaults.workload { token += "+workload=\(self.workload.rawValue)" }
         if self.faults != defaults.faults { token += "+faults=\(self.faults)" }
+        if let archive, archive != defaults.archive { token += "+archive=\(archive.rawValue)" }
         if let keptFaults { token += "+keep=\(keptFaults.sorted().map(String.init).joined(separator: ","))" }
         if self.noise != 0 { token += "+noise=\(self.noise)" }
         return token
@@ -42,6 +43,7 @@ extension SimulationOptions {
         case "workload": try self.setWorkload(value)
         case "planted": break
         case "faults": self.faults = try FaultModel(parsing: value)
+        case "archive": try self.setArchive(value)
         case "keep": try self.setKeptFaults(value)
         case "noise": self.noise = try Self.number(value, "noise", 0...UInt64.max)
         default: throw UnreadableOption("'\(pair[0])' in '\(token)' is not known.")
@@ -89,6 +91,14 @@ extension SimulationOptions {
         for part in bug.conditions {
             do { try self.set(part[...], of: bug.rawValue) } catch { fatalError(error.description) }
         }
+    }
+
+    private mutating func setArchive(_ text: String) throws(UnreadableOption) {
+        guard let scenario = ArchiveScenario(rawValue: text) else {
+            throw UnreadableOption(
+                "There is no archive '\(text)': \(ArchiveScenario.allCases.map(\.rawValue).joined(separator: ", ")).")
+        }
+        self.archive = scenario
     }
 
     private mutating func setKeptFaults(_ text: String) throws(UnreadableOption) {

@@ -99,6 +99,22 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case plansAreSound
     /// When a database has filled the disks, its rows can be deleted, and it then takes new ones.
     case deletionMakesRoom
+    /// The archive holds no entry that a failover has taken back.
+    case archiveHoldsAgreed
+    /// A replay from any base reaches the end of its chain, and has the replicas' state at every index.
+    case archiveReplays
+    /// The archive has every chunk that a restorable state names.
+    case archiveHasChunks
+    /// A chain claims no moment before which it lacks an entry.
+    case archivePeriodsAreWhole
+    /// A chain breaks only if faults took the entries or chunks that follow, or its log is too long to keep.
+    case archiveHasNoGap
+    /// Once healed, the archive can restore every space as it is.
+    case archiveCatchesUp
+    /// A promoted site has every batch that the old one counted as archived before it saw the marker.
+    case promotionMissesNothing
+    /// A node that knows of a promotion acknowledges no new write.
+    case fencedNodesRefuse
     /// The run comes to an end.
     case terminates
 }
@@ -215,4 +231,5 @@ package struct SimulationReport: Sendable {
     /// Changes of users that returned, and rotations of the key that ended.
     package var revocations = 0
     package var keyRotations = 0
+    package var archive: ArchiveReport?
 }

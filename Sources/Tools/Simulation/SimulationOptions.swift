@@ -17,6 +17,8 @@ package struct SimulationOptions: Sendable {
     /// Connections of clients to each node.
     package var connectionsPerNode = 2
     package var faults = FaultModel()
+    /// Nil: the cluster has no continuous archive.
+    package var archive: ArchiveScenario?
     /// Numbers of the faults that happen, of those that the seed gives; nil: all.
     package var keptFaults: Set<Int>?
     /// Another draw of all that is no fault (delays, latencies, requests) around the same faults.

@@ -130,6 +130,7 @@ extension World {
             now: node.instant(at: self.now))
 
         self.begin(node)
+        self.archive?.started(node, with: configuration)
         for (group, mark, number) in node.core!.snapshotsToLoad {
             self.add(.action(.load(group, mark, number: number)), to: node)
         }
@@ -152,7 +153,7 @@ extension World {
         guard self.schedule.model[.audited] == 0, self.placed == nil, self.founders.contains(node.member) else {
             return false
         }
-        guard self.access == nil else { return false }
+        guard self.access == nil, self.archive == nil else { return false }
         // It has no primary-backup for databases.
         if self.database != nil, self.mayLoseTails { return false }
         if self.evicting != nil || self.files != nil, self.options.seed % 5 != 0 { return false }
@@ -286,6 +287,7 @@ extension World {
         try self.carryOut(node)
         node.lastTurn = self.now
         try self.checkInvariants(node)
+        self.archive?.turned(node)
         try self.endAccessTurn(at: node)
         self.armDeadline(node)
         if let (restoration, run) = node.restores { return self.restore(node, by: restoration, after: run) }
@@ -320,6 +322,7 @@ extension World {
         let isFull = if case .full = node.disk.condition { true } else { false }
         node.core!.checkedFreeSpace(isExhausted: isFull || node.disk.freeBytes == 0)
         self.measureRoom(of: node)
+        self.archive?.ticked(node)
         node.core!.tick()
         self.followAccounts(at: node)
         self.scheduleTurn(node)
@@ -337,6 +340,7 @@ extension World {
         }
         try self.invariants.note(records: core.effects.records, node: node)
         self.noteWritten(core.effects.records)
+        self.archive?.history.note(core.effects.records)
         self.noteAcknowledgements(of: core, node)
         if core.effects.journalTicket > 0 {
             var records: [JournalRecord] = []
@@ -426,6 +430,7 @@ extension World {
         case .checkpointDone(let group, let index):
             self.counts.checkpoints += 1
             self.noteCheckpoint(node, group, index)
+            if let said = node.core!.ownDigest(group, at: index) { self.archive?.history.noteCheckpoint(said) }
             self.note(.checkpoint, node, raw(group), index)
         case .snapshotInstalled(let group, let index):
             self.counts.installed += 1
@@ -451,8 +456,12 @@ extension World {
         case .rollbackWaits, .outageChanged, .tailDamaged: break
         case .superseded:
             throw Violation(.runsGrow, "node \(node.number) gives way to another process, and there is none")
-        case .detached: self.counts.detached += 1
-        case .attached: self.counts.attached += 1
+        case .detached(let group):
+            self.counts.detached += 1
+            self.archive?.keptLogs[node.index]?[group]?.isDetached = true
+        case .attached(let group, _):
+            self.counts.attached += 1
+            self.archive?.keptLogs[node.index]?[group] = nil
         case .removed: try self.removedWhileAway(node)
         case .learnerAdded(let group, let member): self.note(.learner, node, raw(group), UInt64(member.node.rawValue))
         case .promoted(let group, let member, _):

@@ -82,6 +82,7 @@ package final class World {
     let files: FilesLoad?
     let evicting: EvictingLoad?
     let access: AccessLoad?
+    var archive: SimulatedArchive?
     var tails = Tails()
     var ambush: Ambush?
     var isAuditing = false
@@ -197,6 +198,7 @@ package final class World {
 
     private func runToEnd() throws {
         self.drawClockDrifts()
+        self.archive = self.options.archive.map { SimulatedArchive(self, $0) }
         for node in self.nodes { self.queue.add(.start(node.index, life: 0), at: self.random.below(30_000_000)) }
         for slot in self.clients.slots.indices {
             self.queue.add(.client(slot), at: 20_000_000 + self.random.below(60_000_000))
@@ -267,6 +269,7 @@ package final class World {
         report.evictedKeys = self.evicting?.evictedKeys ?? 0
         report.revocations = self.access?.revocations ?? 0
         report.keyRotations = self.access?.rotations ?? 0
+        report.archive = self.archive?.report
         report.disksRestored = self.counts.disksRestored
         report.copiesDeleted = self.counts.copiesDeleted
         report.copiesBalanced = self.counts.copiesBalanced

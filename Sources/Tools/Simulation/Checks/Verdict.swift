@@ -31,7 +31,7 @@ extension SimulationInvariant {
     package var verdict: Verdict {
         switch self {
         case .liveness, .majorityServes, .cutOffNodesRefuse, .requestsAnswered, .terminates, .balanced,
-            .deletionMakesRoom:
+            .deletionMakesRoom, .archiveCatchesUp:
             .liveness
         case .historyUndecided: .unknown
         default: .safety

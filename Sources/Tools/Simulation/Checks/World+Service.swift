@@ -29,6 +29,7 @@ extension World {
 
     /// Disks that are slow or sick, and states that are made anew, have their own patience.
     var watchesService: Bool {
+        guard self.options.archive != .promoted else { return false }
         let kinds: [FaultKind] = [
             .streamCut, .datagramCut, .deadConnection, .oneWayCut, .partition, .partialPartition, .flappingLink,
             .connectionDrop, .processCrash, .pause, .heartbeatLoss, .packetLoss, .clientDisconnect, .outage,

@@ -250,6 +250,7 @@ extension World {
 
     private func moveClock(of node: SimulatedNode, by distance: Nanoseconds, isAhead: Bool) {
         self.note(.clockJump, node, distance, isAhead ? 1 : 0)
+        self.archive?.hasClockJumped = true
         if isAhead { node.wallOffset += distance } else { node.wallOffset -= distance }
     }
 

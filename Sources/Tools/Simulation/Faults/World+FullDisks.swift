@@ -17,6 +17,7 @@ extension World {
 
     /// Where nodes neither end nor lose each other, nor have disks that are sick in another way.
     var watchesReads: Bool {
+        guard self.options.archive != .promoted else { return false }
         let kinds: [FaultKind] = [
             .fullDisks, .transfer, .pause, .connectionDrop, .heartbeatLoss, .packetLoss, .clientDisconnect, .slowLink,
         ]

@@ -20,6 +20,7 @@ extension World {
     func poll() throws {
         self.after(.milliseconds(20), .poll)
         self.restoreVotes()
+        try self.archive?.considerEnding()
         switch self.phase {
         case .recovering:
             guard self.present.allSatisfy({ $0.isRunning && $0.core!.isReady }), self.isLed else { break }
@@ -37,7 +38,8 @@ extension World {
         case .faults, .done:
             break
         }
-        guard self.now - self.healedAt < self.options.recoveryBound + self.timeForRoom else {
+        let timeForArchive = self.archive == nil ? 0 : SimulatedArchive.patience
+        guard self.now - self.healedAt < self.options.recoveryBound + self.timeForRoom + timeForArchive else {
             if let ballast, self.phase != .recovering, self.hasUnfinishedBallast {
                 throw Violation(.deletionMakesRoom, "the database is at \(ballast.stage); \(self.stateOfAffairs)")
             }
@@ -87,6 +89,7 @@ extension World {
             ("a database that serves", self.isDatabaseServed),
             ("files that serve, with all chunks", self.areFilesSettled),
             ("confirmed users and keys", self.isAccessSettled),
+            ("an archive that has caught up", self.archive?.isOver ?? true),
             ("a complete ledger", self.isLedgerComplete),
             ("the quarantine on all nodes", self.isQuarantineCopied),
             ("right states", self.present.allSatisfy { !self.isWrong($0) && $0.core?.isReady ?? false }),

@@ -72,6 +72,14 @@ extension PlantedBug {
         case .countsWithoutPacks: ["workload=files", "faults=disks-in-turn,slow-link,slow-disk,every=300", "ticks=400"]
         case .dropsUnconfirmedCopies: ["workload=files", "faults=nodes", "ticks=400"]
 
+        // The archive.
+        case .archivesUnagreed: ["archive=healthy", "strategy=primary-backup", "workload=writes", "faults=tails"]
+        case .compactsUnarchived: ["archive=healthy", "faults=transfer,process-crash"]
+        case .collectsUnarchived: ["archive=failing", "workload=files", "faults=none"]
+        case .joinsHistories: ["archive=failing", "workload=writes", "faults=total-power-cut,every=1000"]
+        case .completesWithoutChunks: ["archive=failing", "workload=files", "faults=none"]
+        case .promotesBeforeMarker: ["archive=promoted", "workload=writes", "faults=none"]
+
         default: []
         }
     }

@@ -81,6 +81,12 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case readsWithoutCopy = "reads-without-copy"
     case leasesFromTheAnswer = "leases-from-the-answer"
     case confirmsUnsavedKeys = "confirms-unsaved-keys"
+    case archivesUnagreed = "archives-unagreed"
+    case compactsUnarchived = "compacts-unarchived"
+    case collectsUnarchived = "collects-unarchived"
+    case joinsHistories = "joins-histories"
+    case completesWithoutChunks = "completes-without-chunks"
+    case promotesBeforeMarker = "promotes-before-marker"
 
     var concernsSpaces: Bool { self == .forgetsDrops || self == .retiresByInference }
 
@@ -171,6 +177,12 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .readsWithoutCopy: "A node that has given up its copy of a database takes its last pages for current."
         case .leasesFromTheAnswer: "A node's lease on users counts from its read's answer, not from when it asked."
         case .confirmsUnsavedKeys: "A node confirms a step of a key rotation before it has saved it."
+        case .archivesUnagreed: "The archive takes entries that are committed, but that a failover may cut off."
+        case .compactsUnarchived: "A replica drops entries that are not archived yet."
+        case .collectsUnarchived: "Chunks are deleted as garbage before the entries that named them are archived."
+        case .joinsHistories: "Where no replica can continue a chain, it goes on with whatever the log has now."
+        case .completesWithoutChunks: "A bucket's entries enter the archive before their chunks."
+        case .promotesBeforeMarker: "A new site reads the last batches first, and then stores its marker."
         case .sealsHalves: "An entry is made in the middle of a transaction."
         case .takesSilenceForNo: "A commit whose answer is lost counts as one that never was."
         case .breaksInvariant: "After a restart an invariant of the code itself breaks: the process dies of it."

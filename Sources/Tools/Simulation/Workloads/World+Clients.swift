@@ -116,6 +116,8 @@ extension World {
         let isExposed = self.nodes[self.clients.slots[slot].node].wrongStates[.default] != nil
         switch outcome {
         case .done, .number, .value:
+            try self.archive?.checkAcknowledged(
+                self.clients.operations[number], at: self.nodes[self.clients.slots[slot].node])
             if isExposed { self.clients.lose(number) } else { self.clients.answer(number, outcome, at: self.now) }
         case .unknown, .refused, .pending, .lost:
             self.clients.answer(number, outcome, at: self.now)

@@ -1,0 +1,48 @@
+import Replication
+import Simulation
+import Testing
+
+/// The continuous archive: `SimulatedArchive` runs it, and `SimulatedArchive+Checks` has its checks.
+@Suite struct SimulatedArchiveTests {
+    private func run(_ token: String) throws -> ArchiveReport {
+        try #require(try World.run(SimulationOptions(token: token)).archive)
+    }
+
+    @Test(arguments: Strategy.allCases, ["mixed", "sharded+nodes=4", "database", "files"])
+    func replaysReachTheReplicasStates(strategy: Strategy, workload: String) throws {
+        for seed in Sweep(1...7) {
+            let report = try self.run("\(seed)+archive=failing+strategy=\(strategy.name)+workload=\(workload)")
+            #expect(report.statesCompared > 0)
+            #expect(workload != "files" || report.chunks > 0)
+        }
+    }
+
+    @Test(arguments: Strategy.allCases) func failoversLeaveNoGap(strategy: Strategy) throws {
+        for seed in Sweep(1...14) {
+            let report = try self.run("\(seed)+archive=healthy+strategy=\(strategy.name)+faults=transfer,pause")
+            #expect(report.gaps == 0 && report.snapshotsCompared > 0)
+        }
+    }
+
+    @Test func aFencedSiteUploadsItsRemainder() throws {
+        let reports = try Sweep(1...21).map { try self.run("\($0)+archive=promoted") }
+        #expect(reports.contains { $0.lateBatches > 0 })
+    }
+
+    @Test(arguments: ArchiveScenario.allCases) func drawnRunsHold(scenario: ArchiveScenario) throws {
+        for seed in Sweep.isWhole ? UInt64(9000)..<9100 : 9000..<9002 {
+            _ = try World.run(SimulationOptions(token: "\(seed)+archive=\(scenario.rawValue)").drawing())
+        }
+    }
+
+    @Test(arguments: [
+        // A new leader's first entry has an old time, and was compacted.
+        "5018+workload=database+faults=twins+archive=failing",
+        // Two uploaders number their batches apart, and a base began after the slower one's.
+        "6020+nodes=4+strategy=in-sync+workload=moving+faults=ambushes+archive=promoted",
+        // A replaced uploader's batch came last, and its successor continued that one.
+        "116+strategy=primary-backup+ticks=400+faults=pause,partition,one-way-cut,stream-cut,every=800+archive=healthy",
+    ]) func runsThatOnceFailed(token: String) throws {
+        _ = try self.run(token)
+    }
+}
