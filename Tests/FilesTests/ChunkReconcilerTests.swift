@@ -94,6 +94,24 @@ struct ChunkReconcilerTests {
         #expect(self.rig.run(seconds: 10).round == 1 && self.rig.disks[3] == [0, 1, 2, 3])
     }
 
+    @Test(arguments: [true, false]) func garbageStaysUntilItIsArchivedOrTheArchiveEnds(archiveEnds: Bool) {
+        self.rig.view.unarchivedSince = self.rig.now
+        self.rig.run(seconds: 10)
+        let beforeDeletion = self.rig.now
+        self.rig.machine.send(.settle(node: 1, writer: 1, below: 4))
+        self.rig.machine.send(.remove([[0]], .none))
+        self.rig.run(seconds: 60)
+        #expect(self.rig.disks[3] == [0, 1, 2, 3])
+
+        self.rig.view.unarchivedSince = beforeDeletion
+        self.rig.run(seconds: 60)
+        #expect(self.rig.disks[3] == [0, 1, 2, 3])
+
+        self.rig.view.unarchivedSince = archiveEnds ? nil : self.rig.now
+        self.rig.run(seconds: 20)
+        #expect(self.rig.disks[3] == [1, 2, 3])
+    }
+
     @Test func noMoveToAFullDiskBeginsUntilItHasRoom() {
         self.rig.machine.send(.place([member(1), member(2)], version: 2))
         func finishMove() {

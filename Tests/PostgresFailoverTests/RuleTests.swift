@@ -111,6 +111,19 @@ import Testing
         #expect(self.releases(&primacy, 20))
     }
 
+    @Test mutating func theArchiveAllowsTheQuorumNoLag() {
+        var quorum = self.record.quorum
+        quorum.lag = 8
+        self.record.apply(.count(epoch: self.record.epoch, quorum: quorum))
+        var primacy = Primacy(self.record, fork: 10)
+        _ = primacy.next(self.record, in: self.all, now: self.now)
+        primacy.standby(b, flushed: 19, replayed: 19)
+        primacy.standby(d, flushed: 20, replayed: 20)
+        #expect(self.releases(&primacy, 20))
+        let allowed = [20, 19].map { primacy.mayArchive($0) }
+        #expect(allowed == [false, true])
+    }
+
     @Test mutating func rule7AQuorumIsRecordedOnlyWhenItHasAllCommits() {
         var primacy = Primacy(self.record, fork: 10)
         _ = primacy.next(self.record, in: self.all, now: self.now)

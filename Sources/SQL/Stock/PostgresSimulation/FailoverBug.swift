@@ -1,4 +1,4 @@
-/// A breach of one rule of decisions 0045 and 0053, in the order of the rules. The simulator must catch each.
+/// A breach of one rule of decisions 0045, 0053 and 0058, in their order. The simulator must catch each.
 package enum FailoverBug: String, CaseIterable, Sendable {
     case reportsWhileReceiving = "reports-while-receiving"
     case ignoresTimelines = "ignores-timelines"
@@ -11,6 +11,7 @@ package enum FailoverBug: String, CaseIterable, Sendable {
     case trustsRestartedCopy = "trusts-restarted-copy"
     case hidesLoss = "hides-loss"
     case deletesWhileCounted = "deletes-while-counted"
+    case archivesWithLag = "archives-with-lag"
 
     package var explanation: String {
         switch self {
@@ -25,6 +26,7 @@ package enum FailoverBug: String, CaseIterable, Sendable {
         case .trustsRestartedCopy: "the choice does not wait for copies that replay, although a witness has restarted"
         case .hidesLoss: "a copy is rewound without a report of the commits that it gives up"
         case .deletesWhileCounted: "a copy deletes itself for room before it has left the quorum"
+        case .archivesWithLag: "WAL is archived as soon as a reply may leave, although the quorum may lag"
         }
     }
 }

@@ -30,18 +30,23 @@ package struct FailoverWorld {
     var quiet: Int?
     /// The longest history that a client has heard of.
     var acknowledged: [ModelRecord] = []
+    let archives: Bool
+    /// The longest history that the continuous archive has taken.
+    var archived: [ModelRecord] = []
     var lastID = 0
     var hasOpenSavepoints = false
     /// More faults than the model covers: acknowledged commits may go, but not unreported.
     var loss: (isExcused: Bool, hasHappened: Bool) = (false, false)
     var lossesBefore: [FailoverRecord.Loss] = []
     package internal(set) var replies = 0
+    package var archivedRecords: Int { self.archived.count }
     package var terms: Int { self.record.term - 1 }
 
     /// - Parameter strategy: to begin with; nil draws one.
     package init(seed: UInt64, strategy: Strategy? = nil, bug: FailoverBug? = nil) {
         self.random = Random(seed: seed)
         self.bug = bug
+        self.archives = seed >= Self.firstSeedWithArchive || bug == .archivesWithLag
         let nodes = Array(0..<self.pick([3, 3, 4, 5]))
         var specification = Specification(version: 15, copies: 3)
         specification.strategy = strategy ?? self.pick([.consensus, .consensus, .inSync, .primaryBackup])
@@ -138,23 +143,29 @@ package struct FailoverWorld {
     /// Finds a loss before a client could.
     private mutating func checkRecord() throws(Violation) {
         if self.loss.isExcused { self.acceptLoss() }
-        guard let last = self.acknowledged.indices.last else { return }
+        try self.checkKept(self.acknowledged, "an acknowledged commit")
+        try self.checkKept(self.archived, "WAL that is archived")
+    }
+
+    private func checkKept(_ history: [ModelRecord], _ name: String) throws(Violation) {
+        guard let last = history.indices.last else { return }
         func isCompleteOrWiped(_ node: Int) -> Bool {
-            self.copies[node].wal.map { $0.count > last && $0[last] == self.acknowledged[last] } ?? true
+            self.copies[node].wal.map { $0.count > last && $0[last] == history[last] } ?? true
         }
         guard self.record.quorum.isMet(by: { isCompleteOrWiped($0) || self.copies[$0].hasLostTail }) else {
-            throw Violation(description: "the recorded quorum lacks an acknowledged commit")
+            throw Violation(description: "the recorded quorum lacks \(name)")
         }
         let hasStopped =
             self.record.phase == .fencing || self.record.hasPrimary && self.copies[self.record.primary].primacy == nil
         guard isCompleteOrWiped(self.record.primary) || hasStopped && self.copies[self.record.primary].hasLostTail
         else {
-            throw Violation(description: "the appointed primary lacks an acknowledged commit")
+            throw Violation(description: "the appointed primary lacks \(name)")
         }
     }
 
     private mutating func acceptLoss() {
         guard self.record.phase == .promoting, let wal = self.copies[self.record.primary].wal else { return }
+        self.archived = zip(wal, self.archived).prefix { $0 == $1 }.map(\.0)
         let common = zip(wal, self.acknowledged).prefix { $0 == $1 }.count
         guard common < self.acknowledged.count else { return }
         self.acknowledged.removeLast(self.acknowledged.count - common)
@@ -184,6 +195,7 @@ package struct FailoverWorld {
             }
         }
         self.copies[node].replies = held
+        try self.archive(from: node)
     }
 
     /// Under `primary-backup`, the last `max-lag` of what a client hears may be lost, and no more.

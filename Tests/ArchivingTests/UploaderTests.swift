@@ -1,0 +1,88 @@
+import Archiving
+import Replication
+import Testing
+
+@Suite struct UploaderTests {
+    var uploader = Uploader(following: [.space()])
+    let first = Stretch.start().followed(at: 1, 2)
+
+    @Test mutating func entriesCountAsArchivedOnlyOnceTheirBatchIsStored() throws {
+        self.uploader.take(self.first, at: second(2))
+        #expect(self.uploader.questions == [StreamQuestion(cache, after: self.first.to)])
+        let batch = try #require(self.uploader.batch(at: second(2)))
+        #expect(batch.number == 2 && batch.stretches == [self.first])
+        #expect(self.uploader.archived.until == second(0))
+        self.uploader.stored(batch, at: second(2))
+        #expect(self.uploader.archived.until == second(2) && self.uploader.nextNumber == 3)
+    }
+
+    @Test func anIdleClusterStoresOnlyHeartbeats() {
+        #expect(self.uploader.batch(at: second(4)) == nil)
+        #expect(self.uploader.batch(at: second(5))?.stretches == [])
+    }
+
+    @Test mutating func repeatedStretchesAndOtherHistoriesAreIgnored() {
+        let other = Stretch.start().followed(at: 1, 2, term: 2).followed(at: 3, term: 2)
+        for stretch in [self.first, self.first, other] { self.uploader.take(stretch, at: second(3)) }
+        #expect(self.uploader.store(at: 3)?.stretches == [self.first])
+    }
+
+    @Test mutating func aSuccessorContinuesFromTheStoredIndex() {
+        self.uploader.take(self.first, at: second(2))
+        self.uploader.store(at: 2)
+        self.uploader.take(self.first.followed(at: 3), at: second(3))
+        var successor = Uploader(continuing: self.uploader.archived, nextNumber: 3)
+        successor.follow(SourceList([.space()], dropped: []), at: second(4))
+        #expect(successor.questions == [StreamQuestion(cache, after: self.first.to)])
+    }
+
+    @Test func aBaseAlsoNeedsTheBatchesOfASlowerUploader() {
+        let firsts = [1, 17, 100].map { Uploader(continuing: ArchiveIndex(), nextNumber: $0).firstBatchOfBase }
+        #expect(firsts == [1, 1, 84])
+    }
+
+    @Test mutating func aSuccessorOfTwoUploadersContinuesTheFurthest() {
+        #expect(Uploader.firstContested(among: [7, 8, 9]) == nil)
+        #expect(Uploader.firstContested(among: [7, 8, 8, 9, 9]) == 8)
+        #expect(Uploader.firstContested(among: [8, 8] + (9...40)) == nil)
+        let behind = self.uploader.archived
+        self.uploader.take(self.first, at: second(2))
+        self.uploader.store(at: 2)
+        #expect(Uploader.furthest(of: [behind, self.uploader.archived, behind]) == self.uploader.archived)
+    }
+
+    @Test mutating func aChainWaitsForANodeThatDoesNotAnswer() {
+        for time: UInt64 in [1, 10] { self.uploader.noteLacking(cache, isCertain: false, at: second(time)) }
+        #expect(self.uploader.followed == [cache])
+        self.uploader.noteLacking(cache, isCertain: false, at: second(11))
+        #expect(self.uploader.takeGaps().map(\.source.stream) == [cache])
+        #expect(self.uploader.questions == [StreamQuestion(cache, after: nil)])
+    }
+
+    @Test mutating func aNewChainHasAnotherNameAlthoughTheClockStands() throws {
+        self.uploader.noteLacking(cache, isCertain: true, at: second(0))
+        self.uploader.take(.start(), at: second(0))
+        self.uploader.store(at: 0)
+        let chains = self.uploader.archived.chains
+        try #require(chains.map(\.state) == [.broken, .open])
+        #expect(chains[0].since < chains[1].since)
+    }
+
+    @Test mutating func onlyTheCatalogsWordDropsASpace() {
+        self.uploader.follow(SourceList([], dropped: []), at: second(1))
+        #expect(self.uploader.followed == [cache])
+        self.uploader.follow(SourceList([], dropped: [cache]), at: second(1))
+        #expect(self.uploader.store(at: 1)?.index?.chains.map(\.state) == [.dropped])
+    }
+
+    @Test(arguments: [true, false]) func aBucketsEntriesWaitForTheirChunks(areFound: Bool) {
+        var uploader = Uploader(following: [.space(kind: .files)])
+        uploader.take(self.first, at: second(2))
+        #expect(uploader.awaitingContents == [self.first] && uploader.questions.isEmpty)
+        #expect(uploader.store(at: 2)?.stretches == [])
+        #expect(uploader.archived.until == second(0))
+        if areFound { uploader.contentsStored(of: cache) } else { uploader.contentsLost(of: cache) }
+        #expect(uploader.store(at: 3)?.stretches == (areFound ? [self.first] : []))
+        #expect(uploader.archived.chains.map(\.state) == [areFound ? .open : .broken])
+    }
+}
