@@ -42,6 +42,10 @@ import Testing
         "6020+nodes=4+strategy=in-sync+workload=moving+faults=ambushes+archive=promoted",
         // A replaced uploader's batch came last, and its successor continued that one.
         "116+strategy=primary-backup+ticks=400+faults=pause,partition,one-way-cut,stream-cut,every=800+archive=healthy",
+        // A node led again, and its uploader went on from before another's batches.
+        "520028+nodes=5+workload=database+faults=rot+archive=failing",
+        // The only replica with the next entries had restarted, and did not know that they were agreed.
+        "520192+strategy=in-sync+workload=files+faults=any-file+archive=healthy",
     ]) func runsThatOnceFailed(token: String) throws {
         _ = try self.run(token)
     }

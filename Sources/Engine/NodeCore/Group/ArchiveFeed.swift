@@ -91,9 +91,12 @@ package struct ArchiveFeed {
             return .stretch(self.stretch(of: group, after: end, room: 0))
         }
         guard after.index <= agreed else {
+            // After a restart, a replica may have what follows without knowing yet that it is agreed.
+            if group.replica.log.hash(at: after.index) == after.hash {
+                return .stretch(Stretch(of: question.stream, at: after, until: WallTime(nanoseconds: 0)))
+            }
             // A leader has every entry that was ever agreed, unless the disks went back.
-            let isOtherHistory = self.leads(group) && group.replica.log.hash(at: after.index) != after.hash
-            return isOtherHistory ? .lacking(question.stream) : nil
+            return self.leads(group) ? .lacking(question.stream) : nil
         }
         // A hole is being filled from the peers.
         guard group.replica.log.hole(at: after.index) == nil else { return nil }

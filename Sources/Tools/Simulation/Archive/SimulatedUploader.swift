@@ -14,6 +14,8 @@ final class SimulatedUploader {
     unowned let archive: SimulatedArchive
     let node: SimulatedNode
     private let life: Int
+    /// Of `system`. In a later term, another uploader may have gone on meanwhile.
+    private let term: Term?
     private(set) var hasEnded = false
     private(set) var uploader = Uploader(continuing: ArchiveIndex(), nextNumber: 0)
     /// Nothing may enter the uploader between `batch` and `stored`.
@@ -28,6 +30,7 @@ final class SimulatedUploader {
         self.archive = archive
         self.node = node
         self.life = node.life
+        self.term = node.core!.inspect(.system)?.term
         self.request { [target = archive.target] in
             Uploader(continuing: target.indexToContinue, nextNumber: target.latestNumber + 1)
         } done: { uploader in
@@ -43,7 +46,9 @@ final class SimulatedUploader {
     // MARK: Rounds
 
     private func beginRound() {
-        guard self.node.core!.inspect(.system)?.role == .leader else { return self.hasEnded = true }
+        guard let view = self.node.core!.inspect(.system), view.role == .leader, view.term == self.term else {
+            return self.hasEnded = true
+        }
         guard let list = ArchiveFeed(self.node.core!).sources(followed: self.uploader.followed) else {
             return self.rest()
         }
