@@ -37,7 +37,7 @@ extension Uploader {
     /// With a chain for each source, begun at the second 0.
     init(following sources: [Source]) {
         self.init(continuing: ArchiveIndex(), nextNumber: 1)
-        self.follow(SourceList(sources, dropped: []), at: second(0))
+        self.follow(SourceList(sources, dropped: []))
         for source in sources { self.take(.start(of: source.stream), at: second(0)) }
         self.store(at: 0)
     }

@@ -40,7 +40,7 @@ import Testing
 
     @Test func aGapLeavesEarlierMomentsRestorable() throws {
         var uploader = Uploader(continuing: self.index([(.catalog, 50), (.space(), 10)]), nextNumber: 9)
-        uploader.follow(SourceList([.catalog, .space()], dropped: []), at: second(20))
+        uploader.follow(SourceList([.catalog, .space()], dropped: []))
         uploader.noteLacking(cache, isCertain: true, at: second(20))
         uploader.take(.start(at: 40), at: second(20))
         uploader.store(at: 40)

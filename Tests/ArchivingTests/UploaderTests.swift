@@ -32,7 +32,7 @@ import Testing
         self.uploader.store(at: 2)
         self.uploader.take(self.first.followed(at: 3), at: second(3))
         var successor = Uploader(continuing: self.uploader.archived, nextNumber: 3)
-        successor.follow(SourceList([.space()], dropped: []), at: second(4))
+        successor.follow(SourceList([.space()], dropped: []))
         #expect(successor.questions == [StreamQuestion(cache, after: self.first.to)])
     }
 
@@ -69,9 +69,9 @@ import Testing
     }
 
     @Test mutating func onlyTheCatalogsWordDropsASpace() {
-        self.uploader.follow(SourceList([], dropped: []), at: second(1))
+        self.uploader.follow(SourceList([], dropped: []))
         #expect(self.uploader.followed == [cache])
-        self.uploader.follow(SourceList([], dropped: [cache]), at: second(1))
+        self.uploader.follow(SourceList([], dropped: [cache]))
         #expect(self.uploader.store(at: 1)?.index?.chains.map(\.state) == [.dropped])
     }
 

@@ -152,6 +152,7 @@ def test_what_the_old_site_took_after_a_recovery_is_listed_and_restorable(tmp_pa
         [event] = Command()("backup", "events", *target)["events"]
         assert (event["space"], event["kind"]) == ("carts", "lost")
         kintsugi("backup", "unschedule", "--unfence")
+        assert "another target" in kintsugi.refusal("backup", "schedule", *target, "--continuous")
         backup = event["description"].split("--id ")[1].split()[0]
         kintsugi(
             "backup", "restore", *target, "--space", "carts", "--id", backup, "--at", "latest", "--as", "remainder"
@@ -163,12 +164,14 @@ def test_what_the_old_site_took_after_a_recovery_is_listed_and_restorable(tmp_pa
 def test_a_second_recovery_fences_the_cluster_of_the_first(tmp_path, key):
     target = (tmp_path / "vault", *key)
     with one_node(tmp_path / "old", PORT) as kintsugi:
-        kintsugi("backup", "schedule", *target, "--continuous")
+        Keys.create(kintsugi, "unsaved")
+        kintsugi("backup", "schedule", *target, "--continuous", "--exclude", "unsaved")
         archived(kintsugi, "default")
     first, second = (
         Command()("recover", "--dir", tmp_path / name, "--from", *target, "--accept-loss", "--stopped")
         for name in ["first", "second"]
     )
+    assert second["missing"] == ["unsaved"]
     with serving(tmp_path, first, PORT + 21), serving(tmp_path, second, PORT + 22):
         eventually("the fence", lambda: Command("--connect", f"{HOST}:{PORT + 21}").status().get("fenced"))
         archived(Command("--connect", f"{HOST}:{PORT + 22}"), "default")

@@ -15,8 +15,6 @@ package struct Chain: Equatable, Sendable, ArchiveCodable {
     package var state = State.open
     /// When it began. That tells it from the stream's other chains.
     package let since: WallTime
-    /// The space may have had another name before.
-    package var namedSince = WallTime(nanoseconds: 0)
     package var tip: StreamPosition
     /// It holds every change of an earlier time.
     package var until: WallTime
@@ -31,7 +29,7 @@ package struct Chain: Equatable, Sendable, ArchiveCodable {
     package func encode(into out: inout [UInt8]) {
         self.source.encode(into: &out)
         out.append(self.state.rawValue)
-        for time in [self.since, self.namedSince, self.until] { out.put(time) }
+        for time in [self.since, self.until] { out.put(time) }
         self.tip.encode(into: &out)
     }
 
@@ -40,7 +38,6 @@ package struct Chain: Equatable, Sendable, ArchiveCodable {
         guard let state = State(rawValue: try reader.read(UInt8.self)) else { throw MalformedBytes("a chain's state") }
         self.state = state
         self.since = try reader.time()
-        self.namedSince = try reader.time()
         self.until = try reader.time()
         self.tip = try StreamPosition(&reader)
     }

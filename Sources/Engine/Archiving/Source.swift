@@ -30,7 +30,7 @@ package struct Source: Equatable, Sendable, ArchiveCodable {
     package static let systemName = "system"
 
     package var stream: StreamID
-    /// The space's first group. It stays the same when the name changes.
+    /// The space's first group, which tells it from other spaces that have had its name.
     package var parent: GroupID
     /// As clients name the space.
     package var space: String
@@ -40,8 +40,6 @@ package struct Source: Equatable, Sendable, ArchiveCodable {
     package var parts: Int
     /// Of a shard.
     package var slots: Range<Int>?
-    /// A restore is still building the space.
-    package var isStaged = false
 
     package init(_ stream: StreamID, of parent: GroupID, named space: String, kind: SpaceKind?, parts: Int) {
         self.stream = stream
@@ -59,7 +57,6 @@ package struct Source: Equatable, Sendable, ArchiveCodable {
         for number in [self.parts, self.slots?.lowerBound ?? 0, self.slots?.count ?? 0] {
             out.append(littleEndian: UInt16(number))
         }
-        out.put(self.isStaged)
     }
 
     package init(_ reader: inout ByteReader) throws(MalformedBytes) {
@@ -75,7 +72,6 @@ package struct Source: Equatable, Sendable, ArchiveCodable {
         let firstSlot = Int(try reader.read(UInt16.self))
         let slotCount = Int(try reader.read(UInt16.self))
         self.slots = slotCount == 0 ? nil : firstSlot..<firstSlot + slotCount
-        self.isStaged = try reader.flag()
     }
 }
 

@@ -18,10 +18,10 @@ package struct SpacePeriods: Equatable, Sendable {
     /// Each of its streams is followed and has a base.
     package private(set) var isCurrent: Bool
 
-    /// Of every space but those that a restore has never finished, in the order of their creation.
+    /// Of every space, in the order of their creation.
     package static func all(in index: ArchiveIndex, bases: [Base]) -> [SpacePeriods] {
         let basesByStream = Dictionary(grouping: bases, by: \.stream)
-        let spaces = Dictionary(grouping: index.chains.filter { !$0.source.isStaged }, by: \.source.parent)
+        let spaces = Dictionary(grouping: index.chains, by: \.source.parent)
         var all = spaces.sorted { $0.key < $1.key }.map { SpacePeriods($0.value, basesByStream) }
         // A space is restored with the catalog of the same moment.
         let catalog = all.first { $0.parent == .system }?.periods ?? []
@@ -34,8 +34,7 @@ package struct SpacePeriods: Equatable, Sendable {
             guard let first = bases[chain.source.stream]?.filter({ $0.starts(chain) }).map(\.time).min() else {
                 return nil
             }
-            let start = max(first, chain.namedSince)
-            return start <= chain.until ? start...chain.until : nil
+            return first <= chain.until ? first...chain.until : nil
         }
         let source = chains[chains.count - 1].source
         let streams = Dictionary(grouping: chains, by: \.source.stream).values.map { $0.compactMap(period) }

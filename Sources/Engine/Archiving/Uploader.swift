@@ -52,35 +52,25 @@ package struct Uploader: Sendable {
     ///
     /// 1. A is being replaced by B. A stores batch 2, and takes a base at entry 33.
     /// 2. B is slower. Its own batch 2 has the entries up to 35, and its later batches continue that one.
-    package var firstBatchOfBase: UInt64 { max(self.nextNumber, Self.overlap + 1) - Self.overlap }
+    package var firstBatchOfBase: UInt64 { Self.firstBatch(ofBaseBefore: self.nextNumber) }
+
+    package static func firstBatch(ofBaseBefore next: UInt64) -> UInt64 { max(next, Self.overlap + 1) - Self.overlap }
 
     // MARK: Streams
 
     /// - Parameter isWanted: false for a space that the schedule leaves out.
-    package mutating func follow(_ list: SourceList, at now: WallTime, where isWanted: (Source) -> Bool = { _ in true })
-    {
+    package mutating func follow(_ list: SourceList, where isWanted: (Source) -> Bool = { _ in true }) {
         let sources = list.sources
         self.round += 1
         self.sources = Dictionary(sources.filter(isWanted).map { ($0.stream, $0) }) { first, _ in first }
         let existing = Set(sources.map(\.stream))
-        for (stream, at) in self.places.sorted(by: { $0.key < $1.key }) {
-            if let source = self.sources[stream] {
-                self.rename(at, as: source, now)
-            } else if list.dropped.contains(stream) {
+        for stream in self.followed where self.sources[stream] == nil {
+            if list.dropped.contains(stream) {
                 self.close(stream, as: .dropped)
             } else if existing.contains(stream) {
                 self.close(stream, as: .broken)
             }
         }
-    }
-
-    private mutating func rename(_ at: Int, as source: Source, _ now: WallTime) {
-        let former = self.index.chains[at].source
-        // No space becomes staged again: that catalog is behind.
-        guard former != source, former.isStaged || !source.isStaged else { return }
-        self.index.chains[at].source = source
-        self.index.chains[at].namedSince = now
-        self.hasChainsChanged = true
     }
 
     /// Those that have an open chain.

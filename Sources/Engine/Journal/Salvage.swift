@@ -164,42 +164,38 @@ package enum Salvage {
     ) throws {
         func random() -> UInt64 { UInt64.random(in: 0 ... .max) }
         let key = (0..<32).map { _ in UInt8.random(in: 0 ... .max) }
-        do {
-            try Self.requireEmpty(path)
-            try Files.makeDirectory(path + "/snapshots")
-            let old = try gather()
-            let groups = old.groups
-            let (runs, lastRun) = Self.runs(after: old.runs, but: old.node)
-            var identity = NodeIdentity(
-                cluster: old.cluster, node: old.node, incarnation: Incarnation(high: random(), low: random()),
-                run: lastRun)
-            identity.history = RunHistory()
-            var draft = Draft(path: path, identity: identity, groups: groups)
-            try complete(&draft)
-            let (journal, _) = try Journal.open(
-                directory: path + "/journal", identity: identity.journal, segmentBytes: 16 << 20
-            ) { _ in }
-            for (ticket, group) in groups.enumerated() {
-                let records = Self.records(of: group, deciding: draft.decisions[group.group] ?? [], for: identity)
-                journal.submit(records, ticket: UInt64(ticket) + 1)
-            }
-            guard journal.close() else { throw DirectoryRefused("The disk under \(path) does not answer.") }
-            // What is there is what counts.
-            let written = try Journal.recover(directory: path + "/journal", identity: identity.journal).0
-            guard written.groups.count == groups.count, written.lost == nil,
-                written.groups.allSatisfy({ $0.entries.last?.kind == .membership && $0.holes.isEmpty })
-            else { throw DirectoryRefused("The disk under \(path) did not take the whole journal: is it full?") }
-            var seed = ClusterSeed(cluster: old.cluster, alone: identity.member, at: old.address, key: key)
-            seed.strategy = old.strategy
-            for name in DataDirectory.seeds {
-                try Files.replace(path + "/" + name, with: Array(seed.text.utf8), directory: path)
-            }
-            for name in Self.runFiles { try Files.replace(path + "/" + name, with: runs.file, directory: path) }
-            // Last: before it the directory is nobody's.
-            try DataDirectory.write(identity, path: path)
-        } catch let error as FileError {
-            throw DirectoryRefused("The new cluster cannot be made in \(path): \(error).")
+        try Self.requireEmpty(path)
+        try Files.makeDirectory(path + "/snapshots")
+        let old = try gather()
+        let groups = old.groups
+        let (runs, lastRun) = Self.runs(after: old.runs, but: old.node)
+        var identity = NodeIdentity(
+            cluster: old.cluster, node: old.node, incarnation: Incarnation(high: random(), low: random()),
+            run: lastRun)
+        identity.history = RunHistory()
+        var draft = Draft(path: path, identity: identity, groups: groups)
+        try complete(&draft)
+        let (journal, _) = try Journal.open(
+            directory: path + "/journal", identity: identity.journal, segmentBytes: 16 << 20
+        ) { _ in }
+        for (ticket, group) in groups.enumerated() {
+            let records = Self.records(of: group, deciding: draft.decisions[group.group] ?? [], for: identity)
+            journal.submit(records, ticket: UInt64(ticket) + 1)
         }
+        guard journal.close() else { throw DirectoryRefused("The disk under \(path) does not answer.") }
+        // What is there is what counts.
+        let written = try Journal.recover(directory: path + "/journal", identity: identity.journal).0
+        guard written.groups.count == groups.count, written.lost == nil,
+            written.groups.allSatisfy({ $0.entries.last?.kind == .membership && $0.holes.isEmpty })
+        else { throw DirectoryRefused("The disk under \(path) did not take the whole journal: is it full?") }
+        var seed = ClusterSeed(cluster: old.cluster, alone: identity.member, at: old.address, key: key)
+        seed.strategy = old.strategy
+        for name in DataDirectory.seeds {
+            try Files.replace(path + "/" + name, with: Array(seed.text.utf8), directory: path)
+        }
+        for name in Self.runFiles { try Files.replace(path + "/" + name, with: runs.file, directory: path) }
+        // Last: before it the directory is nobody's.
+        try DataDirectory.write(identity, path: path)
     }
 
     /// The logs have sessions of the old cluster's runs. So all runs of the new one come after those, also after such that no

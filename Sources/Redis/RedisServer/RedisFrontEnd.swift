@@ -179,9 +179,8 @@ extension RedisFrontEnd: CoreLoopClients {
             var reply = ReplyBuffer()
             reply.integer(Int64(count))
             return reply.bytes.withUnsafeBytes { self.server.deliver($0, to: client) }
-        case .notWritten where self.server.outage.isFenced:
-            text = "-NOQUORUM nothing was written: \(Outage.fenceReason)\r\n"
-        case .notRead where self.server.outage.isFenced: text = "-NOQUORUM \(Outage.fenceReason)\r\n"
+        case .notWritten where self.server.outage.isFenced, .notRead where self.server.outage.isFenced:
+            text = "-NOQUORUM nothing was written: another site has taken over from this cluster\r\n"
         case .notWritten: text = "-NOQUORUM nothing was written: no leader could be reached in time\r\n"
         case .unknown:
             text = "-UNKNOWN the write may or may not take effect: its outcome did not arrive in time\r\n"

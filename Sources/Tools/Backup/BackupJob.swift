@@ -49,6 +49,15 @@ package struct BackupJob {
         _ = try repository.backups().last(where: \.isFinished).flatMap(repository.intactManifest)
     }
 
+    /// A continuous schedule would fence the cluster again, if a recovery has marked its archive there.
+    package func checkIsUnfenced(history: Int) throws {
+        guard !self.target.isDirectory || access(self.target.location, R_OK) == 0,
+            try self.target.open().isPromoted(ArchiveName(cluster: self.scheduledSeries, history: history))
+        else { return }
+        throw BackupError(
+            "another site was recovered from this cluster's archive in that target: choose another target")
+    }
+
     package func run(progress: @escaping BackupProgress) throws -> Manifest {
         let started = secondsSince1970()
         let spaces = try self.cluster.retrying(self.spaces)

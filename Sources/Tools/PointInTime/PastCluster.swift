@@ -217,8 +217,7 @@ package final class PastCluster {
             derivedMasterKey: S3Key(id: master.access_key, secret: master.secret_key))
         var commands = [CatalogCommand.backups(self.record(after: catalog.backups))]
         for space in catalog.spaces where !space.isHidden && space.group.id != .default && !draft.has(space.group.id) {
-            // A recovered cluster keeps what the operator has to restore or drop.
-            guard !self.purpose.isRecovery || space.isStaged else { continue }
+            // The node would wait for its other replicas for ever.
             commands += [.protect(name: space.name, isOn: false), .drop(name: space.name)]
         }
         let end = self.ends.map(\.time).min() ?? self.moment

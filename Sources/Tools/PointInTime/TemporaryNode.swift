@@ -11,6 +11,8 @@ import Replication
 package final class TemporaryNode {
     /// PostgreSQL first replays its WAL.
     private static let startLimit = Nanoseconds.seconds(3600)
+    /// What even an empty node takes on its disk.
+    private static let journalBytes = 128 << 20
     private static let patienceForProblem = Nanoseconds.seconds(30)
 
     package let past: PastCluster
@@ -37,7 +39,7 @@ package final class TemporaryNode {
             try scratch.checkRoom()
             try progress(activity, bytes)
         }
-        try scratch.checkRoom(for: plan.parts.reduce(0) { $0 + $1.base.space.bytes })
+        try scratch.checkRoom(for: plan.parts.reduce(Self.journalBytes) { $0 + $1.base.space.bytes })
         let search = try EventSearch(
             of: [], since: WallTime(nanoseconds: 0), in: repository, scratch: scratch, progress: progress)
         let plan = try search.aligningShards(of: plan)

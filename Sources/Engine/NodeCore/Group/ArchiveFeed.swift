@@ -44,7 +44,7 @@ package struct ArchiveFeed {
             cluster: configuration.cluster, strategy: configuration.strategy, founders: configuration.founders)
     }
 
-    /// Nil while the catalog is being loaded.
+    /// A space that a restore builds appears at its swap. Nil while the catalog is being loaded.
     package func sources(followed: [StreamID]) -> SourceList? {
         guard self.core.system.hasState else { return nil }
         let spaces = Dictionary(grouping: self.core.spaces, by: \.parent)
@@ -55,10 +55,9 @@ package struct ArchiveFeed {
             for part in parts {
                 for isWAL in streams {
                     var source = Source(
-                        StreamID(part.group.id, isWAL: isWAL), of: first.parent, named: first.lastingName,
+                        StreamID(part.group.id, isWAL: isWAL), of: first.parent, named: first.name,
                         kind: first.kind, parts: parts.count * streams.count)
                     source.slots = part.shard?.slots
-                    source.isStaged = first.isStaged
                     sources.append(source)
                 }
             }

@@ -23,11 +23,15 @@ struct ArchiveKeeper: Sendable {
     private func run() {
         var archiver: Archiver?
         var status = BackupStatus()
+        var term: UInt32?
         let verification = Verification()
         while true {
             usleep(status.isContinuous ? 200_000 : 1_000_000)
             guard let snapshot = self.monitor.snapshot else { continue }
             if snapshot.backups.version != status.version { status = snapshot.backupStatus }
+            // Another node may have led in between, and archived further.
+            if term != snapshot.catalogGroup?.term { archiver = nil }
+            term = snapshot.catalogGroup?.term
             guard snapshot.leadsCatalog, status.isContinuous, let schedule = status.schedule else {
                 archiver = nil
                 continue
@@ -83,5 +87,7 @@ struct ArchiveKeeper: Sendable {
 }
 
 extension NodeSnapshot {
-    var leadsCatalog: Bool { self.report.status.groups.contains { $0.group == "system" && $0.leads } }
+    fileprivate var catalogGroup: NodeStatus.Group? { self.report.status.groups.first { $0.group == "system" } }
+
+    var leadsCatalog: Bool { self.catalogGroup?.leads == true }
 }

@@ -49,8 +49,7 @@ struct BaseJob {
 
     /// - Parameter batch: one that is stored already.
     func run(_ chains: [Chain], suffix: String, after batch: UInt64) throws -> Manifest {
-        // Another uploader, whose numbers lag, may store what follows these bases.
-        let firstBatch = batch - min(batch, 16)
+        let firstBatch = Uploader.firstBatch(ofBaseBefore: batch + 1)
         let founding = try self.links.ask(.founding, at: self.context.node, for: Founding.self)
         let masterKey = try self.links.cluster.ask(.files(.environment), for: FilesEnvironment.self)
         return try BackupWriter.write(

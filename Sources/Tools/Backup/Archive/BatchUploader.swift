@@ -60,7 +60,7 @@ struct BatchUploader {
                 "the target has lost batch \(expected): mount it again, or run `kintsugi backup schedule` to start anew there"
             )
         }
-        self.uploader = Uploader(continuing: end?.index ?? ArchiveIndex(), nextNumber: end.map { $0.batch + 1 } ?? 0)
+        self.uploader = Uploader(continuing: end?.index ?? ArchiveIndex(), nextNumber: end.map { $0.batch + 1 } ?? 1)
     }
 
     private var now: WallTime { WallTime(nanoseconds: realTime()) }
@@ -94,7 +94,7 @@ struct BatchUploader {
             $0.state == .open && list.dropped.contains($0.source.stream)
                 && $0.until.nanoseconds + Self.awaitedTime < self.now.nanoseconds
         }
-        self.uploader.follow(list, at: self.now) { $0.stream == .system || selection.contains($0.space) }
+        self.uploader.follow(list) { $0.stream == .system || selection.contains($0.space) }
         if let bases = self.progress.value.bases { self.uploader.forgetChains(without: bases) }
     }
 

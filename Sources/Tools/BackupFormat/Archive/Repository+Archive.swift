@@ -20,21 +20,23 @@ extension Repository {
 
     package func batch(_ name: BatchName) throws -> Batch { try Batch(encoded: self.get("\(name)", in: .log)) }
 
-    /// The newest index that can be read, and the number of the newest batch. Nil if there is no batch from `first` on.
+    /// The index that has come furthest, and the number of the newest batch. Nil if there is no batch from `first` on.
     package func end(of archive: ArchiveName, from first: UInt64, through last: UInt64 = .max) throws
         -> (index: ArchiveIndex, batch: UInt64)?
     {
         let margin = 2 * Uploader.indexDistance
         let names = try self.batches(of: archive, from: first - min(first, margin)).filter { $0.number <= last }
         guard let latest = names.last, latest.number >= first else { return nil }
-        for name in names.reversed().prefix(Int(8 * margin)) {
+        let contested = Uploader.firstContested(among: names.map(\.number)) ?? .max
+        var indexes: [ArchiveIndex] = []
+        for name in names.reversed().prefix(Int(8 * margin)) where indexes.isEmpty || name.number >= contested {
             do {
-                if let index = try self.batch(name).index { return (index, latest.number) }
+                if let index = try self.batch(name).index { indexes.insert(index, at: 0) }
             } catch let error as BackupError where error.isDamage {
                 continue
             }
         }
-        return (ArchiveIndex(), latest.number)
+        return (Uploader.furthest(of: indexes) ?? ArchiveIndex(), latest.number)
     }
 
     // MARK: Chunks

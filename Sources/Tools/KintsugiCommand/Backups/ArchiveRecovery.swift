@@ -136,7 +136,7 @@ struct ArchiveRecovery: ParsableArguments {
         for end in receipt.spaces { print("  \(end.space.padded(to: width))\(end.time)") }
         if !receipt.missing.isEmpty {
             print("The archive has no copy of: \(receipt.missing.joined(separator: ", ")).")
-            print("Restore these from a backup, or remove them with `kintsugi space drop --force`.")
+            print("The new cluster lacks these spaces. Restore them from a backup, if you have one.")
         }
         print("Later writes are missing. If the old cluster reaches the target again, it turns its clients away.")
         print("Start it: kintsugi serve --dir \(receipt.dir) --node \(receipt.node)")

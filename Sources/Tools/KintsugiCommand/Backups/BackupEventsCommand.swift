@@ -62,9 +62,10 @@ extension BackupCommand {
                     id: "\($0.id)", time: timestamp($0.time), space: $0.space, kind: $0.kind.rawValue, count: $0.count,
                     description: $0.description)
             }
-            let end = archives.compactMap(\.catalog?.periods.last?.upperBound).max()
+            let periods = archives.flatMap(\.namedSpaces).filter { self.space.isEmpty || self.space.contains($0.name) }
+                .flatMap(\.periods)
             let outcome = Outcome(since: timestamp(since), events: rows, warnings: search.failures)
-            print(self.target.json ? encoded(outcome) : Self.text(outcome, end: end))
+            print(self.target.json ? encoded(outcome) : Self.text(outcome, since: since, periods))
             for failure in search.failures { note("Warning: \(failure).") }
             if !search.failures.isEmpty { throw ExitCode(1) }
         }
@@ -80,9 +81,15 @@ extension BackupCommand {
             return archives
         }
 
-        private static func text(_ outcome: Outcome, end: WallTime?) -> String {
+        private static func text(_ outcome: Outcome, since: WallTime, _ periods: [SpacePeriods.Period]) -> String {
             guard !outcome.events.isEmpty else {
-                return "No events since \(outcome.since).\(end.map { " The archive ends at \(timestamp($0))." } ?? "")"
+                guard let start = periods.map(\.lowerBound).min(), let end = periods.map(\.upperBound).max(),
+                    end >= since
+                else {
+                    return "The archive has nothing since \(outcome.since)."
+                }
+                return
+                    "No events between \(timestamp(max(start, since))) and \(timestamp(end)), where the archive ends."
             }
             let width = (outcome.events.map(\.space.utf8.count).max() ?? 0) + 2
             return outcome.events.map {

@@ -59,8 +59,11 @@ extension BackupCommand {
             summary.state = "complete"
             summary.missing = nil
             summary.warnings = warnings
-            let moments = zip(summary.spaces ?? [], summary.as_of ?? []).map {
+            var moments = zip(summary.spaces ?? [], summary.as_of ?? []).map {
                 "restored \(self.subject($0)) as of \($1.time)"
+            }
+            if !moments.isEmpty, let users = summary.users, users > 0 {
+                moments.append("restored \(users) user\(users == 1 ? "" : "s")")
             }
             print(
                 self.target.json

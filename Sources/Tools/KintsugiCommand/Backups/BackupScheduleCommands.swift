@@ -53,7 +53,8 @@ extension BackupCommand {
             (schedule.encrypted, schedule.max_rate) = (destination.key != nil, try self.rate.bytes())
             schedule.tls_ca = self.target.trust.authority.map(KeptSettings.anchored)
             let cluster = try self.target.backupClient()
-            guard try cluster.ask(.backup(.status), for: BackupStatus.self).fenced != true else {
+            let status = try cluster.ask(.backup(.status), for: BackupStatus.self)
+            guard status.fenced != true else {
                 throw BackupError(
                     "another site has taken over from this cluster: see `kintsugi backup unschedule --help`")
             }
@@ -61,6 +62,7 @@ extension BackupCommand {
             var job = try BackupJob(of: cluster, to: destination, maxRate: 0)
             job.selection = self.spaces.selection
             try job.check()
+            if self.continuous { try job.checkIsUnfenced(history: status.history ?? 0) }
             let secrets = String(decoding: AdminJSON.encode(destination), as: UTF8.self)
             try cluster.changeStatus { .schedule($0.following(schedule), secrets: secrets) }
             if destination.hasSessionToken {

@@ -53,7 +53,7 @@ final class SimulatedUploader {
             return self.rest()
         }
         self.archive.history.follow(list.sources)
-        self.uploader.follow(list, at: self.now)
+        self.uploader.follow(list)
         let questions = self.uploader.questions
         self.askAll { node in
             self.overreaching(ArchiveFeed(node.core!).answers(to: questions, ofLeader: true), at: node)
