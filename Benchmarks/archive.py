@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import redis
+
 from harness.nodes import ENVIRONMENT, HOST, NODES, Cluster, eventually
 from harness.spaces import Bucket, Database
 

@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 import psycopg
 import redis
 from botocore.exceptions import BotoCoreError, ClientError
+
 from harness.nodes import ENVIRONMENT, HOST, eventually
 from harness.testing import BINARY, PORT, s3_client
 

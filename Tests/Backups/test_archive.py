@@ -6,6 +6,7 @@ import psycopg
 import pytest
 import redis
 from archiving import Keys, Objects, Rows, StockRows, archived, incidents, moment, opened, utc, write
+
 from harness.nodes import HOST, eventually
 from harness.testing import PORT, Command, one_node, run
 

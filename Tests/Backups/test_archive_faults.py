@@ -24,9 +24,10 @@ from archiving import (
     utc,
     write,
 )
+from scripted_s3 import error, scripted_s3
+
 from harness.nodes import ENVIRONMENT, HOST, NODES, Cluster, eventually
 from harness.testing import BINARY, PORT, Command, one_node, run, three_nodes
-from scripted_s3 import error, scripted_s3
 
 PORTS = [PORT + node for node in NODES]
 STRATEGIES = ["consensus", *(pytest.param(name, marks=pytest.mark.long) for name in ["in-sync", "primary-backup"])]
