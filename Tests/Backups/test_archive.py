@@ -101,6 +101,7 @@ def test_events_name_the_tables_and_leave_ordinary_work_out(kintsugi, target, ki
             assert session.execute("select count(*) from orders").fetchone() == (1999,)
 
 
+@pytest.mark.long
 def test_old_batches_and_chunks_expire_and_the_rest_replays(kintsugi, target):
     photos = Objects.create(kintsugi, "photos")
     write(photos, [0])

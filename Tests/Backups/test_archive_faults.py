@@ -131,6 +131,7 @@ def test_a_lost_site_is_recovered_and_the_old_one_is_fenced(tmp_path, key, vault
         assert [archive["history"] for archive in archives] == [0, 1]
 
 
+@pytest.mark.long
 def test_what_the_old_site_took_after_a_recovery_is_listed_and_restorable(tmp_path, key, monkeypatch):
     target = ("s3://vault/production", *key)
     with scripted_s3(monkeypatch) as server, one_node(tmp_path / "old", PORT) as kintsugi:

@@ -64,3 +64,13 @@ def test_names_stay_text(cluster, page):
         expect(page.locator("main .nodes" if view == "now" else "main table")).to_contain_text(name)
         assert page.locator("main script, main img").count() == 0
     page.unroute_all(behavior="ignoreErrors")
+
+
+def test_the_spaces_page_shows_what_the_archive_can_restore(cluster, page, tmp_path):
+    cluster.start(1)
+    (tmp_path / "key").write_text("5a" * 32)
+    page.goto(f"{cluster.url(1)}/#spaces")
+    cluster.say("backup", "schedule", tmp_path / "vault", "--continuous", "--key-file", tmp_path / "key")
+    expect(page.locator("main")).to_contain_text("Restorable periods")
+    expect(page.locator("main table").last.locator("td").nth(1)).to_contain_text(":")
+    check_layout(page, "archive", page.errors)

@@ -226,8 +226,8 @@ function archiveSection(archive) {
       At most ${archive.lag_seconds + 1} s of writes are not archived yet.</p>
     ${table(archive.spaces, [
       ["Space", "", (s) => html`<b>${s.name}</b>${note(s)}`],
-      ["From", "r", (s) => s.periods.map((period) => html`${moment(period.from_ms)}<br>`)],
-      ["Until", "r", (s) => s.periods.map((period) => html`${moment(period.until_ms)}<br>`)],
+      ["From", "", (s) => s.periods.map((period) => html`${moment(period.from_ms)}<br>`)],
+      ["Until", "", (s) => s.periods.map((period) => html`${moment(period.until_ms)}<br>`)],
     ])}`;
 }
 
