@@ -68,9 +68,8 @@ let engine = folder(
             "Node",
             [
                 "Accounts", "AdminAPI", "Archiving", "Authentication", "ByteText", "CKintsugi", "Catalog", "Digests",
-                "Formats",
-                "Journal", "Listening", "NodeCore", "PageStore", "Platform", "Replication", "TLS", "Telemetry",
-                "Transport", logging,
+                "Formats", "Journal", "Listening", "NodeCore", "PageStore", "Platform", "Replication", "TLS",
+                "Telemetry", "Transport", logging,
             ] + nio),
     ])
 
@@ -141,8 +140,8 @@ let stock = folder(
             "StockPostgres",
             [
                 "AdminAPI", "Archiving", "ByteText", "CSpawn", "Catalog", "Formats", "Journal", "Node", "NodeCore",
-                "Platform",
-                "PostgresFailover", "PostgresMessages", "PostgresRelay", "Replication", "SQLText", "Telemetry", logging,
+                "Platform", "PostgresFailover", "PostgresMessages", "PostgresRelay", "Replication", "SQLText",
+                "Telemetry", logging,
             ] + nio),
         .target(name: "CSpawn"),
     ])
@@ -202,8 +201,7 @@ let tools = folder(
             "Backup",
             [
                 "AdminAPI", "Archiving", "BackupFormat", "ByteText", "Cache", "Catalog", "Client", "Digests", "Files",
-                "Mount", "NodeCore",
-                "Platform", "Replication", "TLS", "Telemetry", "Terminal", logging,
+                "Mount", "NodeCore", "Platform", "Replication", "TLS", "Telemetry", "Terminal", logging,
             ]),
         layer(
             "PointInTime",
@@ -212,7 +210,9 @@ let tools = folder(
                 "Chunks", "Client", "Files", "Formats", "Journal", "Node", "NodeCore", "PageStore", "Pages", "Platform",
                 "PostgresFailover", "RedisServer", "Replication", "StockPostgres",
             ]),
-        layer("BackupFormat", ["AdminAPI", "Archiving", "ByteText", "COpenSSL", "Catalog", "Digests", "Formats"]),
+        layer(
+            "BackupFormat",
+            ["AdminAPI", "Archiving", "ByteText", "COpenSSL", "Catalog", "Digests", "Formats", "Replication"]),
         layer(
             "Console",
             [
@@ -234,9 +234,7 @@ let tools = folder(
             "Simulation",
             [
                 "Accounts", "Archiving", "Cache", "Catalog", "Database", "Files", "Formats", "Linearizability",
-                "NodeCore",
-                "PageStore", "Pages",
-                "Platform", "Replication", "Sharding",
+                "NodeCore", "PageStore", "Pages", "Platform", "Replication", "Sharding",
             ] + collections),
         layer("Linearizability", ["Replication"]),
         .executableTarget(name: "seeds", dependencies: ["Simulation"]),

@@ -86,7 +86,7 @@ private struct Target {
         #expect(try self.target.kept(by: RetentionPolicy(latest: 1)) == [2])
         try repository.verify(space) { _ in }
         _ = try self.target.kept(by: RetentionPolicy(latest: 1), at: ReadMark.lifetimeSeconds)
-        #expect(Folder.allCases.map { self.target.store.list($0).count } == [1, 1])
+        #expect([Folder.backups, .packs].map { self.target.store.list($0).count } == [1, 1])
     }
 
     /// Earlier releases take every name that ends with `manifest` for a whole backup.

@@ -3,7 +3,7 @@ import BackupFormat
 import Replication
 
 final class MemoryStore: ObjectStore {
-    var objects: [Folder: [String: [UInt8]]] = [.backups: [:], .packs: [:]]
+    var objects: [Folder: [String: [UInt8]]] = [.backups: [:], .packs: [:], .log: [:], .chunks: [:]]
 
     func put(_ bytes: [UInt8], as name: String, in folder: Folder) { self.objects[folder]![name] = bytes }
     func list(_ folder: Folder) -> [String: Int] { self.objects[folder]!.mapValues(\.count) }

@@ -50,7 +50,7 @@ private final class World: @unchecked Sendable {
         let repository = Repository(self.store, seal: Seal(key: nil))
         for series in ["a", "b"] { try repository.save(series: series) { try $0.write(Array(series.utf8)[...]) } }
         for series in ["a", "b", "a"] { try repository.prune(series, by: RetentionPolicy(latest: 1), at: 0) }
-        #expect(Folder.allCases.map { self.store.list($0).count } == [2, 2], "seed \(self.seed)")
+        #expect([Folder.backups, .packs].map { self.store.list($0).count } == [2, 2], "seed \(self.seed)")
     }
 
     private func check() throws {
