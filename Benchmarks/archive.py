@@ -43,7 +43,7 @@ class Archive:
 
         def current() -> list[Any]:
             spaces = self.backup("status").get("archive", {}).get("spaces", [])
-            ends = [space["periods"][-1]["until_ms"] if space["state"] == "archiving" else 0 for space in spaces]
+            ends = [max((period["until_ms"] for period in space["periods"]), default=0) for space in spaces]
             return list(spaces) if min(ends, default=0) >= now else []
 
         return eventually("the archive to catch up", current, 600)
