@@ -6,17 +6,22 @@ package enum Impatience {
     /// Returns why not to wait any longer, or nil.
     package typealias Objection = @Sendable () -> String?
 
+    /// Built with optimization by Swift 6.3, a program crashes when it binds a task-local value of a function type.
+    private struct Scope {
+        let objection: Objection
+    }
+
     private static let sliceMilliseconds = 100
 
-    @TaskLocal private static var current: Objection?
+    @TaskLocal private static var current: Scope?
 
     package static var isSet: Bool { Self.current != nil }
     /// For loops that try again.
-    package static var objection: String? { Self.current?() }
+    package static var objection: String? { Self.current?.objection() }
 
     /// While `body` waits to connect or to receive, `objection` is asked ten times a second. It replaces an outer one.
     package static func with<Value>(_ objection: @escaping Objection, _ body: () throws -> Value) rethrows -> Value {
-        try Self.$current.withValue(objection, operation: body)
+        try Self.$current.withValue(Scope(objection: objection), operation: body)
     }
 
     package static func after<Value>(seconds: UInt64, _ body: () throws -> Value) rethrows -> Value {
@@ -27,7 +32,7 @@ package enum Impatience {
     /// Returns false if the time has passed.
     static func wait(for events: Int32, on descriptor: Int32, milliseconds: Int) throws(ClientError) -> Bool {
         var waiting = pollfd(fd: descriptor, events: Int16(events), revents: 0)
-        guard let objection = Self.current else { return poll(&waiting, 1, Int32(milliseconds)) == 1 }
+        guard let objection = Self.current?.objection else { return poll(&waiting, 1, Int32(milliseconds)) == 1 }
         let deadline = monotonicNow() + UInt64(milliseconds) * 1_000_000
         repeat {
             if let reason = objection() { throw ClientError(description: reason) }
