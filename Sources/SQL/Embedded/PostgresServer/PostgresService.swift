@@ -11,18 +11,21 @@ package struct PostgresService: Service {
     package let kind = SpaceKind.database
     package let ports: [ServicePort]
     private let router: (any SessionRouter)?
+    private let pageCacheBytes: Int?
 
     /// It never gives out a number twice, so all nodes of a process may share it.
     private static let views = DatabaseViews()
 
-    package init(address: (host: String, port: Int), router: (any SessionRouter)? = nil) {
+    /// - Parameter pageCacheBytes: by default a quarter of the node's memory.
+    package init(address: (host: String, port: Int), router: (any SessionRouter)? = nil, pageCacheBytes: Int? = nil) {
         self.ports = [ServicePort("postgres", address, for: .clients)]
         self.router = router
+        self.pageCacheBytes = pageCacheBytes
     }
 
     package func open(_ context: ServiceContext) -> OpenService {
         let (configuration, identity) = (context.configuration, context.directory.identity)
-        let pages = PageCache(bytes: configuration.maxMemory / 4)
+        let pages = PageCache(bytes: self.pageCacheBytes ?? configuration.maxMemory / 4)
         return OpenService(
             makeMachine: { _ in DatabaseMachine(Self.views, cache: pages) },
             attach: { host in

@@ -38,6 +38,9 @@ struct ServeCommand: AsyncParsableCommand {
     /// For the temporary node of a restore: its clock starts here, in nanoseconds since 1970.
     @Option(help: .private) var asOf: UInt64?
 
+    /// A temporary node reads most pages once, and often shares its machine with a node that serves.
+    private static let temporaryPageCacheBytes = 32 << 20
+
     func run() async throws {
         Self.raiseDescriptorLimit()
         if let asOf {
@@ -45,7 +48,8 @@ struct ServeCommand: AsyncParsableCommand {
             exitWithParent()
         }
         let settings = try self.flags.settings()
-        var configuration = try Self.configuration(from: settings)
+        let pageCacheBytes = self.asOf == nil ? nil : Self.temporaryPageCacheBytes
+        var configuration = try Self.configuration(from: settings, pageCacheBytes: pageCacheBytes)
         let record = Self.serviceRecord(configuration, settings)
         if let record, record.exists { configuration.foundingRefusal = Self.foundingRefusal(configuration, record) }
         // The log comes and goes in such blocks. Else the allocator keeps what one stretch of it took, and a state that is as large
@@ -131,7 +135,9 @@ struct ServeCommand: AsyncParsableCommand {
         return min(clients, wanted)
     }
 
-    static func configuration(from settings: Settings) throws(CommandFailure) -> ServerConfiguration {
+    static func configuration(from settings: Settings, pageCacheBytes: Int? = nil) throws(CommandFailure)
+        -> ServerConfiguration
+    {
         guard settings[.node] != nil else { throw .usage("Specify the node's number: --node N.") }
         guard let directory = settings.text(.dir) else { throw .usage("Specify the data directory: --dir DIR.") }
         let node = UInt32(settings.number(.node))
@@ -176,7 +182,9 @@ struct ServeCommand: AsyncParsableCommand {
         let services: [any Service] = [
             RedisService(address: (redis.host, redis.port), maxClients: Self.clients(settings.number(.maxClients)))
                 .withDiscovery(settings, hosts: hosts),
-            PostgresService(address: listener(.postgresListen, 200), router: stock.router), stock,
+            PostgresService(
+                address: listener(.postgresListen, 200), router: stock.router, pageCacheBytes: pageCacheBytes),
+            stock,
             FilesService(
                 s3: listener(.s3Listen, 300),
                 // Always the same port, for whoever has a firewall to open.
