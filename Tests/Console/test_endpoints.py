@@ -60,6 +60,9 @@ def test_metrics_rules_dashboard_and_api(cluster, tmp_path):
 
     cluster.say("backup", "create", tmp_path / "backups")
     eventually("the backup's age", lambda: cluster.metric("backup_age_seconds"))
+    (tmp_path / "key").write_text("5a" * 32)
+    cluster.say("backup", "schedule", tmp_path / "vault", "--continuous", "--key-file", tmp_path / "key")
+    eventually("the archive", lambda: cluster.metric('archive_restorable_from_seconds{space="default"}'))
     metrics = cluster.get("/metrics")[1]
     run("promtool", "check", "metrics", input=metrics)
     run("promtool", "test", "rules", EXAMPLES / "alerts-test.yaml")
