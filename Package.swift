@@ -105,8 +105,8 @@ let sql = folder(
         layer(
             "PostgresRelay",
             [
-                "AdminAPI", "CKintsugi", "Digests", "Listening", "Platform", "PostgresMessages", "Replication", "TLS",
-                logging,
+                "Accounts", "AdminAPI", "CKintsugi", "Digests", "Listening", "Platform", "PostgresMessages",
+                "Replication", "TLS", logging,
             ] + nio),
     ])
 
@@ -134,14 +134,15 @@ let embedded = folder(
 let stock = folder(
     "SQL/Stock",
     [
+        layer("PostgresAccess", ["Accounts", "ByteText", "PostgresMessages", "SQLText"]),
         layer("PostgresFailover", ["AdminAPI", "ByteText", "Formats", "PostgresMessages", "Replication"]),
         layer("PostgresSimulation", ["PostgresFailover", "Replication"]),
         layer(
             "StockPostgres",
             [
-                "AdminAPI", "Archiving", "ByteText", "CSpawn", "Catalog", "Formats", "Journal", "Node", "NodeCore",
-                "Platform", "PostgresFailover", "PostgresMessages", "PostgresRelay", "Replication", "SQLText",
-                "Telemetry", logging,
+                "Accounts", "AdminAPI", "Archiving", "Authentication", "ByteText", "CSpawn", "Catalog", "Formats",
+                "Journal", "Node", "NodeCore", "Platform", "PostgresAccess", "PostgresFailover", "PostgresMessages",
+                "PostgresRelay", "Replication", "SQLText", "Telemetry", logging,
             ] + nio),
         .target(name: "CSpawn"),
     ])
@@ -201,7 +202,8 @@ let tools = folder(
             "Backup",
             [
                 "AdminAPI", "Archiving", "BackupFormat", "ByteText", "Cache", "Catalog", "Client", "Digests", "Files",
-                "Mount", "NodeCore", "Platform", "Replication", "TLS", "Telemetry", "Terminal", logging,
+                "Mount", "NodeCore", "Platform", "PostgresAccess", "Replication", "TLS", "Telemetry", "Terminal",
+                logging,
             ]),
         layer(
             "PointInTime",
@@ -212,7 +214,10 @@ let tools = folder(
             ]),
         layer(
             "BackupFormat",
-            ["AdminAPI", "Archiving", "ByteText", "COpenSSL", "Catalog", "Digests", "Formats", "Replication"]),
+            [
+                "AdminAPI", "Archiving", "ByteText", "COpenSSL", "Catalog", "Digests", "Formats", "PostgresAccess",
+                "Replication",
+            ]),
         layer(
             "Console",
             [
@@ -268,6 +273,7 @@ let testTargets: [Target] = [
             logging,
         ] + nio),
     tests(of: "PostgresLanguage"),
+    tests(of: "PostgresAccess", ["Accounts", "PostgresMessages"]),
     tests(of: "PostgresFailover", ["Formats", "PostgresMessages", "PostgresSimulation", "Replication"]),
     tests(of: "Journal", ["Eventually", "Formats", "PageStore", "Platform", "Replication", "CKintsugi"]),
     tests(of: "Node", ["Cache", "Client", "Formats", "PostgresServer", "RedisServer", "Replication", "S3Server"]),

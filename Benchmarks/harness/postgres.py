@@ -44,9 +44,21 @@ class Space:
         port = self.cluster.port(node, "postgres")
         return psycopg.connect(host=HOST, port=port, dbname=self.name, autocommit=True, **login)
 
-    def run(self, sql: str, node: int = 1) -> Any:
+    @property
+    def version(self) -> int:
+        return int(self.info()["postgres"]["version"])
+
+    def program(self, name: str) -> Path:
+        """One of PostgreSQL's, of the space's version."""
+        return Path(f"/proc/{self.postmaster(self.roles()[0])}/exe").resolve().with_name(name)
+
+    def url(self, *nodes: int, user: str = "anyone", password: str = PASSWORD) -> str:
+        hosts = ",".join(self.cluster.address(node, "postgres") for node in nodes)
+        return f"postgresql://{user}:{password}@{hosts}/{self.name}"
+
+    def run(self, sql: str, node: int = 1, **options: Any) -> Any:
         """Returns the first column."""
-        with self.connect(node) as connection:
+        with self.connect(node, **options) as connection:
             cursor = connection.execute(sql)
             return [row[0] for row in cursor] if cursor.description else None
 

@@ -26,6 +26,9 @@ import Testing
         var account = Account(name: "shop", salt: [1, 2])
         account.grant(.write, in: "orders")
         account.credentials = [try Credential(password: "secret", salt: account.salt, using: &random)]
+        account.grant(.connect, in: "invoices")
+        account.credentials.append(try Credential(password: "5\u{b5}m", salt: account.salt, using: &random))
+        account.credentials[1].preparedScram = account.credentials[0].scram
         let (old, new) = ([UInt8](repeating: 1, count: 32), [UInt8](repeating: 2, count: 32))
         return [
             .accounts(.change(AccountChange(stored: [account]), basedOn: 0, Self.event)),

@@ -17,6 +17,13 @@ import Testing
             try WireValue.decode(last[...], as: .timestamptz, isBinary: true) == .text("9999-12-31 23:59:59.999999"))
     }
 
+    @Test func aVectorIsAnArrayThatBeginsAtZero() throws {
+        var buffer = MessageBuffer()
+        try WireValue.encode(.text("3 1"), as: PostgresType(.int2vector), isBinary: true, to: &buffer)
+        let head: [UInt8] = [32, 1, 0, 21, 2, 0].flatMap { [0, 0, 0, $0] }
+        #expect(Array(buffer.bytes) == head + [0, 0, 0, 2, 0, 3, 0, 0, 0, 2, 0, 1])
+    }
+
     @Test func nothingTraps() {
         var state: UInt64 = 0x9e37_79b9_7f4a_7c15
         func random(_ count: Int) -> Int {

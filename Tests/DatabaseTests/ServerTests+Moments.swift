@@ -33,6 +33,8 @@ extension ServerTests {
         ("timestamp 'infinity' + interval '1 day'", "infinity"),
         ("timestamp 'infinity' - timestamp '2024-01-01'", "error 22008"),
         ("timestamptz 'infinity'", "infinity"),
+        ("to_json(timestamptz 'infinity')", #""infinity""#),
+        ("to_jsonb(array[timestamptz '-infinity'])", #"["-infinity"]"#),
         ("timestamptz '2024-02-29 12:00:00+02'", "2024-02-29 10:00:00+00"),
         ("timestamptz '2024-02-29 12:00 Europe/Berlin'", "2024-02-29 11:00:00+00"),
         ("'2024-02-29 12:30:45.678'::timestamp(0)", "2024-02-29 12:30:46"),

@@ -1,5 +1,6 @@
-"""Three real nodes with stock PostgreSQL."""
+"""Three real nodes with stock PostgreSQL. POSTGRES_BIN names the programs of a version that the nodes would not find."""
 
+import os
 import subprocess
 
 import pytest
@@ -21,7 +22,8 @@ def disks():
 
 @pytest.fixture(scope="module")
 def cluster(folder, disks):
-    with Cluster(BINARY, folder, PORT, ["--peer-encryption", "on"]) as cluster:
+    programs = ["--postgres-bin", os.environ["POSTGRES_BIN"]] if "POSTGRES_BIN" in os.environ else []
+    with Cluster(BINARY, folder, PORT, ["--peer-encryption", "on", *programs]) as cluster:
         cluster.require_password(PASSWORD)
         cluster.start(*NODES)
         yield cluster
@@ -43,6 +45,23 @@ def shop(shared_space):
 def create(cluster):
     yield lambda *options: Space(cluster, "other", *options)
     cluster.ask("space", "drop", "other")
+
+
+@pytest.fixture
+def user(cluster):
+    """Adds a user, and returns its login."""
+    names = []
+
+    def add(name, right, space="shop"):
+        names.append(name)
+        return {
+            "user": name,
+            "password": cluster.ask("user", "add", name, "--space", space, "--can", right)["password"],
+        }
+
+    yield add
+    for name in names:
+        cluster.ask("user", "remove", name)
 
 
 @pytest.fixture

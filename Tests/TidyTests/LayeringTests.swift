@@ -21,6 +21,7 @@ import Testing
         "Sharding": [],
         "PageStore": ["Synchronization"],
         "Pages": ["CKintsugi", "Glibc", "Synchronization"],
+        "PostgresAccess": [],
         "PostgresFailover": [],
         "PostgresMessages": [],
         "PostgresSimulation": [],

@@ -130,3 +130,5 @@ alter table mails rename to former_mails;
 -->
 select * from first_mail;
 --> b
+select typname, typelem from pg_type where typname in ('int2vector', 'oidvector') order by 1;
+--> int2vector,21; oidvector,26

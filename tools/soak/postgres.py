@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs bank transfers and list appends on a space of kind postgres, through kills, partitions and sickness.
-Needs root, and Benchmarks on PYTHONPATH. Exits with 1 if an acknowledged transaction is lost, or the history has an
-anomaly."""
+A user with the right connect reads from standbys, and a consumer follows the changes. Needs root, and Benchmarks on
+PYTHONPATH. Exits with 1 if an acknowledged or streamed transaction is lost, or the history has an anomaly."""
 
 import argparse
 import contextlib
@@ -13,10 +13,12 @@ import random
 import shutil
 import signal
 import statistics
+import subprocess
 import sys
 import tempfile
 import threading
 import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +27,7 @@ import psycopg
 from harness.network import PASSWORD, RoutedCluster, host, isolate, port, run
 from harness.nodes import NODES, eventually
 from harness.sickness import lose_wal, postmaster, replayer, stopped
+from harness.streams import Consumer
 
 # It has no type annotations.
 appends = importlib.import_module("appends")
@@ -33,7 +36,7 @@ ACCOUNTS = 20
 TUNNEL_PORT = 7800
 DEATHS = ["kill", "freeze", "stop", "kill-two", "kill-all", "isolate", "cut", "deafen", "cut-votes", "cut-wal"]
 SICKNESSES = ["lose-tail", "hang-server", "hang-replay", "hang-disk", "fill-disk", "fill-all", "savepoints"]
-FAULTS = DEATHS + SICKNESSES
+FAULTS = [*DEATHS, *SICKNESSES, "rebuild"]
 DISK_MEGABYTES = 1000
 SCHEMA = f"""
     create table account as select generate_series(0, {ACCOUNTS - 1}) as id, 0 as balance;
@@ -135,6 +138,61 @@ class Workload:
         return self.problems
 
 
+class Audience:
+    """A reader on the standbys, whose policy shows it one account, and a consumer that starts anew when its slot is lost."""
+
+    def __init__(self, cluster: RoutedCluster, problems: list[str]) -> None:
+        added = cluster.insist("user", "add", "auditor", "--space", "bank", "--can", "connect", "--json")
+        self.password = json.loads(added)["password"]
+        with connect(1) as connection:
+            connection.execute("""alter table account enable row level security; grant select on account to auditor;
+                create policy first on account to auditor using (id = 0)""")
+        hosts = ",".join(f"{host(node)}:{port('postgres')}" for node in NODES)
+        url = f"postgresql://soak:{PASSWORD}@{hosts}/bank?connect_timeout=5"
+        self.consumer = Consumer(Path("pg_recvlogical"), url, "audit", cluster.folder / "changes")
+        self.problems = problems
+        self.reads = 0
+        self.lost_slots = 0
+        self.is_running = True
+        self.threads = [
+            threading.Thread(target=self.repeat, args=[step], daemon=True) for step in (self.read, self.consume)
+        ]
+        for thread in self.threads:
+            thread.start()
+
+    def repeat(self, step: Callable[[], None]) -> None:
+        while self.is_running:
+            with contextlib.suppress(psycopg.OperationalError, subprocess.TimeoutExpired):
+                step()
+            time.sleep(1)
+
+    def read(self) -> None:
+        url = f"postgresql://auditor:{self.password}@{host(random.choice(NODES))}:{port('postgres')}/bank"
+        with psycopg.connect(url, options="-c kintsugi.read=stale", connect_timeout=5) as connection:
+            if connection.execute("select id from account").fetchall() != [(0,)]:
+                self.problems.append("a reader passed its policy")
+            self.reads += 1
+
+    def consume(self) -> None:
+        if "was lost" in self.consumer.create("--if-not-exists").stderr:
+            self.lost_slots += 1
+            self.consumer.attempt("--drop-slot")
+        self.consumer.follow()
+
+    def judge(self) -> None:
+        self.is_running = False
+        for thread in self.threads:
+            thread.join()
+        self.consumer.stop()
+        heard = self.consumer.inserted("transfer")
+        with connect(1) as connection:
+            lost = heard - {number for (number,) in connection.execute("select id from transfer")}
+        print(f"{self.reads} stale reads; {len(heard)} changes streamed, {self.lost_slots} slots reported as lost")
+        self.problems += [f"transfer {number} was streamed, and is lost" for number in lost]
+        if not heard or not self.reads:
+            self.problems.append("the stream or the stale reads never worked")
+
+
 def await_primary(cluster: RoutedCluster) -> int:
     """Once all copies serve."""
     states: dict[str, int] = {}
@@ -165,6 +223,8 @@ def inject(cluster: RoutedCluster, workload: Workload, fault: str, primary: int)
         cluster.drop(*cuts[fault])
         time.sleep(random.uniform(0.5, 4))
         cluster.drop()
+    elif fault == "rebuild":
+        cluster.insist("space", "rebuild", "bank", "--node", str(random.choice(NODES)))
     elif fault == "freeze":
         with stopped(cluster.pid(primary)):
             workload.await_commits()
@@ -267,10 +327,11 @@ class Sickness:
 
 
 def soak(cluster: RoutedCluster, strategy: str, faults: list[str], rounds: int) -> list[str]:
-    cluster.insist("space", "create", "bank", "--kind", "postgres", "--strategy", strategy)
+    cluster.insist("space", "create", "bank", "--kind", "postgres", "--strategy", strategy, "--logical-decoding")
     with connect(1) as connection:
         connection.execute(SCHEMA)
     workload = Workload()
+    audience = Audience(cluster, workload.problems)
     gaps: dict[str, list[float]] = {}
     for number, fault in zip(range(rounds), itertools.cycle(faults)):
         primary = await_primary(cluster)
@@ -294,6 +355,7 @@ def soak(cluster: RoutedCluster, strategy: str, faults: list[str], rounds: int) 
     print(f"the ledger reports {reported} bytes of WAL lost")
     if strategy != "primary-backup" and cluster.ask("space", "list")["spaces"][-1]["postgres"]["wal_bytes_lost"]:
         workload.problems.append("the space reports a loss")
+    audience.judge()
     return workload.judge(may_lose=strategy == "primary-backup" and is_admitted)
 
 

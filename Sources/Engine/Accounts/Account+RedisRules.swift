@@ -1,4 +1,4 @@
-/// The rules of Redis's `ACL SETUSER`, and one of our own: `space:NAME:read|write|admin|none`.
+/// The rules of Redis's `ACL SETUSER`, and one of our own: `space:NAME:connect|read|write|admin|none`.
 extension Account {
     /// An error names the rule by its position, because a mistyped rule may be a password.
     package mutating func apply(_ rules: [String], using random: inout some RandomNumberGenerator)

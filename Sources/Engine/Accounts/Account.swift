@@ -1,5 +1,7 @@
 /// What a user may do in a space. Each right includes those before it.
 package enum Right: UInt8, CaseIterable, Comparable, Sendable {
+    /// Logs in to a space of kind `postgres`, and has only what SQL grants there. It gives nothing in other kinds.
+    case connect = 0
     case read = 1
     case write = 2
     /// Also changes the space's settings and snapshots.

@@ -70,7 +70,11 @@ package struct Credential: Equatable, Sendable {
     /// A fast hash, because Redis logins are checked on the core loop.
     package var digest: [UInt8]
     package var scram: ScramVerifier
+    /// For the form that most SCRAM clients make of the password (RFC 4013), if that differs.
+    package var preparedScram: ScramVerifier?
     package var s3: S3Key
+
+    package var verifiers: [ScramVerifier] { [self.scram, self.preparedScram].compactMap { $0 } }
 
     package init(digest: [UInt8], scram: ScramVerifier, s3: S3Key) {
         self.digest = digest

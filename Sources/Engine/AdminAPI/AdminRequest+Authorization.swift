@@ -19,13 +19,12 @@ extension AdminRequest {
         case .files(.environment): .anyUser
         case .space(.copy(let space)), .files(.listSnapshots(let space)): .reader(space: space)
         // These reach beyond the space: they load code, and take the machine's memory.
-        case .space(.alter(_, let settings)) where settings.extensions != nil || settings.parameters != nil:
-            .administrator
+        case .space(.alter(_, let settings)) where settings.hasPostgresOptions: .administrator
         case .space(.alter(let space, _)), .files(.check(let space)), .files(.takeSnapshot(let space, _)),
             .files(.dropSnapshot(let space, _)):
             .spaceAdministrator(space: space)
         case .scrub(now: true), .resume, .transfer, .space(.create), .space(.drop), .space(.forceDrop),
-            .space(.recover), .node(.add),
+            .space(.recover), .space(.rebuild), .node(.add),
             .node(.change), .quarantine, .files(.listKeys), .files(.createKey), .files(.dropKey), .user, .rotateKey,
             .audit:
             .administrator
@@ -48,7 +47,8 @@ extension AdminRequest {
         case .balance(let mode): mode != nil
         case .scrub(now: true), .resume, .transfer, .rotateKey, .space(.create), .space(.alter), .space(.drop),
             .space(.forceDrop),
-            .space(.recover), .node(.add), .quarantine(.show), .quarantine(.drop), .files(.environment),
+            .space(.recover), .space(.rebuild), .node(.add), .quarantine(.show), .quarantine(.drop),
+            .files(.environment),
             .files(.createKey), .files(.dropKey), .files(.takeSnapshot), .files(.dropSnapshot), .user:
             true
         }

@@ -58,7 +58,7 @@ extension AdminRequest {
 
 extension SpaceRequest {
     package static let usage = AdminError.refused(
-        "usage: KINTSUGI SPACE LIST | DROP name | PROTECT name | UNPROTECT name | SWAP name… | COPY name | RECOVER name nodes | ALTER name [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds] | CREATE name [KIND k] [SHARDS n] [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds]; the last two with [MAXMEMORY bytes] [MAXMEMORY-POLICY p] [MAX-DISK bytes] [FORCE YES] [EXTENSION name]… [SET name=value]…"
+        "usage: KINTSUGI SPACE LIST | DROP name | PROTECT name | UNPROTECT name | SWAP name… | COPY name | RECOVER name nodes | REBUILD name node | ALTER name [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds] | CREATE name [KIND k] [SHARDS n] [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds]; the last two with [MAXMEMORY bytes] [MAXMEMORY-POLICY p] [MAX-DISK bytes] [FORCE YES] [EXTENSION name]… [UPDATE-EXTENSION name]… [DROP-EXTENSION name]… [SET name=value]… [LOCALE l] [ALLOW-ROLES YES|NO] [LOGICAL-DECODING YES|NO]"
     )
 
     fileprivate init(words: [String]) throws(AdminError) {
@@ -72,6 +72,9 @@ extension SpaceRequest {
         case ("COPY", 2): self = .copy(name: words[1])
         case ("RECOVER", 3):
             self = .recover(name: words[1], compared: words[2].split(separator: ",").compactMap { Int($0) })
+        case ("REBUILD", 3):
+            guard let node = Int(words[2]) else { throw Self.usage }
+            self = .rebuild(name: words[1], node: node)
         case ("CREATE", 2...):
             let (kind, settings) = try Self.options(words.dropFirst(2))
             self = .create(name: words[1], kind: kind, settings: settings)
@@ -103,6 +106,11 @@ extension SpaceRequest {
             case ("MAX-DISK", let bytes?): settings.maxDisk = bytes
             case ("FORCE", _) where value.uppercased() == "YES": settings.isForced = true
             case ("EXTENSION", _): settings.extensions = (settings.extensions ?? []) + [value]
+            case ("UPDATE-EXTENSION", _): settings.updatedExtensions = (settings.updatedExtensions ?? []) + [value]
+            case ("DROP-EXTENSION", _): settings.droppedExtensions = (settings.droppedExtensions ?? []) + [value]
+            case ("LOCALE", _): settings.locale = value
+            case ("ALLOW-ROLES", _): settings.allowsRoles = try Self.isYes(value)
+            case ("LOGICAL-DECODING", _): settings.decodes = try Self.isYes(value)
             case ("SET", _): settings.parameters = (settings.parameters ?? []) + [value]
             case ("MAX-LAG", _):
                 let parts = value.split(separator: ",").compactMap { UInt64($0) }
@@ -114,6 +122,11 @@ extension SpaceRequest {
         return (kind, settings)
     }
 
+    private static func isYes(_ word: String) throws(AdminError) -> Bool {
+        guard ["YES", "NO"].contains(word.uppercased()) else { throw Self.usage }
+        return word.uppercased() == "YES"
+    }
+
     fileprivate var words: [String] {
         switch self {
         case .list: ["LIST"]
@@ -123,6 +136,7 @@ extension SpaceRequest {
         case .protect(let name, let isOn): [isOn ? "PROTECT" : "UNPROTECT", name]
         case .copy(let name): ["COPY", name]
         case .recover(let name, let compared): ["RECOVER", name, compared.map { "\($0)" }.joined(separator: ",")]
+        case .rebuild(let name, let node): ["REBUILD", name, "\(node)"]
         case .create(let name, nil, let settings): ["CREATE", name] + settings.words
         case .create(let name, let kind?, let settings): ["CREATE", name, "KIND", kind] + settings.words
         case .alter(let name, let settings): ["ALTER", name] + settings.words
@@ -145,6 +159,11 @@ extension SpaceSettings {
         if let maxDisk { words += ["MAX-DISK", "\(maxDisk)"] }
         if self.isForced == true { words += ["FORCE", "YES"] }
         for name in self.extensions ?? [] { words += ["EXTENSION", name] }
+        for name in self.updatedExtensions ?? [] { words += ["UPDATE-EXTENSION", name] }
+        for name in self.droppedExtensions ?? [] { words += ["DROP-EXTENSION", name] }
+        if let locale { words += ["LOCALE", locale] }
+        if let allowsRoles { words += ["ALLOW-ROLES", allowsRoles ? "YES" : "NO"] }
+        if let decodes { words += ["LOGICAL-DECODING", decodes ? "YES" : "NO"] }
         for parameter in self.parameters ?? [] { words += ["SET", parameter] }
         if let maxLag { words += ["MAX-LAG", "\(maxLag.writes),\(maxLag.bytes),\(maxLag.milliseconds)"] }
         return words

@@ -42,6 +42,8 @@ package enum SpaceRequest: Codable, Equatable, Sendable {
     case copy(name: String)
     /// Continue with the asked node's copy, which the caller has compared with those of `compared`.
     case recover(name: String, compared: [Int])
+    /// Clones that node's copy of a space of kind `postgres` again.
+    case rebuild(name: String, node: Int)
 }
 
 /// Nil leaves a setting as it is, or at its default.
@@ -78,6 +80,15 @@ package struct SpaceSettings: Codable, Equatable, Sendable {
     package var extensions: [String]?
     /// For the kind `postgres`: each is `name=value`, or `name=` for the default.
     package var parameters: [String]?
+    /// For the kind `postgres`: extensions to update to their default version, and to drop.
+    package var updatedExtensions: [String]?
+    package var droppedExtensions: [String]?
+    /// For the kind `postgres`: how text sorts. Only when it is created.
+    package var locale: String?
+    /// For the kind `postgres`: whether writers may create roles.
+    package var allowsRoles: Bool?
+    /// For the kind `postgres`: whether it offers logical decoding.
+    package var decodes: Bool?
     /// The major version of PostgreSQL that a restored space had. If too few nodes have it, it gets the next newer one.
     package var postgresVersion: Int?
     /// The space whose name it takes at its swap. It gets `number` only then. Only when it is created.
@@ -93,6 +104,14 @@ package struct SpaceSettings: Codable, Equatable, Sendable {
         self.maxLag = maxLag
         self.maxMemory = maxMemory
         self.maxMemoryPolicy = maxMemoryPolicy
+    }
+
+    package var hasPostgresOptions: Bool { self.extensions != nil || self.parameters != nil || self.needsPostgresRoles }
+
+    /// It has an option that came with that feature.
+    package var needsPostgresRoles: Bool {
+        self.updatedExtensions != nil || self.droppedExtensions != nil || self.locale != nil || self.allowsRoles != nil
+            || self.decodes != nil
     }
 }
 

@@ -1,6 +1,6 @@
 package enum UserRequest: Codable, Equatable, Sendable {
     case list
-    /// `can` is read, write or admin, and a space may be `*`. Without a password the node makes one.
+    /// `can` is connect, read, write or admin, and a space may be `*`. Without a password the node makes one.
     case add(name: String, spaces: [String], can: String, password: String?)
     /// `can` may also be none.
     case grant(name: String, spaces: [String], can: String)

@@ -126,6 +126,11 @@ extension FieldWriter {
             for rules in [account.redis.commands, account.redis.keys, account.redis.channels] {
                 record.list(rules) { $0.put($1) }
             }
+            guard account.credentials.contains(where: { $0.preparedScram != nil }) else { return }
+            for credential in account.credentials {
+                record.put(bytes: credential.preparedScram?.storedKey ?? [])
+                record.put(bytes: credential.preparedScram?.serverKey ?? [])
+            }
         }
     }
 
@@ -172,6 +177,13 @@ extension FieldReader {
         account.credentials = credentials
         account.grants = grants
         account.redis = RedisRules(commands: commands, keys: keys, channels: channels)
+        for at in credentials.indices where !record.isAtEnd {
+            guard let storedKey = record.bytes(), let serverKey = record.bytes(), [0, 32].contains(storedKey.count),
+                serverKey.count == storedKey.count
+            else { return nil }
+            if storedKey.isEmpty { continue }
+            account.credentials[at].preparedScram = ScramVerifier(storedKey: storedKey, serverKey: serverKey)
+        }
         return account
     }
 

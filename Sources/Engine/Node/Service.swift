@@ -18,6 +18,12 @@ package protocol Service: Sendable {
     var ports: [ServicePort] { get }
     /// Called off the core loop, so it may open files and start threads.
     func open(_ context: ServiceContext) throws -> OpenService
+    /// What its clients make of a password before they prove it. Nil if they leave it as it is.
+    func prepared(password: String) -> [UInt8]?
+}
+
+extension Service {
+    package func prepared(password: String) -> [UInt8]? { nil }
 }
 
 package struct ServicePort: Sendable {

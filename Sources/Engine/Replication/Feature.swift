@@ -33,6 +33,9 @@ package enum Feature: Sendable {
     case diskLevels, diskQuotas
     /// The continuous archive, and its incidents.
     case archives
+    /// Users have PostgreSQL roles of their own, the right `connect` and prepared passwords. A space of kind `postgres` has a
+    /// locale, change streams and reads from standbys, and rebuilds a copy on request.
+    case postgresRoles
 
     /// The protocol version that introduced it.
     @inlinable
@@ -48,7 +51,7 @@ package enum Feature: Sendable {
             .bucketSettings, .reservedSequences, .heartbeatChallenges, .provedRefusals:
             7
         case .sickPostgres, .spaceSwaps, .backupOptions, .plainRefusals, .relayedReports, .diskLevels, .diskQuotas,
-            .chunkRooms, .relocations, .archives:
+            .chunkRooms, .relocations, .archives, .postgresRoles:
             8
         }
     }

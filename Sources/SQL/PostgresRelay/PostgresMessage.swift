@@ -21,6 +21,14 @@ package struct PostgresMessage {
         Self.packet([0, 3, 0, 0] + Self.strings(parameters.flatMap { [$0.key, $0.value] } + [""]))
     }
 
+    /// Of a startup packet, after its length.
+    package static func parameters(ofStartup packet: [UInt8]) -> [String: String] {
+        let texts = packet.dropFirst(4).split(separator: 0, omittingEmptySubsequences: false)
+            .map { String(decoding: $0, as: UTF8.self) }
+        let pairs = stride(from: 1, to: texts.count, by: 2).map { (texts[$0 - 1], texts[$0]) }
+        return Dictionary(pairs.prefix { !$0.0.isEmpty }) { $1 }
+    }
+
     package static func fatal(_ code: String, _ text: String, hint: String) -> PostgresMessage {
         PostgresMessage(kind: "E", body: Self.strings(["SFATAL", "VFATAL", "C" + code, "M" + text, "H" + hint, ""]))
     }

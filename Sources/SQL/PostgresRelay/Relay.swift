@@ -1,10 +1,10 @@
 import Glibc
-import Replication
+package import Replication
 
 /// Passes bytes both ways until a side closes. A side is not read while the other has not taken its last bytes, so a relay holds
 /// one buffer for each direction.
 package struct Relay {
-    private static let startupTimeout = Nanoseconds.seconds(10)
+    package static let startupTimeout = Nanoseconds.seconds(10)
 
     package let client: Wire
     package let server: Wire

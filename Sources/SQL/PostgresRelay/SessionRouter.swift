@@ -1,3 +1,4 @@
+package import Accounts
 package import TLS
 
 /// Takes over the sessions of databases that another server runs, after TLS and the login. Called on clients' threads.
@@ -8,8 +9,20 @@ package protocol SessionRouter: Sendable {
     func routes(_ database: String) -> Bool
     /// Begins with `AuthenticationOk` or an error, and returns when the session has ended.
     func relay(_ client: RoutedClient)
-    /// Ignores the keys of sessions that are not its own.
+    /// For a session of any node. Unknown keys are ignored.
     func cancel(process: Int32, key: Int32)
+}
+
+/// A user who has logged in at some node. The node that runs the session looks up the user's right itself.
+package struct RoutedUser: Codable, Sendable {
+    package var name: String
+    /// Of the accounts at the login. Older ones must not decide about it.
+    package var generation: UInt64
+
+    package init(name: String, generation: UInt64) {
+        self.name = name
+        self.generation = generation
+    }
 }
 
 package struct RoutedClient {
@@ -19,20 +32,22 @@ package struct RoutedClient {
     package var database: String
     /// Of the startup message.
     package var parameters: [String: String]
-    package var mayWrite: Bool
-    package var isAdministrator: Bool
+    /// Nil for a login that is no user's.
+    package var user: RoutedUser?
+    /// In this database.
+    package var right = Right.admin
+    package var isAdministrator = true
+    /// It has asked for reads that may be behind.
+    package var readsStale = false
     /// False once the client is gone, or its user has lost a right.
     package var isWelcome: () -> Bool
 
     package init(
-        connection: Connection, database: String, parameters: [String: String], mayWrite: Bool, isAdministrator: Bool,
-        isWelcome: @escaping () -> Bool
+        connection: Connection, database: String, parameters: [String: String], isWelcome: @escaping () -> Bool
     ) {
         self.connection = connection
         self.database = database
         self.parameters = parameters
-        self.mayWrite = mayWrite
-        self.isAdministrator = isAdministrator
         self.isWelcome = isWelcome
     }
 }

@@ -9,7 +9,7 @@ import Replication
 import Synchronization
 import TLS
 
-/// What a node wants of the primary of a term.
+/// What a node wants of the primary of a term, or of another node.
 package struct TunnelRequest: Codable {
     package enum Purpose: String, Codable {
         /// A client's, whose replies pass the `CommitGate`.
@@ -20,6 +20,15 @@ package struct TunnelRequest: Codable {
         case direct
         /// For backups and restores.
         case archive
+
+        // From version 8 on.
+
+        /// A consumer's replication connection.
+        case changes
+        /// A client's session on the asked node's standby.
+        case standby
+        /// Passes a cancel request on: to the asked node's server, or without a space to whichever has its session.
+        case cancel
     }
 
     package var space: UInt64
@@ -29,6 +38,10 @@ package struct TunnelRequest: Codable {
     package var encrypts = false
     /// Set for a session of an embedded database, which names no space or term.
     package var login: RelayedLogin?
+    /// Of a session, if that is a user's.
+    package var user: RoutedUser?
+    /// For `cancel`: the session's `BackendKeyData`.
+    package var key: [UInt8]?
 
     package init(space: UInt64, term: Int, node: Int, purpose: Purpose, login: RelayedLogin? = nil) {
         self.space = space

@@ -25,9 +25,11 @@ extension Wire {
 
 extension Conversation {
     /// The last message for a client whose server is lost, if it can be given one.
-    package func farewell(because reason: String) -> PostgresMessage? {
+    ///
+    /// - Parameter mayCommit: false if the outcome of a request under way is not in doubt.
+    package func farewell(because reason: String, mayCommit: Bool = true) -> PostgresMessage? {
         guard self.isBetweenReplies, !self.endsWithError else { return nil }
-        return self.isIdle
+        return self.isIdle || !mayCommit
             ? .fatal(
                 "57P01", "terminating connection because \(reason)",
                 hint: "An open transaction is rolled back. Connect again.")

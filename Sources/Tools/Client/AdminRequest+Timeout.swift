@@ -5,7 +5,7 @@ extension AdminRequest {
     package var timeoutMilliseconds: Int {
         switch self {
         case .space(.create(_, "postgres", _)): 150_000
-        case .space(.alter(_, let settings)) where settings.extensions != nil || settings.parameters != nil: 150_000
+        case .space(.alter(_, let settings)) where settings.hasPostgresOptions: 150_000
         default: 15_000
         }
     }

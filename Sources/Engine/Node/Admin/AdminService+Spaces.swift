@@ -42,6 +42,10 @@ extension AdminService {
             guard name.utf8.count <= UInt8.max else { return completion(.failure(SpaceRequest.usage)) }
             self.withSwapVersion(completion) { self.node.change(.protect(name: name, isOn: isOn), reply) }
         case .copy(let name): completion(self.copy(of: name))
+        case .rebuild(let name, _):
+            completion(
+                .failure(
+                    .refused("'\(name)' is no space of kind postgres. Other kinds repair their copies by themselves")))
         case .recover(let name, let compared):
             self.recover(name, compared: compared.compactMap { UInt32(exactly: $0).map { NodeID($0) } }, completion)
         case .alter(let name, let settings):

@@ -33,6 +33,11 @@ extension AdminService {
         case .recover(let name, _):
             guard let space = space(name) else { return false }
             self.recover(space.group.id, with: supervisor, completion)
+        case .rebuild(let name, let node):
+            guard let space = space(name) else { return false }
+            supervisor.rebuild(space.group.id, on: node) { error in
+                completion(error.map { .failure($0) } ?? .success(self.list([space])))
+            }
         }
         return true
     }
@@ -57,8 +62,9 @@ extension AdminService {
     }
 
     private static func refusePostgresOptions(_ settings: SpaceSettings, _ completion: AdminCompletion) -> Bool {
-        guard settings.extensions != nil || settings.parameters != nil else { return false }
-        completion(.failure(.refused("--extensions and --set need a space of kind postgres")))
+        guard settings.hasPostgresOptions else { return false }
+        let options = "--set, --locale, --allow-roles, --logical-decoding and the options for extensions"
+        completion(.failure(.refused("\(options) need a space of kind postgres")))
         return true
     }
 

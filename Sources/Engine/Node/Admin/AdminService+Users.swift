@@ -4,6 +4,7 @@ import Catalog
 import Digests
 import NIOCore
 import NodeCore
+import Replication
 
 extension AdminService {
     func handle(_ request: UserRequest, _ audit: PendingAudit, _ completion: @escaping AdminCompletion) {
@@ -22,11 +23,25 @@ extension AdminService {
                 completion(.success(.userExport(export)))
             }
         case .add, .grant, .setPassword, .dropOldPassword, .setRules, .remove, .import:
-            self.changeAccounts(audit, completion) { table throws(AccountRefusal) in
-                var random = SystemRandomNumberGenerator()
-                return try UserPlan(request, in: table, using: &random)
-            }
+            self.changeAccounts(audit, completion) { table throws(AccountRefusal) in try self.plan(request, in: table) }
         }
+    }
+
+    private func plan(_ request: UserRequest, in table: AccountTable) throws(AccountRefusal) -> UserPlan {
+        var random = SystemRandomNumberGenerator()
+        var plan = try UserPlan(request, in: table, using: &random)
+        guard self.core.hasAgreed(on: .postgresRoles) else {
+            guard plan.change.stored.contains(where: \.needsPostgresRoles) else { return plan }
+            throw AccountRefusal(
+                "the right connect, or a user of a later release, needs protocol version 8: upgrade and start all nodes"
+            )
+        }
+        for password in request.passwords {
+            let forms = self.node.configuration.services.lazy.compactMap { $0.prepared(password: password) }
+            guard let prepared = forms.first else { continue }
+            for at in plan.change.stored.indices { plan.change.stored[at].accept(prepared, for: password) }
+        }
+        return plan
     }
 
     func listAudit(_ completion: @escaping AdminCompletion) {

@@ -1,5 +1,6 @@
 import Accounts
 import AdminAPI
+import ByteText
 import Catalog
 import Digests
 
@@ -88,7 +89,9 @@ extension UserPlan {
 
     private static func grant(_ can: String, in spaces: [String], to account: inout Account) throws(AccountRefusal) {
         let right = Right(name: can)
-        guard right != nil || can == "none" else { throw AccountRefusal("a right is read, write, admin or none") }
+        guard right != nil || can == "none" else {
+            throw AccountRefusal("a right is connect, read, write, admin or none")
+        }
         guard (1...Account.maxGrants).contains(spaces.count) else {
             throw AccountRefusal("name 1 to \(Account.maxGrants) spaces")
         }
@@ -101,6 +104,30 @@ extension UserPlan {
 
     private static func listing(_ accounts: [Account]) -> AdminResponse {
         .users(UserList(users: accounts.map(UserInfo.init)))
+    }
+}
+
+extension UserRequest {
+    /// The passwords that it may set.
+    var passwords: [String] {
+        switch self {
+        case .add(_, _, _, let password), .setPassword(_, let password, _): password.map { [$0] } ?? []
+        case .setRules(_, _, let rules): rules.compactMap { $0.removing(prefix: ">") }
+        case .list, .export, .grant, .dropOldPassword, .remove, .import: []
+        }
+    }
+}
+
+extension Account {
+    /// Lets the credential of `password` accept its prepared form too.
+    mutating func accept(_ prepared: [UInt8], for password: String) {
+        guard let at = self.credential(for: Array(password.utf8)).flatMap(self.credentials.firstIndex) else { return }
+        self.credentials[at].preparedScram = ScramVerifier(password: prepared, salt: self.salt)
+    }
+
+    /// Nodes without `Feature.postgresRoles` could not store it.
+    var needsPostgresRoles: Bool {
+        self.grants.contains { $0.right == .connect } || self.credentials.contains { $0.preparedScram != nil }
     }
 }
 

@@ -68,8 +68,8 @@ extension RedisConnection {
     /// Without a name, the first cache that the user has a right in.
     private func enterSpace(_ name: [UInt8]?, as account: Account) -> Bool {
         if let name { return self.enterSpace(named: name) }
-        if account.right(in: "default") == nil,
-            account.grants.contains(where: { self.enterSpace(named: Array($0.space.utf8)) })
+        if !account.has(.read, in: "default"),
+            account.grants.contains(where: { $0.right >= .read && self.enterSpace(named: Array($0.space.utf8)) })
         {
             return true
         }

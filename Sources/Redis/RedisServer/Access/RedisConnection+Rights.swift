@@ -45,7 +45,7 @@ extension RedisConnection {
     func permitsSelecting(_ space: GroupID) -> Bool {
         let name = self.server.name(of: space)
         // Pools select database 0 when they take a connection back.
-        guard let user = self.user, space != .default, user.login.account.right(in: name) == nil else { return true }
+        guard let user = self.user, space != .default, !user.login.account.has(.read, in: name) else { return true }
         self.server.denials.add(reason: "command", object: "select", user: user.name, of: self)
         self.fail("NOPERM this user has no permissions in the space '\(name)'")
         return false

@@ -127,8 +127,10 @@ package final class PostgresServer: Sendable {
 
     /// A client asks, on a connection of its own, that another one's statement ends.
     func cancel(_ id: Int32, key: Int32) {
-        self.options.router?.cancel(process: id, key: key)
-        guard let client = self.state.withLock({ $0.clients[id] }), client.key == key else { return }
+        guard let client = self.state.withLock({ $0.clients[id] }), client.key == key else {
+            self.options.router?.cancel(process: id, key: key)
+            return
+        }
         client.cancellation.cancel(.asked)
     }
 

@@ -23,6 +23,8 @@ package struct PostgresService: Service {
         self.pageCacheBytes = pageCacheBytes
     }
 
+    package func prepared(password: String) -> [UInt8]? { SASLprep.forms(of: password).dropFirst().first }
+
     package func open(_ context: ServiceContext) -> OpenService {
         let (configuration, identity) = (context.configuration, context.directory.identity)
         let pages = PageCache(bytes: self.pageCacheBytes ?? configuration.maxMemory / 4)

@@ -36,6 +36,9 @@ package struct CopyReport: Codable, Equatable, Sendable {
     package var acknowledged: WALPosition?
     /// Of a primary: its standbys that stream.
     package var lags: [Int: Lag]?
+    /// The logical slots that it could serve, and of a primary those that it should have and lacks.
+    package var slots: [String]?
+    package var lostSlots: [String]?
 
     package init() {}
 
@@ -46,6 +49,8 @@ package struct CopyReport: Codable, Equatable, Sendable {
         report.isWithdrawn = nil
         report.acknowledged = nil
         report.lags = nil
+        report.slots = nil
+        report.lostSlots = nil
         return report
     }
 }

@@ -60,8 +60,7 @@ package struct DiskBudget: Equatable, Sendable {
     ///
     /// - Parameter walBytes: what the copy's WAL takes now.
     package func limits(within settings: [String: String], walBytes: Int = 0) -> [String: String] {
-        let available = max(0, self.free + walBytes - self.reserve)
-        let share = max(Self.leastWALMegabytes, Self.roundedMegabytes(available / 4))
+        let share = self.share(walBytes: walBytes)
         var megabytes: [String: Int] = [:]
         for (name, usual) in Self.wantedMegabytes {
             let wanted = settings[name].flatMap(Self.megabytes) ?? usual
@@ -74,6 +73,16 @@ package struct DiskBudget: Equatable, Sendable {
         // The first read of new rows writes their whole pages to the WAL.
         if self.free < 2 * self.reserve, settings["wal_compression"] == nil { limits["wal_compression"] = "on" }
         return limits
+    }
+
+    /// How much WAL a logical slot may hold back, in megabytes.
+    package func slotLimit(within settings: [String: String], walBytes: Int) -> Int {
+        min(self.share(walBytes: walBytes), settings[Specification.slotLimit].flatMap(Self.megabytes) ?? .max)
+    }
+
+    /// A quarter of the room above the reserve, in megabytes.
+    private func share(walBytes: Int) -> Int {
+        max(Self.leastWALMegabytes, Self.roundedMegabytes(max(0, self.free + walBytes - self.reserve) / 4))
     }
 
     /// Of a value such as `64MB`, `1.5 GB` or `512`.

@@ -16,6 +16,9 @@ package enum FailoverCommand: Codable, Equatable, Sendable {
     /// The operator accepts the loss of what only other copies had.
     case recover(term: Int, node: Int)
     case diagnose(node: Int, condition: Condition)
+    case rebuild(node: Int)
+    /// The node has made a clone since it saw that wish.
+    case rebuilt(node: Int)
 
     /// As a node of version 7 reads it.
     var forVersion7: FailoverCommand? {
@@ -24,7 +27,7 @@ package enum FailoverCommand: Codable, Equatable, Sendable {
         case .fenced(let term, let node, let end, let awaited, _):
             .fenced(term: term, node: node, end: end, awaited: awaited)
         case .lost(let term, let bytes, _): .lost(term: term, bytes: bytes)
-        case .diagnose: nil
+        case .diagnose, .rebuild, .rebuilt: nil
         case .create, .alter, .place, .count, .handOver, .depose, .promoted, .recover: self
         }
     }
@@ -77,7 +80,10 @@ extension FailoverRecord {
             // The operator has given up what the others had, and no witness vouches for this copy.
             self.acknowledged = nil
             self.continuous = nil
-            if self.knowsSickness == true { self.noteEnding(successor: node) }
+            if self.knowsSickness == true {
+                self.noteEnding(successor: node)
+                self.recoveredIn = term
+            }
             self.quorum = CommitQuorum(members: [node], size: 1)
             self.holders = [node]
             self.appoint(node)
@@ -85,6 +91,12 @@ extension FailoverRecord {
             var conditions = self.conditions ?? [:]
             conditions[node] = condition
             self.conditions = conditions
+        case .rebuild(let node):
+            guard self.objection(toRebuilding: node, available: self.holders) == nil else { return false }
+            self.rebuilding = node
+        case .rebuilt(let node):
+            guard self.rebuilding == node else { return false }
+            self.rebuilding = nil
         }
         self.revision += 1
         return true

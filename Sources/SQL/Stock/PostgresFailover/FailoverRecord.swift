@@ -82,6 +82,10 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
     /// The latest `maxAncestors`.
     package var endings: [Ending]?
     package var conditions: [Int: Condition]?
+    /// The node whose copy the operator wants cloned again.
+    package var rebuilding: Int?
+    /// The last term that began with the operator's `recover`.
+    package var recoveredIn: Int?
 
     package init() {}
 
@@ -122,6 +126,27 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
             $0 != self.primary && self.isInService($0) && surroundings.available.contains($0)
         }
         return [Room.ample, .tight, .scarce].flatMap { room in standbys.filter { self.condition(of: $0).room == room } }
+    }
+
+    /// Why that copy cannot be cloned again now. The others must be able to commit meanwhile.
+    package func objection(toRebuilding node: Int, available: [Int]) -> String? {
+        guard self.holders.contains(node) else { return "node \(node) keeps no copy" }
+        guard available.contains(node) else { return "node \(node) is down" }
+        if let other = self.rebuilding, other != node, self.holders.contains(other) {
+            return "the copy of node \(other) is being rebuilt"
+        }
+        let others = self.holders.count { $0 != node && self.isInService($0) && available.contains($0) }
+        let needed = self.specification?.needed(of: self.holders.count) ?? 1
+        guard self.phase == .serving, others >= needed else {
+            return
+                "a commit needs \(needed) copies, and \(self.phase == .serving ? others : 0) of the others are in service"
+        }
+        return nil
+    }
+
+    /// The last term that may lack WAL that a whole quorum had, which change streams rely on.
+    package var lastBreak: Int? {
+        (self.losses.filter { $0.isUntraceable == true }.map(\.nextTerm) + [self.recoveredIn].compactMap { $0 }).max()
     }
 
     /// New copies go to other zones. One that exists moves only to a less crowded zone, and not while any is away.

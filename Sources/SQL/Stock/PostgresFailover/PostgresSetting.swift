@@ -48,15 +48,18 @@ package struct PostgresSetting: Sendable {
     private static let allowed = """
         autovacuum bgwriter_ bytea_output checkpoint_ client_connection_check_interval client_min_messages commit_ \
         compute_query_id constraint_exclusion cpu_ cursor_tuple_fraction datestyle deadlock_timeout \
-        default_statistics_target default_text_search_config default_toast_compression default_transaction_ effective_ \
-        enable_ extra_float_digits from_collapse_limit geqo gin_ hash_mem_multiplier huge_page idle_ intervalstyle jit \
-        join_collapse_limit lc_monetary lc_numeric lc_time lock_timeout log_autovacuum_ log_checkpoints log_connections \
-        log_disconnections log_duration log_error_verbosity log_line_prefix log_lock_waits log_min_ log_parameter_ \
-        log_statement log_temp_files log_timezone maintenance_ max_connections max_files_per_process \
-        max_locks_per_transaction max_parallel_ max_pred_locks_ max_prepared_transactions max_wal_size \
-        max_worker_processes min_parallel_ min_wal_size parallel_ plan_cache_mode random_page_cost search_path \
-        seq_page_cost shared_buffers shared_preload_libraries statement_timeout temp_buffers temp_file_limit timezone \
-        track_activity_query_size track_commit_timestamp track_functions track_io_timing vacuum_ wal_buffers \
-        wal_compression wal_keep_size work_mem
+        default_statistics_target default_text_search_config default_toast_compression default_transaction_ \
+        effective_ enable_ extra_float_digits from_collapse_limit geqo gin_ hash_mem_multiplier huge_page idle_ \
+        intervalstyle io_ jit join_collapse_limit lc_monetary lc_numeric lc_time lock_timeout log_autovacuum_ \
+        log_checkpoints log_connections log_disconnections log_duration log_error_verbosity log_line_prefix \
+        log_lock_failures log_lock_waits log_min_ log_parameter_ log_statement log_temp_files log_timezone \
+        logical_decoding_work_mem maintenance_ max_connections max_files_per_process max_locks_per_transaction \
+        max_notify_queue_pages max_parallel_ max_pred_locks_ max_prepared_transactions max_slot_wal_keep_size \
+        max_wal_size max_worker_processes min_dynamic_shared_memory min_parallel_ min_wal_size multixact_ \
+        notify_buffers parallel_ plan_cache_mode random_page_cost recursive_worktable_factor search_path \
+        seq_page_cost serializable_buffers shared_buffers shared_preload_libraries statement_timeout \
+        subtransaction_buffers temp_buffers temp_file_limit timezone track_activity_query_size \
+        track_commit_timestamp track_cost_delay_timing track_functions track_io_timing track_wal_io_timing \
+        transaction_buffers transaction_timeout vacuum_ wal_buffers wal_compression wal_keep_size work_mem
         """.fields(" ")
 }

@@ -1,4 +1,5 @@
 package import AdminAPI
+import ByteText
 package import Replication
 
 /// What the operator has asked for.
@@ -14,8 +15,17 @@ package struct Specification: Codable, Equatable, Sendable {
     package var maxLagBytes = MaxLag().bytes
     package var extensions: [String] = []
     package var settings: [String: String] = [:]
-    /// Counts changes of `settings`.
+    /// Counts changes of `settings` and `decodes`.
     package var settingsVersion = 0
+
+    // From version 8 on.
+
+    /// A language tag for ICU. Nil sorts by code point.
+    package var locale: String?
+    /// Nil takes the version's default.
+    package var allowsRoles: Bool?
+    /// It offers logical decoding. Never false, but nil.
+    package var decodes: Bool?
 
     package init(version: Int, copies: Int) {
         self.version = version
@@ -50,12 +60,23 @@ package struct Specification: Codable, Equatable, Sendable {
         changed.copies = change.copies ?? self.copies
         changed.minCopies = change.minCopies ?? self.minCopies
         changed.maxLagBytes = change.maxLag?.bytes ?? self.maxLagBytes
-        changed.extensions = Set(self.extensions + (change.extensions ?? [])).sorted()
+        changed.extensions = Set(self.extensions + (change.extensions ?? []))
+            .subtracting(change.droppedExtensions ?? []).sorted()
+        changed.allowsRoles = change.allowsRoles ?? self.allowsRoles
+        if let decodes = change.decodes { changed.decodes = decodes ? true : nil }
+        if let locale = change.locale { changed.locale = try Self.languageTag(of: locale) }
+        guard self.version == 0 || changed.locale == self.locale else {
+            throw .refused("the locale is fixed when a space is created: create another, and import this one")
+        }
+        let named = (change.updatedExtensions ?? []) + (change.droppedExtensions ?? [])
+        guard named.allSatisfy(PostgresSetting.isName), named.count <= Self.maxExtensions else {
+            throw .refused("name at most \(Self.maxExtensions) extensions, each with 1 to 63 of a-z 0-9 . _ -")
+        }
         for text in change.parameters ?? [] {
             let setting = try PostgresSetting(text)
             changed.settings[setting.name] = setting.value
         }
-        if changed.settings != self.settings { changed.settingsVersion += 1 }
+        if changed.settings != self.settings || changed.decodes != self.decodes { changed.settingsVersion += 1 }
         guard change.copies ?? nodes <= nodes else {
             throw .refused("\(changed.copies) copies need as many nodes, and there are \(nodes): add one first")
         }
@@ -64,6 +85,16 @@ package struct Specification: Codable, Equatable, Sendable {
         }
         try changed.validate()
         return changed
+    }
+
+    /// ICU sorts alike on every node, while the C library's locales have to be generated on each. So `en_US.UTF-8` is `en-US`.
+    private static func languageTag(of locale: String) throws(AdminError) -> String? {
+        let (name, encoding) = locale.cut(at: ".") ?? (locale, "UTF-8")
+        let tag = name.fields("_", keepingEmpty: true).joined(separator: "-")
+        guard ["utf-8", "utf8"].contains(encoding.lowercased()), PostgresSetting.isName(tag) else {
+            throw .refused("a locale is a language tag such as en-US or de, and its encoding is always UTF-8")
+        }
+        return ["C", "POSIX"].contains(tag) ? nil : tag
     }
 
     private func validate() throws(AdminError) {

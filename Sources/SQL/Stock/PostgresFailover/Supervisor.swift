@@ -45,7 +45,7 @@ package enum SupervisorStep: Equatable, Sendable {
 /// The record may be old, but never older than one that this node has seen before, in any run. That is what keeps a copy fenced.
 package struct Supervisor: Sendable {
     package struct Needs: Sendable {
-        /// It has a corrupt page.
+        /// It has a corrupt page, or the operator wants it rebuilt.
         package var repair = false
         /// For a changed setting.
         package var restart = false

@@ -11,6 +11,7 @@ extension FailoverWorld {
         let node = self.random.chance(1, in: 2) ? self.record.primary : self.pick(Array(self.copies.indices))
         for other in self.copies.indices where self.random.chance(1, in: 2) { self.restore(other) }
         self.quiet = self.random.chance(1, in: 3) ? self.record.primary : nil
+        if self.rebuilds, self.random.chance(1, in: 3) { self.proposals.append(.rebuild(node: node)) }
         switch self.pick(Fault.allCases + [.nodeCrash, .cutOff, .lag, .lag, .alter, .suspicion]) {
         case .nodeCrash: self.crash(node)
         case .serverCrash:

@@ -7,7 +7,9 @@ extension FailoverWorld {
         self.observe(node)
         let (copy, surroundings, now) = (self.copies[node], self.surroundings, self.now)
         let view = copy.view
-        let step = self.copies[node].supervisor.next(view, copy.state, needs: copy.needs, in: surroundings, now: now)
+        var needs = copy.needs
+        needs.repair = needs.repair || view.rebuilding == node
+        let step = self.copies[node].supervisor.next(view, copy.state, needs: needs, in: surroundings, now: now)
         self.copies[node].report.isWithdrawn = step == .withdraw ? true : nil
         self.report(node)
         switch step {
@@ -37,7 +39,11 @@ extension FailoverWorld {
         case .clone:
             guard self.reportSurplus(of: node) else { return }
             self.stopServer(node)
-            if let wal = self.wal(of: view.primary, in: view.term) { self.replaceData(of: node, with: wal) }
+            guard let wal = self.wal(of: view.primary, in: view.term) else { return }
+            self.replaceData(of: node, with: wal)
+            guard view.rebuilding == node else { return }
+            self.rebuiltCopies += 1
+            self.propose(.rebuilt(node: node), at: node)
         case .rewind:
             guard self.reportSurplus(of: node), let wal = self.wal(of: view.primary, in: view.term) else { return }
             self.replaceData(of: node, with: wal)

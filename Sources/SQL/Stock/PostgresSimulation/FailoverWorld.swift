@@ -11,6 +11,8 @@ package struct FailoverWorld {
         package var isOfSafety = true
     }
 
+    /// Seeds below it are on record, and keep their schedules.
+    package static let firstSeedWithRebuilds: UInt64 = 10_000
     private static let faultySteps = 6000
     private static let healingSteps = 20_000
 
@@ -31,6 +33,9 @@ package struct FailoverWorld {
     /// The longest history that a client has heard of.
     var acknowledged: [ModelRecord] = []
     let archives: Bool
+    /// The operator asks for new copies.
+    let rebuilds: Bool
+    package internal(set) var rebuiltCopies = 0
     /// The longest history that the continuous archive has taken.
     var archived: [ModelRecord] = []
     var lastID = 0
@@ -47,6 +52,7 @@ package struct FailoverWorld {
         self.random = Random(seed: seed)
         self.bug = bug
         self.archives = seed >= Self.firstSeedWithArchive || bug == .archivesWithLag
+        self.rebuilds = seed >= Self.firstSeedWithRebuilds
         let nodes = Array(0..<self.pick([3, 3, 4, 5]))
         var specification = Specification(version: 15, copies: 3)
         specification.strategy = strategy ?? self.pick([.consensus, .consensus, .inSync, .primaryBackup])
@@ -75,7 +81,8 @@ package struct FailoverWorld {
             try self.step()
             if self.replies > before + 10, self.record.phase == .serving,
                 self.record.quorum.members == self.record.holders,
-                self.record.holders.allSatisfy(self.record.isInService), self.record.successor == nil
+                self.record.holders.allSatisfy(self.record.isInService), self.record.successor == nil,
+                !self.record.holders.contains(where: { $0 == self.record.rebuilding })
             {
                 return
             }

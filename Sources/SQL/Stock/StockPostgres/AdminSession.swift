@@ -1,24 +1,20 @@
+import PostgresAccess
 import PostgresFailover
 import PostgresMessages
 import PostgresRelay
 import Replication
 
-enum Role {
-    static let superuser = "kintsugi_admin"
-    static let owner = "kintsugi_owner"
-    static let reader = "kintsugi_reader"
-}
-
 /// A session of the node's own, as the superuser.
 final class AdminSession {
     /// A server that takes longer for a trivial query is taken for hung.
     static let timeout = Nanoseconds.seconds(10)
-    /// Overrides what `--set` may have changed.
+    /// Overrides what `--set` or the owner may have changed.
     static let options = [
         "statement_timeout=0", "lock_timeout=0", "idle_session_timeout=0", "default_transaction_read_only=off",
         "default_transaction_isolation=read\\ committed", "search_path=public", "log_statement=none",
         "log_duration=off",
-        "log_min_duration_statement=-1", "jit=off",
+        "log_min_duration_statement=-1", "jit=off", "standard_conforming_strings=on", "client_encoding=UTF8",
+        "role=none",
     ].map { "-c " + $0 }.joined(separator: " ")
 
     private let wire: Wire
@@ -34,9 +30,15 @@ final class AdminSession {
         _ = try self.exchange(PostgresMessage.startup(parameters), keepWaiting)
     }
 
+    /// In the space's own database, where the owner's functions and operators must not be found.
+    convenience init(_ wire: Wire, in space: PostgresSpace) throws {
+        try self.init(wire, database: space.name)
+        try self.run("SET search_path = pg_catalog, pg_temp")
+    }
+
     deinit { try? self.wire.send(PostgresMessage(kind: "X", body: []).bytes) }
 
-    /// Returns the last row, or nothing. After an error the session is unusable.
+    /// Returns the last row, or nothing. After an error without an SQLSTATE the session is unusable.
     @discardableResult
     func run(_ sql: String, _ keepWaiting: KeepWaiting = within(AdminSession.timeout)) throws -> [String] {
         try self.rows(of: sql, keepWaiting).last ?? []
@@ -69,7 +71,10 @@ final class AdminSession {
             let message = try self.wire.readMessage(keepWaiting)
             switch message.kind {
             case "D", "V": results.append(message)
-            case "E": throw message.failure
+            case "E":
+                // Up to `ReadyForQuery`, unless the error has ended the session.
+                while let next = try? self.wire.readMessage(keepWaiting), next.kind != "Z" {}
+                throw message.failure
             case "Z": return results
             default: break
             }

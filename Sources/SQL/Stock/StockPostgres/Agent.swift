@@ -60,7 +60,8 @@ final class Agent {
         let copy = try self.reporter.observe(server)
 
         var needs = Supervisor.Needs()
-        needs.repair = self.reporter.isDamaged && (record.primary == self.me || .now >= self.due.repair)
+        let wantsClone = self.reporter.isDamaged || record.rebuilding == self.me
+        needs.repair = wantsClone && (record.primary == self.me || .now >= self.due.repair)
         needs.restart = server.running?.needsRestart ?? false
         needs.relief = shared.isStopping
         needs.soundDisk = !shared.view.isDiskWell
@@ -104,9 +105,13 @@ final class Agent {
             try self.keepSurplus(record)
             try self.rebuild("rewinding PostgreSQL") { try server.rewind(record, from: end, keepWaiting) }
         case .clone:
-            defer { self.due.repair = .now + (self.space.directory.has(.damaged) ? Self.repairInterval : 0) }
+            defer {
+                let hasFailed = self.space.directory.has(.damaged) || self.space.record.rebuilding == self.me
+                self.due.repair = .now + (hasFailed ? Self.repairInterval : 0)
+            }
             try self.keepSurplus(record)
             try self.rebuild("cloning PostgreSQL") { try server.clone(record, keepWaiting) }
+            if record.rebuilding == self.me { self.propose(.rebuilt(node: self.me)) }
         case .delete:
             try self.keepSurplus(record)
             let purpose = record.keeps(self.me) ? "to make room for a new one" : "that is no longer needed"

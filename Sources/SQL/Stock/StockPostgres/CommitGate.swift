@@ -1,4 +1,5 @@
 import Platform
+import PostgresAccess
 import PostgresFailover
 import PostgresRelay
 import Replication
@@ -102,8 +103,10 @@ final class CommitGate: @unchecked Sendable {
     /// Relays a session whose startup packet has passed.
     func run(_ session: Relay) {
         var growth = GrowthGuard()
+        var hints = RefusalHints(allowsRoles: self.space.record.specification?.rolesRule == true)
         var guarded = session
         guarded.onRequest = { bytes in
+            self.space.roles.catchUpWithAccounts(self.space)
             try session.onRequest(&bytes)
             bytes = try growth.clientSent(bytes, isRefusing: self.isRefusingGrowth.load(ordering: .relaxed))
         }
@@ -111,7 +114,7 @@ final class CommitGate: @unchecked Sendable {
             // The reply may be held for longer than the node remembers.
             let hasCancelled = self.hasCancelled.load(ordering: .relaxed)
             try session.onReply(&bytes)
-            bytes = try growth.serverSent(bytes, hasCancelled: hasCancelled)
+            bytes = try hints.serverSent(growth.serverSent(bytes, hasCancelled: hasCancelled))
         }
         self.state.quietly { $0.sessions += 1 }
         guarded.run()
@@ -119,13 +122,16 @@ final class CommitGate: @unchecked Sendable {
     }
 
     /// Returns when all that PostgreSQL has said so far may be passed on.
-    func hold() throws {
+    ///
+    /// - Parameter allowsLag: false waits for the whole quorum under `primary-backup` too, as the archive does.
+    func hold(allowsLag: Bool = true) throws {
         guard let lsn = self.flushedInConfirmedTerm() else { throw Failure("the term was not confirmed") }
+        func mayPass(_ primacy: inout Primacy) -> Bool { allowsLag ? primacy.release(lsn) : primacy.mayArchive(lsn) }
         var progress: Int?
         while case let current = self.state.quietly({ $0.progress.count }), current != progress {
             progress = current
             switch self.state.wait(
-                atMost: Self.timeout, for: { !$0.isOpen ? false : $0.primacy.release(lsn) ? true : nil })
+                atMost: Self.timeout, for: { !$0.isOpen ? false : mayPass(&$0.primacy) ? true : nil })
             {
             case true?: return
             case false?: throw Failure("this node is no longer the primary")
@@ -166,6 +172,9 @@ final class CommitGate: @unchecked Sendable {
         // It would try again at once.
         if isRefused() { self.state.wait(atMost: .seconds(1)) { $0.isOpen ? nil : true } }
         guard !isRefused() else { return }
+        if self.space.record.specification?.syncsSlots == true {
+            try self.space.slots.provide(for: node, at: self.space)
+        }
         try relay.passStartupPacket()
         let number = self.state.quietly {
             $0.streams[node, default: 0] += 1

@@ -1,3 +1,4 @@
+import Platform
 import PostgresFailover
 import SQLText
 
@@ -18,6 +19,8 @@ extension CopyDirectory {
         "wal_receiver_status_interval": "1s", "wal_receiver_timeout": "15s", "wal_sender_timeout": "15s",
         // The primary keeps the WAL of a standby for as long as that is connected.
         "wal_receiver_create_temp_slot": "on", "max_replication_slots": "32",
+        // A client's query delays a standby's replay, and so a failover, by no more than this.
+        "max_standby_streaming_delay": "1s", "max_standby_archive_delay": "1s",
     ]
 
     /// The files lie outside `data`, so neither a clone nor a rewind brings another node's.
@@ -35,7 +38,12 @@ extension CopyDirectory {
     }
 
     /// While the directory is locked, so no process owns the lock files.
-    func prepareStandby() throws {
+    ///
+    /// - Parameter keepsSlots: a server without logical decoding does not start with a logical slot.
+    func prepareStandby(keepsSlots: Bool) throws {
+        if !keepsSlots {
+            for slot in Files.list(self.data + "/pg_replslot") { self.remove("data/pg_replslot/" + slot) }
+        }
         for name in ["data/postmaster.pid", "data/promote"] { self.remove(name) }
         try self.write("", to: "data/postgresql.auto.conf", durably: false)
         try self.makeEmpty("run")

@@ -99,6 +99,8 @@ final class CopyReporter {
         let shared = self.space.shared.value
         let isSilent = copy == .missing || copy == .unusable || copy == .stopped && shared.isStopping
         if isSilent, shared.record.phase == .fencing { self.report.abstainsIn = shared.record.term }
+        self.report.slots = shared.slots.usable.isEmpty ? nil : shared.slots.usable
+        self.report.lostSlots = shared.slots.lost.isEmpty ? nil : shared.slots.lost
         self.sample(server.running, isFencing: shared.record.phase == .fencing)
         self.judgeService(isStalled: server.gate?.isStalled ?? false, shared)
         return copy

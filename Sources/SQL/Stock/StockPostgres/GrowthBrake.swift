@@ -1,4 +1,5 @@
 import Glibc
+import PostgresAccess
 import PostgresFailover
 import Replication
 

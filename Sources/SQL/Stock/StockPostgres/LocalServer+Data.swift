@@ -2,6 +2,7 @@ import ByteText
 import Catalog
 import Glibc
 import Platform
+import PostgresAccess
 import PostgresFailover
 import PostgresRelay
 import SQLText
@@ -13,6 +14,9 @@ extension LocalServer {
 
     func initialize(_ keepWaiting: KeepWaiting) throws {
         let database = quoted(self.space.name)
+        let collation = self.specification.locale.map {
+            "TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE \(literal($0))"
+        }
         try self.replaceData(keepWaiting) {
             let options = ["--auth=trust", "--data-checksums", "--encoding=UTF8", "--locale=C.UTF-8"]
             let segments = "--wal-segsize=\(CopyDirectory.segmentMegabytes)"
@@ -22,7 +26,7 @@ extension LocalServer {
                 CREATE ROLE \(Role.reader) LOGIN IN ROLE pg_read_all_data
                 REVOKE EXECUTE ON FUNCTION lo_creat, lo_create, lo_from_bytea FROM PUBLIC
                 GRANT EXECUTE ON FUNCTION lo_creat, lo_create, lo_from_bytea TO \(Role.owner)
-                CREATE DATABASE \(database) OWNER \(Role.owner) STRATEGY file_copy
+                CREATE DATABASE \(database) OWNER \(Role.owner) STRATEGY file_copy \(collation ?? "")
                 REVOKE TEMPORARY ON DATABASE \(database) FROM PUBLIC
 
                 """
@@ -99,7 +103,7 @@ extension LocalServer {
         let uplink = try Uplink(self.space, .direct, record)
         defer { uplink.close() }
         try self.directory.set(.rewinding)
-        let source = "--source-server=\(uplink.connectionString) dbname=postgres"
+        let source = "--source-server=\(uplink.connectionString)"
         try self.run("pg_rewind", ["-D", Self.data, source, "--no-ensure-shutdown"], keepWaiting)
         // If no page had gone beyond the fork, it has done nothing, and left the WAL that has.
         guard self.directory.has("data/backup_label") else { return self.giveUpRewind() }

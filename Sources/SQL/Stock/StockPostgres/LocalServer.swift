@@ -96,7 +96,13 @@ final class LocalServer {
     }
 
     private func measureLimits() -> [String: String] {
-        self.directory.budget.limits(within: self.specification.settings, walBytes: self.directory.walBytes)
+        let budget = self.directory.budget
+        let walBytes = self.directory.walBytes
+        var limits = budget.limits(within: self.specification.settings, walBytes: walBytes)
+        guard self.specification.syncsSlots else { return limits }
+        limits[Specification.slotLimit] =
+            "\(budget.slotLimit(within: self.specification.settings, walBytes: walBytes))MB"
+        return limits
     }
 
     // MARK: Steps
@@ -106,7 +112,7 @@ final class LocalServer {
         let program = try self.program("postgres")
         let home = try self.directory.lock(keepWaiting)
         defer { close(home) }
-        try self.directory.prepareStandby()
+        try self.directory.prepareStandby(keepsSlots: self.specification.decodes == true)
         self.limits = self.measureLimits()
         try self.configure(primary: uplink)
         self.settingsVersion.written = self.specification.settingsVersion
@@ -139,6 +145,7 @@ final class LocalServer {
         guard let running else { return }
         running.fence()
         try self.reload(running)
+        try running.endClientSessions()
     }
 
     func follow(_ record: FailoverRecord, from end: WALPosition) throws {
@@ -166,7 +173,9 @@ final class LocalServer {
     }
 
     private func configure(primary: Uplink?) throws {
-        try self.directory.configure(self.specification.settings.merging(self.limits) { $1 }, primary: primary)
+        let settings = self.specification.serverSettings(
+            database: self.space.name, limits: self.limits, follower: primary == nil ? nil : self.space.node.me)
+        try self.directory.configure(settings, primary: primary)
     }
 
     func program(_ name: String) throws -> String {

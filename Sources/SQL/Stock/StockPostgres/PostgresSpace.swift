@@ -2,7 +2,6 @@ import Logging
 import Node
 import Platform
 import PostgresFailover
-import PostgresMessages
 import PostgresRelay
 import Replication
 
@@ -27,6 +26,12 @@ final class PostgresSpace: Sendable {
         var damage = (found: 0, repaired: 0)
         /// Of this node's copy, at the agent's last look.
         var tableBytes = 0
+        var slots = SlotKeeper.Survey()
+        /// Consumers' replication connections.
+        var streams = 0
+        var isRestoring = false
+        /// A client has read from this node's standby since it was last fenced.
+        var hasStandbyClients = false
 
         // For `Triage`.
         var room = Room.ample
@@ -47,6 +52,8 @@ final class PostgresSpace: Sendable {
     let logger: Logger
     let shared = Watched(Shared())
     let feed = WALFeed()
+    let roles = RoleKeeper()
+    let slots = SlotKeeper()
     /// Wakes the agent.
     let attention = Signal()
 
@@ -97,36 +104,39 @@ final class PostgresSpace: Sendable {
         return nil
     }
 
-    // MARK: The primary
+    // MARK: The servers
 
-    /// If the primary is this node, the caller has to use the gate itself.
-    func connect(_ purpose: TunnelRequest.Purpose, _ record: FailoverRecord) throws -> Wire {
-        guard record.primary != self.node.me || purpose == .archive else { return try self.directory.connect() }
-        let request = TunnelRequest(space: self.group.rawValue, term: record.term, node: self.node.me, purpose: purpose)
-        let primary = record.nodes[record.primary] ?? CopyReport()
-        return try self.node.port.dial((primary.host, primary.port), request) { self.isIn(record.term) }
+    /// To the primary. If that is this node, the caller has to use the gate itself.
+    func connect(_ purpose: TunnelRequest.Purpose, _ record: FailoverRecord, as user: RoutedUser? = nil) throws -> Wire
+    {
+        let isLocal = record.primary == self.node.me && purpose != .archive && purpose != .changes
+        guard !isLocal else { return try self.directory.connect() }
+        var request = self.request(purpose, record)
+        request.user = user
+        return try self.dial(record.primary, request, record)
     }
 
-    /// The other end of `connect`.
-    func admit(_ request: TunnelRequest) -> ((Wire) throws -> Void)? {
-        // The gate closes before its server stops, so a connection that was made while it is open is to that server.
-        guard let gate = self.gate(of: request.term), let server = try? self.directory.connect(), gate.isOpen else {
-            return nil
+    func request(_ purpose: TunnelRequest.Purpose, _ record: FailoverRecord) -> TunnelRequest {
+        TunnelRequest(space: self.group.rawValue, term: record.term, node: self.node.me, purpose: purpose)
+    }
+
+    func dial(_ node: Int, _ request: TunnelRequest, _ record: FailoverRecord) throws -> Wire {
+        let peer = record.nodes[node] ?? CopyReport()
+        return try self.node.port.dial((peer.host, peer.port), request) { self.isIn(record.term) }
+    }
+
+    /// Whether this node's server follows that term's primary, and takes logins.
+    func isStandby(in term: Int) -> Bool {
+        self.shared.quietly {
+            $0.record.term == term && $0.record.phase == .serving && $0.record.primary != self.node.me
+                && $0.record.isInService(self.node.me) && $0.probed != nil
         }
-        return { client in
-            // A clean shutdown sends its last WAL after the gate has closed.
-            let isWanted = { (request.purpose == .stream || gate.isOpen) && !self.hasLost(request.node) }
-            var relay = Relay(client: client, server: server, isWanted: isWanted)
-            switch request.purpose {
-            case .archive: try Archive(space: self, gate: gate, client: client, keepWaiting: isWanted).serve()
-            case .direct: relay.run()
-            case .stream: try gate.stream(to: request.node, relay)
-            case .session:
-                try relay.passStartupPacket()
-                var conversation = Conversation()
-                relay.onReply = { if try conversation.serverSent($0) { try gate.hold() } }
-                gate.run(relay)
-            }
-        }
+    }
+
+    /// For a client's session, which must pass no request once the term has ended: the server may then be promoted.
+    func connectToStandby(in term: Int) throws -> Wire {
+        guard self.isStandby(in: term) else { throw Failure("this node has no standby in service") }
+        self.shared.quietly { $0.hasStandbyClients = true }
+        return try self.directory.connect()
     }
 }

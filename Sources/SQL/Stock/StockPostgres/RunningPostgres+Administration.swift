@@ -7,12 +7,18 @@ import Replication
 
 extension RunningPostgres: SupervisingService {
     private static let maxSpaces = 32
+    private static let needsUpgrade =
+        "that needs protocol version 8: upgrade and start all nodes (`kintsugi node list`)"
 
     func refusal(toCreate name: String, _ settings: SpaceSettings) -> String? {
         if ["postgres", "template0", "template1"].contains(name) { return "PostgreSQL reserves the name '\(name)'" }
         // A restore needs one more until its swap.
         if self.spaces.count >= Self.maxSpaces + (settings.replaces == nil ? 0 : 1) {
             return "a cluster has at most \(Self.maxSpaces) spaces of kind postgres"
+        }
+        if settings.needsPostgresRoles, !self.host.supports(.postgresRoles) { return Self.needsUpgrade }
+        if settings.updatedExtensions != nil || settings.droppedExtensions != nil {
+            return "a new space has no extensions to update or drop"
         }
         do { _ = try Specification(settings, nodes: self.host.voters.count) } catch { return error.message }
         return nil
@@ -24,6 +30,7 @@ extension RunningPostgres: SupervisingService {
             return done(.timedOut("another change of the space is under way: try again"))
         }
         self.refresh(space)
+        if settings.needsPostgresRoles, !self.host.supports(.postgresRoles) { return done(.refused(Self.needsUpgrade)) }
         if settings.isForced != true, let shortage = settings.copies.flatMap({ self.shortage(of: space, copies: $0) }) {
             return done(.refused("\(shortage): add a node first, or pass --force"))
         }
@@ -54,6 +61,9 @@ extension RunningPostgres: SupervisingService {
         }
         settings.postgresVersion = wanted.version
         settings.extensions = wanted.extensions
+        settings.locale = wanted.locale
+        settings.allowsRoles = wanted.allowsRoles
+        settings.decodes = wanted.decodes
         settings.parameters = wanted.settings.map { "\($0.key)=\($0.value)" }.sorted()
         return settings
     }
@@ -97,6 +107,23 @@ extension RunningPostgres: SupervisingService {
         }
     }
 
+    func rebuild(_ group: GroupID, on node: Int, _ done: @escaping (AdminError?) -> Void) {
+        guard self.host.hasAgreed(on: .postgresRoles) else { return done(.refused(Self.needsUpgrade)) }
+        guard let space = self.spaces[group] else { return done(.timedOut("the space is not open yet: try again")) }
+        self.refresh(space)
+        let shared = space.shared.value
+        if let objection = shared.record.objection(toRebuilding: node, available: shared.view.surroundings.available) {
+            return done(.refused("nothing is rebuilt: \(objection)"))
+        }
+        self.host.gateway.write(FailoverMachine.encode(.rebuild(node: node)), to: group) { answer in
+            self.refresh(space)
+            guard case .reply([1]) = answer else {
+                return done(.timedOut("the request was not confirmed: check `kintsugi space list`, and try again"))
+            }
+            done(nil)
+        }
+    }
+
     func amend(_ info: inout SpaceInfo, of group: GroupID) {
         guard let shared = self.spaces[group]?.shared.value, let specification = shared.record.specification else {
             return (info.leader, info.survives, info.settled) = (nil, 0, false)
@@ -130,9 +157,15 @@ extension RunningPostgres: SupervisingService {
         postgres.timeline = record.term
         postgres.extensions = specification.extensions
         postgres.settings = specification.settings
+        postgres.locale = specification.locale
+        postgres.allows_roles = specification.rolesRule == true
+        postgres.logical_decoding = specification.decodes == true
+        postgres.lost_slots = record.nodes[record.primary]?.lostSlots
+        postgres.rebuilding = record.holders.first { $0 == record.rebuilding }
         postgres.wal_bytes_lost = record.losses.reduce(0) { $0 &+ ($1.lostBytes ?? 0) }
         postgres.copies = info.nodes.map { node in
             var copy = PostgresInfo.Copy(node: node, state: state(of: node), problem: record.problem(of: node))
+            if serving.contains(node) { copy.slots = record.nodes[node]?.slots }
             guard record.hasPrimary, let lag = record.nodes[record.primary]?.lags?[node] else { return copy }
             copy.flush_lag_bytes = lag.flush
             copy.replay_lag_bytes = lag.replay

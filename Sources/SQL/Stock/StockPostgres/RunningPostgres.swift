@@ -17,6 +17,8 @@ struct ClusterOutlook: Equatable {
     var isDiskWell = true
     /// All nodes know `Feature.sickPostgres`.
     var knowsSickness = false
+    /// All nodes know `Feature.postgresRoles`.
+    var knowsRoles = false
     /// The space's `max-disk`.
     var diskQuota: Int?
 }
@@ -88,6 +90,7 @@ final class RunningPostgres {
             self.node.startThread("pg-agent") { Agent(space).run() }
             self.node.startThread("pg-health") { HealthProbe(space).run() }
             self.node.startThread("pg-room") { GrowthBrake(space).run() }
+            self.node.startThread("pg-upkeep") { Upkeep(space: space).run() }
             self.node.startThread("pg-scrub") { PageScrubber(space: space, interval: interval).run() }
         }
         for group in self.stored where catalog.isDropped(group) {
@@ -148,6 +151,7 @@ final class RunningPostgres {
     private func outlook(_ topology: Topology, for group: GroupID) -> ClusterOutlook {
         var view = ClusterOutlook(isCutOff: topology.isCutOff, isDiskWell: self.host.isDiskWell)
         view.knowsSickness = self.host.hasAgreed(on: .sickPostgres)
+        view.knowsRoles = self.host.hasAgreed(on: .postgresRoles)
         view.diskQuota = self.host.diskQuota(of: group)
         let (now, voters) = (Instant.now, self.host.voters)
         for node in topology.nodes {

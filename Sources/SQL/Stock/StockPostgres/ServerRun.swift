@@ -1,4 +1,5 @@
 import Glibc
+import PostgresAccess
 import PostgresFailover
 import PostgresRelay
 import Replication
@@ -81,6 +82,20 @@ final class ServerRun {
         self.leavePrimary()
         self.fencedAt = self.directory.logBytes
         self.enter(.replaying)
+    }
+
+    /// What a client has already sent to a standby must not run after a promotion, and its query must not delay the replay.
+    func endClientSessions() throws {
+        let hasClients = self.space.shared.quietly { shared in
+            defer { shared.hasStandbyClients = false }
+            return shared.hasStandbyClients
+        }
+        guard hasClients else { return }
+        try self.sql?.run(
+            """
+            SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+            WHERE backend_type = 'client backend' AND usename <> '\(Role.superuser)'
+            """)
     }
 
     /// Returns a new session, once the server has left recovery.

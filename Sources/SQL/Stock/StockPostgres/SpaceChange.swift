@@ -1,4 +1,7 @@
 import AdminAPI
+import ByteText
+import Glibc
+import PostgresAccess
 import PostgresFailover
 import PostgresRelay
 import Replication
@@ -20,8 +23,10 @@ struct SpaceChange {
     /// Returns nil on success.
     func run(isNew: Bool) -> AdminError? {
         do {
+            // In a cluster's first moments the version is about to rise.
+            if self.settings.needsPostgresRoles { try self.awaitVersion() }
             if isNew { try self.create() }
-            try self.alter()
+            try self.alter(isNew: isNew)
             return nil
         } catch let error as AdminError {
             return error
@@ -61,9 +66,10 @@ struct SpaceChange {
         }
         try self.propose(.create(specification: specification, holders: holders, founder: founder))
         try self.awaitCopies()
+        if let locale = specification.locale { try self.checkLocale(locale) }
     }
 
-    private func alter() throws {
+    private func alter(isNew: Bool) throws {
         guard let old = self.space.record.specification else {
             throw AdminError.refused(
                 "the creation of '\(self.space.name)' was interrupted: drop it, and create it again")
@@ -78,33 +84,49 @@ struct SpaceChange {
         var configured = new
         configured.extensions = old.extensions
         try self.propose(.alter(from: old, to: configured))
-        if self.settings.parameters != nil { try self.awaitCopies(with: configured, orRestore: old.settings) }
-        guard let extensions = self.settings.extensions, !extensions.isEmpty else { return }
+        if self.settings.parameters != nil || self.settings.decodes != nil {
+            try self.awaitCopies(with: configured, orRestore: old)
+        }
+        let statements = self.extensionStatements
+        if isNew || self.settings.allowsRoles != nil || !statements.isEmpty { try self.awaitSetup() }
+        guard !statements.isEmpty else { return }
         let record = self.space.record
         let gate = self.space.gate(of: record.term)
-        let statements = extensions.map { "CREATE EXTENSION IF NOT EXISTS \(quoted($0)) CASCADE;" }
-        try AdminSession(self.space.connect(.session, record), database: self.space.name).run(
-            statements.joined() + Self.restorable
-        ) {
-            .now < self.deadline
-        }
+        try AdminSession(self.space.connect(.session, record), database: self.space.name)
+            .run(statements + "SET search_path = pg_catalog, pg_temp;" + ExtensionGrants.script) {
+                .now < self.deadline
+            }
         try gate?.hold()
         try self.propose(.alter(from: configured, to: new))
     }
 
-    /// Lets the owner use the extensions' schemas, and restore what a dump has of them: their tables' rows, and no comments.
-    private static let restorable = """
-        SET search_path = pg_catalog;
-        DO $$ DECLARE statement text; BEGIN
-          FOR statement IN
-            SELECT format('COMMENT ON EXTENSION %I IS NULL', extname) FROM pg_extension
-            UNION SELECT format('GRANT SELECT, INSERT, UPDATE, DELETE ON %s TO \(Role.owner)', unnest(extconfig)::regclass)
-              FROM pg_extension
-            UNION SELECT format('GRANT USAGE ON SCHEMA %s TO \(Role.owner)', extnamespace::regnamespace) FROM pg_extension
-              WHERE extnamespace::regnamespace::text NOT IN ('public', 'pg_catalog')
-          LOOP EXECUTE statement; END LOOP;
-        END $$
-        """
+    /// A drop does not cascade, so it fails while anything uses the extension.
+    private var extensionStatements: String {
+        let created = (self.settings.extensions ?? []).map { "CREATE EXTENSION IF NOT EXISTS \(quoted($0)) CASCADE;" }
+        let updated = (self.settings.updatedExtensions ?? []).map { "ALTER EXTENSION \(quoted($0)) UPDATE;" }
+        let dropped = (self.settings.droppedExtensions ?? []).map(quoted).joined(separator: ", ")
+        return (created + updated).joined() + (dropped.isEmpty ? "" : "DROP EXTENSION \(dropped);")
+    }
+
+    /// Until the primary's `RoleKeeper` has followed the record.
+    private func awaitSetup() throws {
+        while case let shared = self.space.shared.value, shared.view.knowsRoles {
+            let session = try? AdminSession(self.space.connect(.direct, shared.record))
+            if let session, (try? SetupMark.stored(in: session)) == SetupMark(shared.record) { return }
+            guard !shared.isEnded, .now < self.deadline else {
+                throw AdminError.timedOut("still waiting for the primary to set up its roles: see its node's log")
+            }
+            usleep(100_000)
+        }
+    }
+
+    /// ICU takes any language, and sorts an unknown one like none.
+    private func checkLocale(_ locale: String) throws {
+        let collation = literal((locale.fields("-").first ?? "").lowercased() + "-x-icu")
+        let session = try AdminSession(self.space.connect(.direct, self.space.record))
+        guard try session.run("SELECT 1 FROM pg_collation WHERE collname = \(collation)").isEmpty else { return }
+        throw AdminError.refused("PostgreSQL does not know the locale '\(locale)': give a tag such as en-US")
+    }
 
     /// What would let a space start again needs no primary.
     private func check(_ setting: PostgresSetting) throws {
@@ -129,13 +151,14 @@ struct SpaceChange {
     }
 
     /// Settings with which one copy cannot start would stop the others at their next start.
-    private func awaitCopies(with new: Specification, orRestore settings: [String: String]) throws {
+    private func awaitCopies(with new: Specification, orRestore old: Specification) throws {
         do { try self.awaitCopies() } catch let error as AdminError where error.kind == .refused {
             let record = self.space.record
             // A value that a primary has used may be one that cannot be lowered.
             guard record.nodes[record.primary]?.settingsVersion != new.settingsVersion else { throw error }
             var restored = new
-            restored.settings = settings
+            restored.settings = old.settings
+            restored.decodes = old.decodes
             restored.settingsVersion += 1
             try self.propose(.alter(from: new, to: restored))
             throw AdminError.refused("the previous settings were restored, because a copy failed: \(error.message)")
@@ -160,6 +183,13 @@ struct SpaceChange {
                     }
         }
         if let problem { throw AdminError.refused(problem) }
+    }
+
+    private func awaitVersion() throws {
+        guard self.space.shared.wait(atMost: .seconds(10), for: { $0.view.knowsRoles ? true : nil }) == nil else {
+            return
+        }
+        throw AdminError.refused("the nodes have not agreed on protocol version 8 yet: see `kintsugi node list`")
     }
 
     private func wait(_ what: String, until isDone: (FailoverRecord, _ available: [Int]) -> Bool) throws {

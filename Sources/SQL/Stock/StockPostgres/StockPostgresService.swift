@@ -1,3 +1,4 @@
+import Authentication
 import Formats
 import Journal
 import NIOCore
@@ -38,7 +39,7 @@ package struct StockPostgresService: Service {
             keys: context.peerKeys, encryption: configuration.peerEncryption, logger: context.logger
         ) { request in
             if let login = request.login { return self.sessions.databases.withLock { $0 }?.admit(login) }
-            return self.sessions.spaces.withLock { $0[GroupID(rawValue: request.space)] }?.admit(request)
+            return self.sessions.admit(request)
         }
         let ownHost = self.address.flatMap { ["0.0.0.0", "::"].contains($0.host) ? nil : $0.host }
         let node = NodeLink(context, port, advertisedHost: ownHost ?? context.advertisedHost, programs: self.programs)
@@ -69,6 +70,7 @@ final class NodeLink: Sendable {
     }
 
     var me: Int { Int(self.context.configuration.node) }
+    var authenticator: Authenticator { self.context.configuration.authenticator }
     var directory: String { self.context.directory.path + "/postgres" }
 
     /// Does nothing once the node has stopped.

@@ -1,6 +1,7 @@
 import Glibc
 import NIOCore
 import Platform
+import PostgresAccess
 import PostgresFailover
 import PostgresRelay
 import Replication
@@ -21,7 +22,8 @@ final class Uplink: Sendable {
         self.term = record.term
         self.listener = listener
         self.connectionString =
-            "host=\(ChildProcess.home) port=\(Self.port) user=\(Role.superuser) application_name=node\(space.node.me)"
+            "host=\(ChildProcess.home) port=\(Self.port) dbname=postgres user=\(Role.superuser) "
+            + "application_name=node\(space.node.me)"
         let isBound = try Wire.withAddress(in: space.directory.path, port: Self.port) { address in
             address.withSockAddr { bind(listener, $0, socklen_t($1)) } == 0
         }
@@ -55,12 +57,16 @@ final class Uplink: Sendable {
     private func relay(
         _ client: Wire, _ space: PostgresSpace, _ purpose: TunnelRequest.Purpose, _ record: FailoverRecord
     ) {
-        self.state.quietly { $0.progress.attempts += 1 }
         do {
+            let startup = try client.readPacket(within(Relay.startupTimeout))
+            // The worker that copies the primary's slots has an ordinary session, which says nothing about the standby.
+            let isStream = PostgresMessage.parameters(ofStartup: startup)["replication"] != nil
+            if isStream { self.state.quietly { $0.progress.attempts += 1 } }
             var relay = Relay(
-                client: client, server: try space.connect(purpose, record),
+                client: client, server: try space.connect(isStream ? purpose : .direct, record),
                 isWanted: { self.state.value.isOpen && !space.hasLost(record.primary) })
-            try relay.passStartupPacket()
+            try relay.server.send(PostgresMessage.packet(startup))
+            guard isStream else { return relay.run() }
             var stream = ReplicationStream(term: record.term)
             relay.onReply = { try stream.primarySent($0) }
             relay.onRequest = { bytes in

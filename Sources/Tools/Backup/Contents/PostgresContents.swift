@@ -15,17 +15,22 @@ struct PostgresContents: SpaceContents {
     }
 
     func restore(from reader: SpaceReader) throws {
+        try self.send("RESTORE") { try reader.next() }
+        try reader.rewind()
+        try self.compare(with: reader)
+    }
+
+    /// - Parameter next: the stream's next bytes, or nil at its end.
+    func send(_ query: String, _ next: () throws -> [UInt8]?) throws {
         var rest: ArraySlice<UInt8> = []
-        try self.connect(Self.timeoutMilliseconds.restore).copyIn("RESTORE") {
+        try self.connect(Self.timeoutMilliseconds.restore).copyIn(query) {
             if rest.isEmpty {
-                guard let next = try reader.next() else { return nil }
-                rest = next[...]
+                guard let bytes = try next() else { return nil }
+                rest = bytes[...]
             }
             defer { rest = rest.dropFirst(Self.messageBytes) }
             return Array(rest.prefix(Self.messageBytes))
         }
-        try reader.rewind()
-        try self.compare(with: reader)
     }
 
     /// Dumps the space again. The check has warned of a format that cannot be compared.

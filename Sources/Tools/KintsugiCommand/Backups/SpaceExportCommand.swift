@@ -103,7 +103,11 @@ extension SpaceCommand {
         switch space.kind {
         case "cache": return
         case "postgres":
-            throw CommandFailure(code: 1, message: "\(space.name) is in PostgreSQL: use `kintsugi backup`, or pg_dump.")
+            throw CommandFailure(
+                code: 1,
+                message:
+                    "\(space.name) is in PostgreSQL: use `kintsugi backup`, or pg_dump. It imports from a postgresql:// URL."
+            )
         case "database":
             throw CommandFailure(
                 code: 1, message: "\(space.name) is a database: see `kintsugi database --help` for its files.")

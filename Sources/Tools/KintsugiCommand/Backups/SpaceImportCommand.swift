@@ -8,7 +8,7 @@ import Terminal
 extension SpaceCommand {
     struct Import: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Restore a cache from a file, into a new or empty space.",
+            abstract: "Restore a cache from a file, or move a PostgreSQL database in.",
             discussion: """
                 Takes what `kintsugi space export` writes, and what Redis (2.6 to 7.2) and Valkey (7 and 8) save: dump.rdb. The file \
                 is validated before anything is written, and compared with the cache afterwards. Keys that have expired \
@@ -16,10 +16,14 @@ extension SpaceCommand {
                   kintsugi space import sessions sessions.backup --dir /tmp/k
                   kintsugi space import sessions sessions.backup --replace --dir /tmp/k
                 Stop other writers first. An interrupted import leaves partial data: repeat it with --replace.
+
+                From a postgresql:// URL it copies that database with its roles, owners, grants and policies into an empty \
+                space of kind postgres, and stops at the first error. It runs psql and pg_dump, which read PGPASSWORD.
+                  kintsugi space import shop postgresql://postgres@old/shop --dir /tmp/k
                 """)
 
         @Argument(help: "The space.") var name: String
-        @Argument(help: "The file.") var file: String
+        @Argument(help: "The file, or the database's URL.") var file: String
         @Flag(help: "Delete the space's keys first.") var replace = false
         @Option(help: "Create the space with this many shards.") var shards: Int?
         @OptionGroup var target: Target
@@ -28,6 +32,9 @@ extension SpaceCommand {
         private static let maxCommandBytes = 14 << 20 - 64
 
         func run() throws {
+            if ["postgresql://", "postgres://"].contains(where: self.file.hasPrefix) {
+                return try self.importDatabase()
+            }
             let file = try CacheFile(self.file)
             let contents = try file.contents { try Self.check($0) }
             if !contents.missingShards.isEmpty {

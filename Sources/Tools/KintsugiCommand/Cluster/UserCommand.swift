@@ -24,15 +24,16 @@ struct UserCommand: ParsableCommand {
         var space: [String] = []
         @Option(
             help: ArgumentHelp(
-                "read, write, admin or none. The right admin in '*' makes an administrator.", valueName: "right"))
+                "connect, read, write, admin or none. connect gives only what SQL grants in a space of kind postgres. The right admin in '*' makes an administrator.",
+                valueName: "right"))
         var can: String
 
         func validate() throws {
             guard !self.space.isEmpty else {
                 throw ValidationError("Name a space with --space, or all with --space '*'.")
             }
-            guard ["read", "write", "admin", "none"].contains(self.can) else {
-                throw ValidationError("--can is read, write, admin or none.")
+            guard ["connect", "read", "write", "admin", "none"].contains(self.can) else {
+                throw ValidationError("--can is connect, read, write, admin or none.")
             }
         }
     }

@@ -23,7 +23,8 @@ struct SpaceCommand: ParsableCommand {
               kintsugi space drop sessions --dir /tmp/k
             """,
         subcommands: [
-            Create.self, Alter.self, List.self, Show.self, Export.self, Import.self, Recover.self, Drop.self,
+            Create.self, Alter.self, List.self, Show.self, Export.self, Import.self, Recover.self, Rebuild.self,
+            Drop.self,
         ])
 
     struct Create: ParsableCommand {

@@ -39,6 +39,7 @@ extension SpaceCommand {
                 print("\(node.id)".padded(to: 6) + node.state.padded(to: 12) + role.padded(to: 10) + (node.zone ?? "-"))
             }
             if let copies = space.postgres?.copies { print(Self.table(copies)) }
+            if let lost = space.postgres?.lost_slots { print("lost slots: " + lost.joined(separator: ", ")) }
             let leaderless = space.leaderless.joined(separator: ", ")
             print(leaderless.isEmpty ? space.survival : "unavailable: no leader for \(leaderless)")
         }
@@ -50,6 +51,7 @@ extension SpaceCommand {
             func text(_ lag: UInt64?) -> String { lag.map { size(Int(clamping: $0)) } ?? "-" }
             let rows = copies.map {
                 line("\($0.node)", $0.state, text($0.flush_lag_bytes), text($0.replay_lag_bytes))
+                    + ($0.slots.map { "  slots: " + $0.joined(separator: ", ") } ?? "")
                     + ($0.problem.map { "  \($0)" } ?? "")
             }
             return (["", line("node", "PostgreSQL", "flush lag", "replay lag")] + rows + [""]).joined(separator: "\n")

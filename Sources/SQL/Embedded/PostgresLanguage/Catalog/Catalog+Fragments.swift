@@ -130,7 +130,7 @@ extension Catalog {
         """
 
     /// Every index, under the name that PostgreSQL would give it; SQLite's own key has none there. The comment in a
-    /// constraint's index tells what it is.
+    /// constraint's index tells what it is. In another order of the joins, each index would list those of all tables.
     static let indexes = """
         SELECT t.name AS tab, CASE WHEN i.sql LIKE '%" /* PRIMARY KEY */ ON %' THEN 'pk' WHEN i.sql LIKE '%" /* UNIQUE */ ON %' \
         THEN 'u' ELSE l.origin END AS origin, l."unique" AS isunique, CASE l.origin WHEN 'c' THEN l.name \
@@ -142,9 +142,9 @@ extension Catalog {
         CASE WHEN l.partial OR EXISTS (SELECT 1 FROM pragma_index_info(l.name) WHERE cid < 0) THEN i.sql END AS sql, \
         CASE WHEN l."unique" OR i.sql NOT LIKE '%" /* % */ ON %' THEN '' WHEN i.sql LIKE '%/* DEFERRED */%' \
         THEN ' DEFERRABLE INITIALLY DEFERRED' ELSE ' DEFERRABLE' END AS ending \
-        FROM main.sqlite_schema t, pragma_index_list(t.name) l JOIN main.sqlite_schema i ON i.name = l.name \
-        AND NOT instr(l.name, '\(EqualityIndex.mark)') \
-        WHERE t.type = 'table' AND t.name NOT LIKE 'sqlite\\_%' ESCAPE '\\' AND t.name NOT LIKE '%.' \
+        FROM main.sqlite_schema i CROSS JOIN main.sqlite_schema t ON t.name = i.tbl_name \
+        CROSS JOIN pragma_index_list(t.name) l ON l.name = i.name \
+        WHERE i.type = 'index' AND NOT instr(i.name, '\(EqualityIndex.mark)') AND t.type = 'table' AND t.name NOT LIKE 'sqlite\\_%' ESCAPE '\\' AND t.name NOT LIKE '%.' \
         UNION ALL SELECT t.name, 'pk', 1, \(keyName), 1, CAST(c.cid + 1 AS TEXT), quote_ident(c.name), '0', NULL, '' FROM main.sqlite_schema t, \
         pragma_table_xinfo(t.name) c WHERE t.type = 'table' AND c.pk > 0 AND c.type = 'INTEGER' \
         AND t.name NOT LIKE 'sqlite\\_%' ESCAPE '\\' AND t.name NOT LIKE '%.' AND (SELECT count(*) FROM pragma_table_xinfo(t.name) WHERE pk > 0) = 1
@@ -197,7 +197,11 @@ extension Catalog {
         let type = PostgresType(kind)
         let category =
             type.isNumber ? "N" : type.isText ? "S" : type.isMoment || kind == .time ? "D" : kind == .bool ? "B" : "U"
-        var rows = ["(\(numbers.oid), '\(kind.rawValue)', \(numbers.size), '\(category)', 0, \(numbers.array))"]
+        // By its element a driver knows that a vector has the binary form of an array.
+        let element = kind == .int2vector ? PostgresType(.int2).oid : kind == .oidvector ? PostgresType(.oid).oid : 0
+        var rows = [
+            "(\(numbers.oid), '\(kind.rawValue)', \(numbers.size), '\(category)', \(element), \(numbers.array))"
+        ]
         if numbers.array != 0 { rows.append("(\(numbers.array), '_\(kind.rawValue)', -1, 'A', \(numbers.oid), 0)") }
         return rows
     }.joined(separator: ", ")

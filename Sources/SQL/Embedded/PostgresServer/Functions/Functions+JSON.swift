@@ -80,6 +80,8 @@ extension Functions {
         case .json, .jsonb: return text
         case .int2, .int4, .int8, .float4, .float8, .numeric:
             return text.first?.isLetter ?? true || text.hasPrefix("-I") ? JSONDocument.quoted(text) : text
+        case .timestamp where text.hasSuffix("infinity"), .timestamptz where text.hasSuffix("infinity"):
+            return JSONDocument.quoted(text)
         case .timestamp: return JSONDocument.quoted(text.replacing(" ", with: "T", maxReplacements: 1))
         case .timestamptz:
             return JSONDocument.quoted(text.replacing(" ", with: "T", maxReplacements: 1) + ":00")

@@ -1,5 +1,6 @@
 import Database
 import PostgresLanguage
+import SQLText
 
 /// Values between SQLite and the wire.
 enum WireValue {
@@ -230,7 +231,12 @@ enum WireValue {
             guard case .text(let text) = value, let (time, offset) = Moment.zonedTime(text) else { throw outOfRange() }
             buffer.integer(time)
             buffer.int32(Int32(clamping: -(offset ?? 0) / 1_000_000))
-        case .text, .varchar, .bpchar, .name, .char, .json, .record, .void, .int2vector, .oidvector:
+        case .int2vector, .oidvector:
+            // An array that begins at 0.
+            let items = self.text(value, as: type)!.splitExactly(at: " ").filter { !$0.isEmpty }
+            let element = PostgresType(type.kind == .int2vector ? .int2 : .oid)
+            try self.encodeArray(ArrayText.encode(items), element, lowerBound: 0, &buffer)
+        case .text, .varchar, .bpchar, .name, .char, .json, .record, .void:
             buffer.raw(self.text(value, as: type)!.utf8)
         }
     }
@@ -264,14 +270,16 @@ enum WireValue {
         for group in groups { buffer.int16(group) }
     }
 
-    private static func encodeArray(_ text: String, _ element: PostgresType, _ buffer: inout MessageBuffer) throws {
+    private static func encodeArray(
+        _ text: String, _ element: PostgresType, lowerBound: Int32 = 1, _ buffer: inout MessageBuffer
+    ) throws {
         let items = try ArrayText.decode(text)
         buffer.int32(items.isEmpty ? 0 : 1)
         buffer.int32(items.contains { $0 == nil } ? 1 : 0)
         buffer.integer(element.oid)
         guard !items.isEmpty else { return }
         buffer.int32(Int32(items.count))
-        buffer.int32(1)
+        buffer.int32(lowerBound)
         for item in items {
             let value = try item.map { SQLValue(try Constant($0, as: element)) } ?? .null
             try self.encode(value, as: element, isBinary: true, to: &buffer)

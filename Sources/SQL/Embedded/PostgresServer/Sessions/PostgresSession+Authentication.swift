@@ -50,14 +50,14 @@ extension PostgresSession {
         else { throw failure }
         let withoutProof = String(decoding: clientFinal.utf8.dropLast(proofText.utf8.count + 3), as: UTF8.self)
         let message = Array("\(bare),\(serverFirst),\(withoutProof)".utf8)
+        func accepts(_ verifier: ScramVerifier) -> Bool { verifier.accepts(proof, of: message) }
         let credential = account?.credentials.first {
-            account?.isEnabled == true && $0.scram.accepts(proof, of: message)
+            account?.isEnabled == true && $0.verifiers.contains(where: accepts)
         }
-        let verifier =
-            credential?.scram
-            ?? (password.map(SASLprep.forms) ?? []).map { ScramVerifier(password: $0, salt: salt) }.first {
-                $0.accepts(proof, of: message)
-            }
+        let verifiers =
+            credential?.verifiers
+            ?? (password.map(SASLprep.forms) ?? []).map { ScramVerifier(password: $0, salt: salt) }
+        let verifier = verifiers.first(where: accepts)
         let delay = authenticator.delay(
             ofLogin: self.user, from: self.stream.remoteHost, over: "postgres", hasFailed: verifier == nil)
         if delay > 0 { usleep(UInt32(delay) * 1000) }

@@ -30,9 +30,12 @@ extension PostgresSession {
     /// Before authentication, as PostgreSQL does while it starts: `pg_isready` goes no further, and libpq tries its next host.
     func refuseIfCutOff(_ parameters: [String: String]) throws {
         guard self.server.cannotServe(parameters["database"] ?? parameters["user"] ?? "") else { return }
+        guard Self.asksForStaleReads(parameters) else { throw self.cutOff("57P03") }
+    }
+
+    static func asksForStaleReads(_ parameters: [String: String]) -> Bool {
         let settings = Self.settings(inOptions: parameters["options"] ?? "") + parameters.map { ($0.key, $0.value) }
-        guard !settings.contains(where: { $0.0.lowercased() == "kintsugi.read" && $0.1 == "stale" }) else { return }
-        throw self.cutOff("57P03")
+        return settings.last { $0.0.lowercased() == "kintsugi.read" }?.1 == "stale"
     }
 
     /// Between two queries.

@@ -35,7 +35,7 @@ extension PostgresSession {
             case .elsewhere(let holder?) where self.relayed == nil:
                 let login = RelayedLogin(
                     accessKey: self.login.value?.credential.s3.id, clientHost: self.stream.remoteHost)
-                let client = try self.handOver(to: name, parameters)
+                let client = try self.handOver(to: name, parameters, needing: .read)
                 if self.server.options.router?.tunnel?.relay(client, as: login, to: holder) == true { return .relayed }
             default: break
             }

@@ -1,23 +1,37 @@
 import Accounts
+import Authentication
 import PostgresRelay
 
 extension PostgresSession {
     /// Returns false at once if the database is not the router's.
     func route(to name: String, _ parameters: [String: String]) throws -> Bool {
         guard let router = self.server.options.router, router.routes(name) else { return false }
-        router.relay(try self.handOver(to: name, parameters))
+        router.relay(try self.handOver(to: name, parameters, needing: .connect))
         return true
     }
 
-    func handOver(to name: String, _ parameters: [String: String]) throws -> RoutedClient {
+    func handOver(to name: String, _ parameters: [String: String], needing least: Right) throws -> RoutedClient {
         let account = self.login.value?.account
-        guard account?.has(.read, in: name) ?? true else {
+        guard account?.has(least, in: name) ?? true else {
             throw PostgresError("42501", "permission denied for database \"\(name)\"")
         }
         try self.flush()
-        return RoutedClient(
-            connection: self.stream.lend(), database: name, parameters: parameters,
-            mayWrite: account?.has(.write, in: name) ?? true, isAdministrator: self.isAdministrator,
-            isWelcome: { !self.cancellation.isGone && (try? self.checkLogin()) != nil })
+        var client = RoutedClient(connection: self.stream.lend(), database: name, parameters: parameters) {
+            !self.cancellation.isGone && self.renewLogin()
+        }
+        client.readsStale = Self.asksForStaleReads(parameters)
+        guard let account else { return client }
+        client.user = RoutedUser(name: account.name, generation: self.server.options.authenticator.table.generation)
+        client.right = account.right(in: name) ?? least
+        client.isAdministrator = account.isAdministrator
+        return client
+    }
+
+    /// A right that the user gains reaches its role in PostgreSQL, and so this session, which must end when that right goes again.
+    private func renewLogin() -> Bool {
+        guard let login = self.login.value else { return true }
+        guard let renewed = self.server.options.authenticator.renewed(login) else { return false }
+        if renewed.account.grants != login.account.grants { self.login.value = renewed }
+        return true
     }
 }

@@ -1,9 +1,7 @@
-import PostgresMessages
-
 /// Replaces messages of PostgreSQL's protocol in a stream that is cut anywhere.
-struct MessageEditor: Sendable {
+package struct MessageEditor: Sendable {
     /// Of a message's body. The rest is not looked at.
-    static let maxInspectedBytes = 64 << 10
+    package static let maxInspectedBytes = 64 << 10
 
     /// The beginning of a message that cannot be judged yet.
     private var held: [UInt8] = []
@@ -11,14 +9,16 @@ struct MessageEditor: Sendable {
     private var remaining = 0
     private var isReplaced = false
 
-    static func message(_ kind: Unicode.Scalar, _ body: [UInt8]) -> [UInt8] {
+    package init() {}
+
+    package static func message(_ kind: Unicode.Scalar, _ body: [UInt8]) -> [UInt8] {
         [UInt8(ascii: kind)] + withUnsafeBytes(of: UInt32(body.count + 4).bigEndian) { Array($0) } + body
     }
 
     /// Returns what to pass on.
     ///
     /// - Parameter replacement: for messages of the kinds that it `inspects`. Nil leaves the message as it is.
-    mutating func edit(
+    package mutating func edit(
         _ bytes: [UInt8], inspects: (Unicode.Scalar) -> Bool,
         replacement: (Unicode.Scalar, ArraySlice<UInt8>) -> [UInt8]?
     ) throws(MessageScanner.Malformed) -> [UInt8] {

@@ -1,0 +1,43 @@
+/// Changes what only a superuser could restore of a dump.
+package struct DumpEditor {
+    private let presentSchemas: Set<[UInt8]>
+
+    /// - Parameter presentSchemas: those that the administrator's extensions have created.
+    package init(presentSchemas: [String]) { self.presentSchemas = Set(presentSchemas.map { Array($0.utf8) }) }
+
+    package func edit(_ entry: inout DumpEntry) {
+        let name = entry.name ?? []
+        // Without an owner it stays with the restorer, and goes to the common owner in the end.
+        if entry.owner?.elementsEqual(Role.superuser.utf8) == true { entry.owner = [] }
+        switch entry.kind {
+        // An empty path protects a superuser, and would break every function that names a table without its schema.
+        case "SEARCHPATH": entry.definition = Array("RESET search_path;\n".utf8)
+        case "ACL": entry.definition = entry.definition.map(Self.withRoleInsteadOfSession)
+        case "SCHEMA" where self.presentSchemas.contains(name):
+            entry.definition = []
+            entry.owner = []
+        case "COMMENT" where name.starts(with: "EXTENSION ".utf8) || self.isPresentSchema(name): entry.definition = []
+        default: break
+        }
+    }
+
+    private func isPresentSchema(_ object: [UInt8]) -> Bool {
+        object.starts(with: "SCHEMA ".utf8)
+            && self.presentSchemas.contains(Array(object.dropFirst("SCHEMA ".utf8.count)))
+    }
+
+    /// A grant that a grantee has passed on is made in that grantee's name.
+    private static func withRoleInsteadOfSession(_ statements: [UInt8]) -> [UInt8] {
+        let replacements = [
+            ("SET SESSION AUTHORIZATION ", "SET ROLE "), ("RESET SESSION AUTHORIZATION;", "RESET ROLE;"),
+        ]
+        let newline = UInt8(ascii: "\n")
+        let lines = statements.split(separator: newline, omittingEmptySubsequences: false).map { line -> [UInt8] in
+            guard let (old, new) = replacements.first(where: { line.starts(with: $0.0.utf8) }) else {
+                return Array(line)
+            }
+            return Array(new.utf8) + line.dropFirst(old.utf8.count)
+        }
+        return Array(lines.joined(separator: [newline]))
+    }
+}

@@ -1,0 +1,79 @@
+import SQLText
+
+/// The line of JSON before a dump. It has what `pg_dump` leaves out: roles, their memberships and settings, the grants on the
+/// database, and the names of the promised slots. The backup format page describes it.
+package struct DumpHeader: Sendable {
+    package static let maxBytes = 16 << 20
+    /// The SQLSTATE of an import that has failed without storing anything.
+    package static let refusalCode = "55000"
+
+    private let json: String
+
+    init(json: String) { self.json = json }
+
+    /// Before protocol version 8 it was only the array of settings.
+    package var hasRoles: Bool { self.json.utf8.first != UInt8(ascii: "[") }
+
+    /// As an expression of SQL.
+    var value: String {
+        self.hasRoles ? "\(literal(self.json))::jsonb" : "jsonb_build_object('settings', \(literal(self.json))::jsonb)"
+    }
+
+    /// Its rows, joined, are the line. It runs in the database that is dumped, for any role, and from PostgreSQL 10 on.
+    package static func query(withRoles: Bool = true) -> String {
+        """
+        WITH header AS (SELECT (\(withRoles ? Self.whole : Self.settings))::text AS line OFFSET 0)
+        SELECT substr(line, start, 10000) FROM header, generate_series(1, length(line), 10000) start ORDER BY start
+        """
+    }
+
+    private static func list(_ query: String) -> String {
+        "(SELECT coalesce(jsonb_agg(item), '[]') FROM (\(query)) item)"
+    }
+
+    private static let whole = """
+        jsonb_build_object('roles', \(Self.roles), 'members', \(Self.members), 'settings', \(Self.settings),
+          'grants', \(Self.grants), 'tables', \(Self.tables),
+          'owner', (SELECT pg_get_userbyid(datdba) FROM pg_database WHERE datname = current_database()),
+          'slots', shobj_description(to_regrole('\(Role.decoder)'), 'pg_authid'))
+        """
+
+    private static let roles = Self.list(
+        """
+        SELECT rolname AS name, rolsuper AS superuser, rolcanlogin AS login, rolinherit AS inherit,
+          rolcreaterole AS createrole, rolbypassrls AS bypassrls, rolconnlimit AS connections
+        FROM pg_roles WHERE rolname !~ '^(pg|kintsugi)_' ORDER BY rolname
+        """)
+
+    /// Those that stand for a user's right are left out: they follow the users of the cluster that restores.
+    private static let members = Self.list(
+        """
+        SELECT r.rolname AS role, m.rolname AS member, bool_or(a.admin_option) AS admin,
+          bool_or(coalesce((to_jsonb(a) ->> 'inherit_option')::bool, m.rolinherit)) AS inherit,
+          bool_or(coalesce((to_jsonb(a) ->> 'set_option')::bool, true)) AS "set"
+        FROM pg_auth_members a JOIN pg_roles r ON r.oid = a.roleid JOIN pg_roles m ON m.oid = a.member
+        WHERE (m.rolname !~ '^(pg|kintsugi)_' OR m.rolname IN ('\(Role.owner)', '\(Role.reader)'))
+          AND NOT (r.rolname ~ '^kintsugi_' AND m.rolcanlogin)
+        GROUP BY 1, 2 ORDER BY 1, 2
+        """)
+
+    private static let settings = Self.list(
+        """
+        SELECT setdatabase <> 0 AS is_local, setrole::regrole AS role, setconfig AS settings FROM pg_db_role_setting
+        WHERE setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
+          AND setrole::regrole::text NOT IN ('\(Role.superuser)', '\(Role.decoder)', '\(Role.restorer)') ORDER BY 2, 1
+        """)
+
+    private static let grants = Self.list(
+        """
+        SELECT CASE grantee WHEN 0 THEN 'public' ELSE pg_get_userbyid(grantee) END AS role, privilege_type AS privilege,
+          is_grantable AS grantable
+        FROM pg_database, aclexplode(coalesce(datacl, acldefault('d', datdba))) WHERE datname = current_database()
+        """)
+
+    /// How many, apart from those of extensions.
+    package static let tables = """
+        (SELECT count(*) FROM pg_class c WHERE relkind IN ('r', 'p') AND relpersistence <> 't' AND oid >= 16384
+          AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e'))
+        """
+}

@@ -1,0 +1,122 @@
+import ByteText
+
+/// An object in the table of contents of an archive. Only its definition and its owner can be changed.
+package struct DumpEntry {
+    package fileprivate(set) var id = 0
+    package fileprivate(set) var hasData = false
+    package fileprivate(set) var name: [UInt8]?
+    package fileprivate(set) var schema: [UInt8]?
+    /// Such as `TABLE` or `ACL`.
+    fileprivate(set) var kind = ""
+    /// The statements that create it. Without any, it is left out.
+    var definition: [UInt8]?
+    var owner: [UInt8]?
+
+    /// What stands before, between and after those two.
+    fileprivate var before: [UInt8] = []
+    fileprivate var between: [UInt8] = []
+    fileprivate var after: [UInt8] = []
+}
+
+/// Reads the stream of a space of kind `postgres` as far as its data: a `DumpHeader`, then the beginning of an archive in
+/// `pg_dump`'s custom format.
+package struct DumpReader {
+    /// The formats of PostgreSQL 15 to 18 are 1.14 to 1.16.
+    private enum Format {
+        static let major: UInt8 = 1
+        static let known: ClosedRange<UInt8> = 14...16
+        static let withCompressionByte: UInt8 = 15
+        static let withRelationKind: UInt8 = 16
+    }
+
+    package var input: DumpInput
+    package private(set) var header = DumpHeader(json: "")
+    /// If not, it has no entries, and the rest of `input` follows `preamble`.
+    package private(set) var isKnown = false
+    /// The archive's bytes before its first entry.
+    package private(set) var preamble: [UInt8] = []
+    /// The major version of the server that was dumped.
+    package private(set) var serverVersion: Int?
+
+    private var minor: UInt8 = 0
+    private var offsetBytes = 0
+    private var entriesLeft = 0
+
+    /// - Parameter next: some bytes, or nil at the end.
+    package init(reading next: @escaping () throws -> ArraySlice<UInt8>?) throws {
+        self.input = DumpInput(next: next)
+        var line: [UInt8] = []
+        while case let byte = try self.input.byte(), byte != UInt8(ascii: "\n") {
+            guard line.count < DumpHeader.maxBytes else { throw DumpInput.Malformed() }
+            line.append(byte)
+        }
+        self.header = DumpHeader(json: String(decoding: line, as: UTF8.self))
+        self.preamble = try self.transcribed { try $0.readPreamble() }
+    }
+
+    private mutating func readPreamble() throws {
+        guard try self.input.bytes(5).elementsEqual("PGDMP".utf8), try self.input.byte() == Format.major else { return }
+        self.minor = try self.input.byte()
+        guard Format.known.contains(self.minor) else { return }
+        _ = try self.input.byte()  // The revision.
+        self.input.integerBytes = Int(try self.input.byte())
+        self.offsetBytes = Int(try self.input.byte())
+        _ = try self.input.byte()  // The kind of archive.
+        if self.minor >= Format.withCompressionByte { _ = try self.input.byte() } else { _ = try self.input.integer() }
+        for _ in 0..<7 { _ = try self.input.integer() }  // The date.
+        try self.skipTexts(1)  // The database.
+        let digits = try self.input.text()?.prefix(while: \.isDigit)
+        self.serverVersion = Int(String(decoding: digits ?? [], as: UTF8.self))
+        try self.skipTexts(1)  // The version of pg_dump.
+        self.entriesLeft = try self.input.integer()
+        self.isKnown = true
+    }
+
+    /// Nil when the data follows.
+    package mutating func nextEntry() throws -> DumpEntry? {
+        guard self.entriesLeft > 0 else { return nil }
+        self.entriesLeft -= 1
+        var entry = DumpEntry()
+        let before = try self.transcribed { reader in
+            entry.id = try reader.input.integer()
+            entry.hasData = try reader.input.integer() != 0
+            try reader.skipTexts(2)  // Its catalog and OID.
+            entry.name = try reader.input.text()
+            entry.kind = String(decoding: try reader.input.text() ?? [], as: UTF8.self)
+            _ = try reader.input.integer()  // Its section.
+        }
+        entry.before = before
+        entry.definition = try self.input.text()
+        let between = try self.transcribed { reader in
+            try reader.skipTexts(2)  // DROP and COPY.
+            entry.schema = try reader.input.text()
+            try reader.skipTexts(2)  // The tablespace and the access method.
+            if reader.minor >= Format.withRelationKind { _ = try reader.input.integer() }
+        }
+        entry.between = between
+        entry.owner = try self.input.text()
+        entry.after = try self.transcribed { reader in
+            try reader.skipTexts(1)  // "false", for WITH OIDS.
+            while try reader.input.text() != nil {}  // What it depends on.
+            _ = try reader.input.bytes(1 + reader.offsetBytes)
+        }
+        return entry
+    }
+
+    package func encoded(_ entry: DumpEntry) -> [UInt8] {
+        let parts = [
+            entry.before, self.input.encoded(entry.definition), entry.between, self.input.encoded(entry.owner),
+            entry.after,
+        ]
+        return Array(parts.joined())
+    }
+
+    private mutating func skipTexts(_ count: Int) throws { for _ in 0..<count { _ = try self.input.text() } }
+
+    /// Returns the bytes that `body` has read.
+    private mutating func transcribed(_ body: (inout DumpReader) throws -> Void) rethrows -> [UInt8] {
+        self.input.transcript = []
+        try body(&self)
+        return self.input.transcript.take() ?? []
+    }
+}

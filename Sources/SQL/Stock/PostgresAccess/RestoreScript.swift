@@ -1,0 +1,183 @@
+import SQLText
+
+/// What the superuser does before and after `Role.restorer` runs a dump. The dump itself never runs as a superuser, because its
+/// constraints and indexes call the writers' functions.
+///
+/// Both scripts run in the space's database, with `search_path = pg_catalog`, and take the header only as data.
+package struct RestoreScript {
+    /// The predefined roles that reach nothing outside the space.
+    private static let safeRoles = """
+        'pg_read_all_data', 'pg_write_all_data', 'pg_monitor', 'pg_read_all_settings', 'pg_read_all_stats',
+        'pg_stat_scan_tables', 'pg_signal_backend', 'pg_checkpoint', 'pg_maintain'
+        """
+
+    private let header: DumpHeader
+    /// The dump is of another server, where the common owner did not exist.
+    private let isImport: Bool
+    private let allowsRoles: Bool
+
+    package init(_ header: DumpHeader, isImport: Bool, allowsRoles: Bool) {
+        self.header = header
+        self.isImport = isImport
+        self.allowsRoles = allowsRoles
+    }
+
+    package var before: String {
+        Self.cleanUp + self.block(self.checkMemberships + Self.createRoles + self.applySettings + Self.createRestorer)
+    }
+
+    /// Even if the dump has failed.
+    package static let cleanUp = """
+        DO $$ BEGIN IF to_regrole('\(Role.restorer)') IS NOT NULL THEN
+          PERFORM pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE usename = '\(Role.restorer)';
+          REASSIGN OWNED BY \(Role.restorer) TO \(Role.owner);
+          DROP OWNED BY \(Role.restorer), \(Role.restoreGroup);
+          DROP ROLE \(Role.restorer), \(Role.restoreGroup);
+        END IF; END $$;
+        """
+
+    package var after: String {
+        Self.cleanUp + self.block(self.applyAttributes + self.applyMemberships + self.applyGrants + Self.applySlots)
+    }
+
+    private func block(_ statements: String) -> String {
+        let body = """
+            DECLARE
+              header jsonb := \(self.header.value);
+              has_options bool := current_setting('server_version_num')::int >= \(RoleState.Server.versionWithOptions)0000;
+              database oid := (SELECT oid FROM pg_database WHERE datname = current_database());
+              item record;
+            BEGIN \(statements) END
+            """
+        return "DO \(literal(body));"
+    }
+
+    // MARK: Before
+
+    private static let roles = """
+        jsonb_to_recordset(header -> 'roles')
+          AS r (name name, superuser bool, login bool, inherit bool, createrole bool, bypassrls bool, connections int)
+        WHERE name !~ '^(pg|kintsugi)_' AND NOT EXISTS (SELECT FROM pg_authid WHERE rolname = name AND rolsuper)
+        """
+    private static let members = """
+        jsonb_to_recordset(header -> 'members') AS m (role name, member name, admin bool, inherit bool, "set" bool)
+        """
+    private static let isUnsafe = "(role ~ '^pg_' AND role NOT IN (\(Self.safeRoles)))"
+
+    /// A backup's are left out instead, so that its data is never refused for them.
+    private var checkMemberships: String {
+        """
+        FOR item IN SELECT * FROM \(Self.members) WHERE \(self.isImport) AND \(Self.isUnsafe) LOOP
+          RAISE '% is a member of %, which no role of a space can be: revoke that first', item.member, item.role;
+        END LOOP;
+        """
+    }
+
+    private static let createRoles = """
+        FOR item IN SELECT * FROM \(Self.roles) LOOP
+          EXECUTE format('%s ROLE %I INHERIT',
+            CASE WHEN to_regrole(quote_ident(item.name)) IS NULL THEN 'CREATE' ELSE 'ALTER' END, item.name);
+        END LOOP;
+        """
+
+    /// Before the dump, whose functions may depend on `search_path`. An import brings none that only a superuser could set.
+    private var applySettings: String {
+        """
+        FOR item IN
+          SELECT CASE WHEN is_local OR role = 0 AND \(self.isImport) THEN database ELSE 0 END AS scope, role::oid,
+            array_agg(setting ORDER BY is_local, place) AS settings
+          FROM jsonb_to_recordset(header -> 'settings') AS s (is_local bool, role regrole, settings text[]),
+            unnest(settings) WITH ORDINALITY AS u (setting, place)
+          WHERE role <> '\(Role.superuser)'::regrole AND NOT (\(self.isImport) AND EXISTS
+            (SELECT FROM pg_settings WHERE lower(name) = lower(split_part(setting, '=', 1)) AND context <> 'user'))
+          GROUP BY 1, 2
+        LOOP
+          DELETE FROM pg_db_role_setting WHERE setdatabase = item.scope AND setrole = item.role;
+          INSERT INTO pg_db_role_setting VALUES (item.scope, item.role, item.settings);
+        END LOOP;
+        """
+    }
+
+    /// To give an object away, the restorer must be a member of the new owner, who must be allowed to create it.
+    private static let createRestorer = """
+        CREATE ROLE \(Role.restoreGroup);
+        CREATE ROLE \(Role.restorer) LOGIN BYPASSRLS;
+        FOR item IN SELECT rolname FROM pg_authid
+          WHERE NOT rolsuper AND rolname !~ '^(pg|kintsugi)_' OR rolname IN ('\(Role.owner)', '\(Role.reader)')
+        LOOP
+          EXECUTE format('GRANT \(Role.restoreGroup) TO %1$I; GRANT %1$I TO \(Role.restorer)', item.rolname);
+        END LOOP;
+        EXECUTE format('GRANT CREATE ON DATABASE %I TO \(Role.restoreGroup)', current_database());
+        FOR item IN SELECT nspname, CASE nspowner WHEN '\(Role.superuser)'::regrole THEN 'USAGE' ELSE 'ALL' END AS privilege
+          FROM pg_namespace WHERE nspname !~ '^(pg_|information_schema$)'
+        LOOP
+          EXECUTE format('GRANT %s ON SCHEMA %I TO \(Role.restoreGroup)', item.privilege, item.nspname);
+        END LOOP;
+        ALTER DEFAULT PRIVILEGES FOR ROLE \(Role.restorer) GRANT ALL ON SCHEMAS TO \(Role.restoreGroup);
+        FOR item IN SELECT unnest(extconfig)::regclass AS name FROM pg_extension LOOP
+          EXECUTE format('GRANT SELECT, INSERT, UPDATE ON %s TO \(Role.restorer)', item.name);
+        END LOOP;
+        INSERT INTO pg_db_role_setting SELECT setdatabase, '\(Role.restorer)'::regrole, setconfig FROM pg_db_role_setting
+          WHERE setrole = '\(Role.owner)'::regrole;
+        """
+
+    // MARK: After
+
+    private var applyAttributes: String {
+        """
+        FOR item IN SELECT * FROM \(Self.roles) LOOP
+          EXECUTE format('ALTER ROLE %I %sINHERIT %sCREATEROLE %sBYPASSRLS CONNECTION LIMIT %s', item.name,
+            CASE WHEN item.inherit THEN '' ELSE 'NO' END, CASE WHEN item.createrole AND \(self.allowsRoles) THEN '' ELSE 'NO' END,
+            CASE WHEN item.bypassrls THEN '' ELSE 'NO' END, item.connections);
+        END LOOP;
+        """
+    }
+
+    /// The common owner manages the roles: all of an import, and else those without a login. It is the grantor wherever it can
+    /// be, because only the grantor can revoke. A role that is a writer's here cannot be the owner's, and gives up its objects.
+    private var applyMemberships: String {
+        """
+        FOR item IN
+          SELECT 0 AS step, name AS role, '\(Role.owner)'::name AS member, true AS admin, \(self.isImport) AS inherit,
+            \(self.isImport) AS "set" FROM \(Self.roles) AND (\(self.isImport) OR has_options AND NOT login)
+          UNION ALL SELECT CASE member WHEN '\(Role.owner)' THEN 1 ELSE 2 END, m.* FROM \(Self.members)
+            JOIN pg_authid ON rolname = role WHERE NOT rolsuper AND NOT rolreplication AND NOT \(Self.isUnsafe)
+          ORDER BY step
+        LOOP BEGIN
+          EXECUTE format('GRANT %I TO %I %s %s', item.role, item.member,
+            CASE WHEN has_options THEN format('WITH INHERIT %s, SET %s', item.inherit::text, item."set"::text)
+              || CASE WHEN item.admin THEN ', ADMIN TRUE' ELSE '' END WHEN item.admin THEN 'WITH ADMIN OPTION' END,
+            (SELECT 'GRANTED BY \(Role.owner)' FROM pg_auth_members WHERE has_options AND item.step = 2 AND admin_option
+              AND roleid = to_regrole(quote_ident(item.role)) AND member = '\(Role.owner)'::regrole LIMIT 1));
+        EXCEPTION WHEN invalid_grant_operation THEN
+          IF item.step < 2 THEN EXECUTE format('REASSIGN OWNED BY %I TO \(Role.owner)', item.role); END IF;
+        END; END LOOP;
+        """
+    }
+
+    /// The former owner of an imported database keeps what it had as that.
+    private var applyGrants: String {
+        """
+        IF header ? 'grants' THEN EXECUTE format('REVOKE ALL ON DATABASE %I FROM PUBLIC', current_database()); END IF;
+        FOR item IN SELECT * FROM jsonb_to_recordset(header -> 'grants') AS g (role name, privilege text, grantable bool)
+          WHERE privilege IN ('CONNECT', 'CREATE', 'TEMPORARY')
+        LOOP
+          EXECUTE format('GRANT %s ON DATABASE %I TO %I %s', item.privilege, current_database(), item.role,
+            CASE WHEN item.grantable THEN 'WITH GRANT OPTION' END);
+        END LOOP;
+        IF \(self.isImport) THEN
+          EXECUTE format('GRANT CONNECT ON DATABASE %I TO pg_read_all_data', current_database());
+          FOR item IN SELECT nspname FROM pg_namespace WHERE nspowner = 'pg_database_owner'::regrole LOOP
+            EXECUTE format('GRANT ALL ON SCHEMA %I TO %I', item.nspname, header ->> 'owner');
+          END LOOP;
+        END IF;
+        """
+    }
+
+    /// The restored space has none of them, and their consumers must learn that.
+    private static let applySlots = """
+        IF header ->> 'slots' IS NOT NULL AND to_regrole('\(Role.decoder)') IS NOT NULL THEN
+          EXECUTE format('COMMENT ON ROLE \(Role.decoder) IS %L', header ->> 'slots');
+        END IF;
+        """
+}

@@ -1,0 +1,114 @@
+package import Accounts
+import SQLText
+
+/// What a server has of one user's role, and what makes that agree with the user's right.
+package struct RoleState: Equatable, Sendable {
+    package struct Server: Equatable, Sendable {
+        /// The first version in which a membership has options, and one row for each grantor.
+        package static let versionWithOptions = 16
+
+        var hasOptions: Bool
+        /// SQL has granted something to `Role.reader`, or named it in a policy.
+        var hasReaderGrants: Bool
+
+        package static let readerGrantsQuery = """
+            SELECT EXISTS (SELECT FROM pg_shdepend WHERE refclassid = 'pg_authid'::regclass
+                AND refobjid = '\(Role.reader)'::regrole)
+              OR EXISTS (SELECT FROM pg_auth_members WHERE member = '\(Role.reader)'::regrole
+                AND roleid <> 'pg_read_all_data'::regrole)
+            """
+
+        package init(version: Int, hasReaderGrants: Bool) {
+            self.hasOptions = version >= Self.versionWithOptions
+            self.hasReaderGrants = hasReaderGrants
+        }
+    }
+
+    package struct Change: Equatable, Sendable {
+        /// What the role owns goes to the common owner first, in the space's database.
+        package var reassigns = false
+        package var statements: [String] = []
+    }
+
+    private struct Membership: Equatable {
+        var group: String
+        var grantor: String
+    }
+
+    package let name: String
+    /// It cannot be a user's role.
+    package private(set) var isSuperuser = false
+    private var exists = false
+    private var canLogIn = false
+    /// In the roles that stand for rights.
+    private var memberships: [Membership] = []
+    /// Who has made the common owner a member of it.
+    private var ownerGrantors: [String] = []
+
+    /// For the role of that name, or else for all that can log in or have such a name.
+    package static func query(for names: [String], andLogins: Bool) -> String {
+        let groups = [Role.owner, Role.reader, Role.viewer].map { "to_regrole('\($0)')" }.joined(separator: ", ")
+        return """
+            SELECT r.rolname, r.rolsuper, r.rolcanlogin, m.member = r.oid, pg_get_userbyid(m.roleid), pg_get_userbyid(m.grantor)
+            FROM pg_authid r LEFT JOIN pg_auth_members m
+              ON m.member = r.oid AND m.roleid IN (\(groups)) OR m.roleid = r.oid AND m.member = '\(Role.owner)'::regrole
+            WHERE r.rolname = ANY (ARRAY[\(names.map(literal).joined(separator: ", "))]::name[])
+            \(andLogins ? "OR r.rolcanlogin" : "")
+            """
+    }
+
+    /// One for each name and for each other role in the query's rows, sorted by name. Reserved names are left out.
+    package static func all(named names: [String], in rows: [[String]]) -> [RoleState] {
+        var states = Dictionary(names.map { (ExactText($0), RoleState(name: $0)) }) { first, _ in first }
+        for row in rows where row.count == 6 { states[ExactText(row[0]), default: RoleState(name: row[0])].take(row) }
+        return states.values.filter { !Role.isReserved($0.name) }.sorted { $0.name < $1.name }
+    }
+
+    private init(name: String) { self.name = name }
+
+    private mutating func take(_ row: [String]) {
+        self.exists = true
+        self.isSuperuser = row[1] == "t"
+        self.canLogIn = row[2] == "t"
+        if row[3] == "t" { self.memberships.append(Membership(group: row[4], grantor: row[5])) }
+        if row[3] == "f" { self.ownerGrantors.append(row[5]) }
+    }
+
+    /// Empty if nothing needs to change.
+    ///
+    /// - Parameter right: nil if the role is no user's. It then stays, with what SQL has granted it.
+    package func change(for right: Right?, on server: Server) -> Change {
+        var change = Change()
+        guard !self.isSuperuser else { return change }
+        let role = quoted(self.name)
+        func revoke(_ group: String, from member: String, grantedBy grantor: String) {
+            let clause = server.hasOptions ? " GRANTED BY \(quoted(grantor)) CASCADE" : ""
+            change.statements.append("REVOKE \(group) FROM \(member)\(clause)")
+        }
+        if right != nil, !self.canLogIn {
+            change.statements.append("\(self.exists ? "ALTER" : "CREATE") ROLE \(role) LOGIN")
+        }
+
+        let wanted = right.flatMap { Self.group(for: $0, on: server) }
+        for membership in self.memberships where membership.group != wanted {
+            revoke(membership.group, from: role, grantedBy: membership.grantor)
+        }
+        guard let wanted, !self.memberships.contains(where: { $0.group == wanted }) else { return change }
+        if wanted == Role.owner {
+            // Two roles cannot be members of each other. The owner's own grant depends on the other, and goes first.
+            let grantors =
+                self.ownerGrantors.filter { $0 == Role.owner } + self.ownerGrantors.filter { $0 != Role.owner }
+            for grantor in grantors { revoke(role, from: Role.owner, grantedBy: grantor) }
+            change.reassigns = self.exists
+        }
+        let options = server.hasOptions ? " WITH INHERIT TRUE, SET \(wanted == Role.owner)" : ""
+        change.statements.append("GRANT \(wanted) TO \(role)\(options)")
+        return change
+    }
+
+    /// Before version 16 any member can become the shared reader, and change the settings that all readers take from it. So
+    /// readers are its members there only if that gives them something.
+    private static func group(for right: Right, on server: Server) -> String? {
+        right == .read && !server.hasOptions && !server.hasReaderGrants ? Role.viewer : Role.shared(by: right)
+    }
+}

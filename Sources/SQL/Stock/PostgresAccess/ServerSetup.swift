@@ -1,0 +1,93 @@
+/// What the primary's node adds to a server, so that users can have roles of their own. Decision 0059 has the reasons.
+///
+/// The scripts are for the superuser, with `search_path = pg_catalog`, and may be repeated.
+package enum ServerSetup {
+    /// Raise it with any change to a script here or in `ExtensionGrants`, so that existing spaces run it.
+    package static let version = 1
+    /// They would pass by `StreamCommand`, and by the wait for the quorum.
+    static let slotFunctions =
+        "^pg_(logical_slot_|replication_slot_advance$|sync_replication_slots$|(create|copy|drop)_.*replication_slot$)"
+
+    /// - Parameter allowsRoles: nil leaves that as it is.
+    package static func roles(allowsRoles: Bool?) -> String {
+        let creation = allowsRoles.map { $0 ? "ALTER ROLE \(Role.owner) CREATEROLE;" : Self.forbidRoles }
+        return """
+            DO $$ DECLARE item record; BEGIN
+              IF to_regrole('\(Role.decoder)') IS NULL THEN
+                CREATE ROLE \(Role.decoder) LOGIN REPLICATION IN ROLE \(Role.owner);
+                CREATE ROLE \(Role.viewer) IN ROLE pg_read_all_data;
+              END IF;
+              IF current_setting('output_plugin_libraries', true) IS NOT NULL THEN
+                ALTER ROLE \(Role.decoder) SET output_plugin_libraries = \(StreamCommand.plugins.joined(separator: ", "));
+              END IF;
+              \(creation ?? "")
+              \(Self.exemptSuperuser)
+            END $$
+            """
+    }
+
+    private static let forbidRoles = """
+        FOR item IN SELECT rolname FROM pg_authid WHERE rolcreaterole AND NOT rolsuper LOOP
+          EXECUTE format('ALTER ROLE %I NOCREATEROLE', item.rolname);
+        END LOOP;
+        """
+
+    /// The node's sessions override the other timeouts at their start, but older servers would refuse this name there.
+    private static let exemptSuperuser = """
+        IF current_setting('transaction_timeout', true) IS NOT NULL THEN
+          ALTER ROLE \(Role.superuser) SET transaction_timeout = 0;
+        END IF;
+        """
+
+    /// In the space's database. What it creates is in `pg_catalog`, or a member of `plpgsql`, so no dump has it.
+    package static let database = """
+        DO $setup$ DECLARE item record; BEGIN
+          IF to_regproc('kintsugi_own_sessions') IS NULL THEN \(Self.ownSessions) \(Self.rowSecurityWarning) END IF;
+          FOR item IN SELECT oid::regprocedure AS name FROM pg_proc
+            WHERE pronamespace = 'pg_catalog'::regnamespace AND proname ~ '\(Self.slotFunctions)'
+          LOOP EXECUTE format('REVOKE EXECUTE ON FUNCTION %s FROM PUBLIC', item.name); END LOOP;
+          GRANT EXECUTE ON FUNCTION lo_creat(int), lo_create(oid), lo_from_bytea(oid, bytea) TO \(Role.owner) WITH GRANT OPTION;
+        END $setup$;
+        \(ExtensionGrants.script)
+        """
+
+    /// A writer acts as the common owner, to whom PostgreSQL neither shows the writer's sessions nor lets it signal them.
+    private static let ownSessions = """
+        EXECUTE format('CREATE FUNCTION pg_catalog.kintsugi_own_sessions(%s) RETURNS SETOF record STABLE SECURITY DEFINER
+            LANGUAGE sql SET search_path = pg_catalog, pg_temp AS %L', pg_get_function_arguments('pg_stat_get_activity'::regproc),
+          $f$SELECT * FROM pg_stat_get_activity($1) a
+            WHERE current_setting('role') = '\(Role.owner)' AND pg_get_userbyid(a.usesysid) = session_user$f$);
+        EXECUTE 'CREATE OR REPLACE VIEW pg_catalog.pg_stat_activity AS ' || replace(pg_get_viewdef('pg_stat_activity'),
+          'pg_stat_get_activity(NULL::integer)',
+          '(SELECT * FROM pg_stat_get_activity(NULL) WHERE pid NOT IN (SELECT pid FROM kintsugi_own_sessions(NULL))
+            UNION ALL SELECT * FROM kintsugi_own_sessions(NULL))');
+
+        ALTER FUNCTION pg_cancel_backend(int) RENAME TO kintsugi_cancel;
+        CREATE FUNCTION pg_catalog.kintsugi_cancel_own(int) RETURNS bool SECURITY DEFINER
+          RETURN (SELECT kintsugi_cancel($1) FROM kintsugi_own_sessions($1) s WHERE s.pid = $1);
+        CREATE FUNCTION pg_catalog.pg_cancel_backend(int) RETURNS bool STRICT
+          RETURN coalesce(kintsugi_cancel_own($1), kintsugi_cancel($1));
+
+        ALTER FUNCTION pg_terminate_backend(int, bigint) RENAME TO kintsugi_terminate;
+        CREATE FUNCTION pg_catalog.kintsugi_terminate_own(int, bigint) RETURNS bool SECURITY DEFINER
+          RETURN (SELECT kintsugi_terminate($1, $2) FROM kintsugi_own_sessions($1) s WHERE s.pid = $1);
+        CREATE FUNCTION pg_catalog.pg_terminate_backend(pid int, timeout bigint DEFAULT 0) RETURNS bool STRICT
+          RETURN coalesce(kintsugi_terminate_own($1, $2), kintsugi_terminate($1, $2));
+        """
+
+    private static let rowSecurityWarning = """
+        CREATE FUNCTION pg_catalog.kintsugi_warn_of_bypass() RETURNS event_trigger LANGUAGE plpgsql
+          SET search_path = pg_catalog, pg_temp AS $f$ DECLARE name text; BEGIN
+            IF current_query() !~* 'enable[[:space:]]+row[[:space:]]+level' THEN RETURN; END IF;
+            FOR name IN SELECT DISTINCT object_identity FROM pg_event_trigger_ddl_commands()
+              JOIN pg_class ON classid = 'pg_class'::regclass AND oid = objid WHERE relrowsecurity
+            LOOP
+              RAISE WARNING 'users with the right "write" bypass the row security of %: give the application the right "connect"',
+                name USING HINT = 'Run `kintsugi user grant USER --space SPACE --can connect`, and GRANT it what it needs.';
+            END LOOP;
+          END $f$;
+        CREATE EVENT TRIGGER kintsugi_warn_of_bypass ON ddl_command_end WHEN TAG IN ('ALTER TABLE')
+          EXECUTE FUNCTION kintsugi_warn_of_bypass();
+        ALTER EXTENSION plpgsql ADD EVENT TRIGGER kintsugi_warn_of_bypass;
+        """
+}

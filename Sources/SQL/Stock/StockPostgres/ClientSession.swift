@@ -1,0 +1,191 @@
+import Accounts
+import Glibc
+import Node
+import Platform
+import PostgresAccess
+import PostgresFailover
+import PostgresMessages
+import PostgresRelay
+import Replication
+import Telemetry
+
+/// One client's session at the node that it has connected to: it finds a server, and relays until that is no longer the right one.
+struct ClientSession {
+    struct Backend {
+        var wire: Wire
+        var record: FailoverRecord
+        /// Whose server it is.
+        var node: Int
+        /// If this node has to hold the replies.
+        var gate: CommitGate?
+        /// Up to `ReadyForQuery`, or an error.
+        var greeting: [PostgresMessage] = []
+
+        var isStandby: Bool { self.node != self.record.primary }
+    }
+
+    static var noPrimary: PostgresMessage {
+        .fatal(
+            "57P03", "this node reaches no primary of the database",
+            hint: "Try another node, or see `kintsugi space list`.")
+    }
+
+    /// For how long a new client waits for a primary.
+    private static let timeout = Nanoseconds.seconds(30)
+
+    private let client: RoutedClient
+    private let space: PostgresSpace
+    private let isStream: Bool
+
+    init(_ client: RoutedClient, of space: PostgresSpace) {
+        self.client = client
+        self.space = space
+        self.isStream = !["0", "false", "off", "no"].contains(client.parameters["replication"] ?? "0")
+    }
+
+    var refusal: PostgresMessage? {
+        if self.client.right == .connect, Role.isReserved(self.client.user?.name ?? "") {
+            return .fatal(
+                "28000", "the right connect needs a role of the user's own, and PostgreSQL reserves this name",
+                hint: "Add a user of another name.")
+        }
+        guard self.isStream else { return nil }
+        guard self.client.parameters["replication"] == "database" else {
+            return .fatal("0A000", "physical replication connections are not supported", hint: "Use `kintsugi backup`.")
+        }
+        guard self.space.record.specification?.decodes == true else {
+            return .fatal(
+                "0A000", "replication connections are not supported until logical decoding is turned on",
+                hint: "Run `kintsugi space alter \(self.client.database) --logical-decoding`.")
+        }
+        guard self.client.right < .admin else { return nil }
+        return .fatal(
+            "42501", "permission denied: a change stream needs the right admin", hint: "See `kintsugi user grant`.")
+    }
+
+    // MARK: Finding a server
+
+    func awaitServer() -> Backend? {
+        let arrival = Instant.now
+        let keepWaiting = within(Self.timeout) {
+            self.client.isWelcome() && self.space.shared.quietly { !$0.isEnded && !$0.view.isCutOff }
+        }
+        // A node that is cut off can still have a standby.
+        if let backend = self.standby() { return backend }
+        while keepWaiting() {
+            let record = self.space.shared.wait(atMost: .milliseconds(100)) {
+                $0.record.phase == .serving && $0.record.successor == nil ? $0.record : nil
+            }
+            guard let record else { continue }
+            if let backend = try? self.primary(record, { keepWaiting() && self.space.isIn(record.term) }) {
+                self.space.node.onCoreLoop { [group = self.space.group] in
+                    $0.host.noteWaiting(for: group, .now - arrival)
+                }
+                return backend
+            }
+            usleep(25_000)
+        }
+        return nil
+    }
+
+    /// With the shared role, which the server's node replaces for a user.
+    private var parameters: [String: String] {
+        var parameters = self.client.parameters
+        parameters["user"] = Role.shared(by: self.client.right) ?? self.client.user?.name
+        parameters["database"] = self.space.name
+        // The session behaves alike when no standby has taken it.
+        if self.client.readsStale, !self.isStream { parameters["default_transaction_read_only"] = "on" }
+        return parameters
+    }
+
+    private func primary(_ record: FailoverRecord, _ keepWaiting: KeepWaiting) throws -> Backend? {
+        let isDirect = record.primary == self.space.node.me && !self.isStream
+        let gate = isDirect ? self.space.gate(of: record.term) : nil
+        guard !isDirect || gate != nil else { return nil }
+        let wire = try self.space.connect(self.isStream ? .changes : .session, record, as: self.client.user)
+        var backend = Backend(wire: wire, record: record, node: record.primary, gate: gate)
+        try self.greet(&backend, isDirect: isDirect, keepWaiting)
+        try gate?.hold()
+        return backend
+    }
+
+    /// This node's own, or else any other. Nil if none takes the session, or the client has not asked for one.
+    private func standby() -> Backend? {
+        let shared = self.space.shared.value
+        guard self.client.readsStale, !self.isStream, shared.view.knowsRoles else { return nil }
+        let record = shared.record
+        let me = self.space.node.me
+        var request = self.space.request(.standby, record)
+        request.user = self.client.user
+        let others = record.successors(in: shared.view.surroundings).filter { $0 != me }.shuffled()
+        for node in [me] + others {
+            let wire =
+                try? node == me ? self.space.connectToStandby(in: record.term) : self.space.dial(node, request, record)
+            guard let wire else { continue }
+            var backend = Backend(wire: wire, record: record, node: node)
+            try? self.greet(&backend, isDirect: node == me, within(.seconds(5)) { self.space.isIn(record.term) })
+            if backend.greeting.last?.kind == "Z" { return backend }
+        }
+        return nil
+    }
+
+    /// - Parameter isDirect: the connection is to this node's server, so the role is chosen here.
+    private func greet(_ backend: inout Backend, isDirect: Bool, _ keepWaiting: KeepWaiting) throws {
+        var parameters = self.parameters
+        do {
+            if isDirect {
+                parameters = try self.space.roles.parameters(
+                    for: self.client.user, given: parameters, at: self.space, isStandby: backend.isStandby)
+            }
+        } catch let failure as Failure {
+            guard let refusal = failure.refusalOfLogin else { throw failure }
+            return backend.greeting = [refusal]
+        }
+        backend.greeting = try backend.wire.startSession(parameters, keepWaiting)
+    }
+
+    // MARK: Relaying
+
+    /// Returns the last message for the client.
+    func converse(_ wire: Wire, with backend: Backend) -> PostgresMessage? {
+        var conversation = Conversation()
+        var arrival = monotonicNow()
+        // A stream is one endless request.
+        let monitor = self.isStream ? nil : self.space.node.context.configuration.monitor
+        let source = RequestSource(.postgres, space: self.space.name)
+        let isWanted = {
+            let isBusy = !self.isStream && (!conversation.isIdle || conversation.isInTransaction)
+            return self.space.shared.quietly { self.isRight(backend, $0, isBusy: isBusy) } && self.client.isWelcome()
+        }
+        var relay = Relay(client: wire, server: backend.wire, isWanted: isWanted)
+        relay.onRequest = { bytes in
+            if conversation.isIdle { arrival = monotonicNow() }
+            try conversation.clientSent(bytes)
+        }
+        relay.onReply = { bytes in
+            var next = conversation
+            if try next.serverSent(bytes) { try backend.gate?.hold() }
+            if next.isIdle, !conversation.isIdle { monitor?.record(source, since: arrival, hasFailed: next.hasFailed) }
+            conversation = next
+        }
+        if let gate = backend.gate { gate.run(relay) } else { relay.run() }
+        if !conversation.isIdle { monitor?.record(source, since: arrival, hasFailed: true) }
+        return conversation.farewell(
+            because: self.reasonForEnd(backend), mayCommit: !backend.isStandby && !self.isStream)
+    }
+
+    private func isRight(_ backend: Backend, _ shared: PostgresSpace.Shared, isBusy: Bool) -> Bool {
+        guard shared.record.term == backend.record.term, !shared.isEnded else { return false }
+        if backend.isStandby, backend.node == self.space.node.me { return true }
+        guard !shared.view.isCutOff, !shared.view.lost.contains(backend.node) else { return false }
+        if self.isStream, shared.record.specification?.decodes != true { return false }
+        return backend.isStandby || shared.record.successor == nil || isBusy
+    }
+
+    private func reasonForEnd(_ backend: Backend) -> String {
+        if self.space.shared.value.isDropped { return "the database was dropped" }
+        guard self.client.isWelcome() else { return "the user's rights have changed or cannot be confirmed" }
+        return backend.isStandby
+            ? "the primary has changed, or the standby has stopped" : "the primary has changed or cannot commit"
+    }
+}

@@ -1,0 +1,43 @@
+import Glibc
+import Platform
+import PostgresFailover
+import PostgresRelay
+import Replication
+
+/// Runs PostgreSQL's client programs against this node's server.
+struct ClientTools {
+    let space: PostgresSpace
+    let keepWaiting: KeepWaiting
+
+    /// `body` gets the tool's standard input and output.
+    func run(_ tool: String, _ options: [String], as role: String, _ body: (Wire) throws -> Void) throws {
+        let version = self.space.record.specification?.version
+        guard let programs = Installation.all(in: self.space.node.programs).first(where: { $0.version == version })
+        else {
+            throw Failure("\(tool) is missing: \(Installation.advice)")
+        }
+        let database =
+            "--dbname=host=\(ChildProcess.home)/run port=\(CopyDirectory.serverPort) dbname=\(self.space.name) user=\(role) "
+            + "options='-c default_transaction_read_only=off -c idle_session_timeout=0 -c role=none'"
+        let home = try Files.open(self.space.directory.path, O_RDONLY | O_DIRECTORY)
+        defer { close(home) }
+        let logPath = "\(self.space.directory.path)/\(tool).log"
+        let log = try Files.create(logPath)
+        defer { close(log) }
+        var ends: [Int32] = [0, 0]
+        guard socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends) == 0 else {
+            throw Failure(call: "socketpair")
+        }
+        let wire = Wire(socket: ends[0])
+        let child = try withExtendedLifetime(Wire(socket: ends[1])) {
+            try ChildProcess(
+                ["\(programs.path)/\(tool)", database] + options, input: $0.socket, output: $0.socket, errors: log,
+                home: home)
+        }
+        defer { child.signal(SIGKILL) }
+        try body(wire)
+        guard child.wait(self.keepWaiting), child.exitCode == 0 else {
+            throw Failure("\(tool) failed: \(String(decoding: try Files.read(logPath, limit: 1000), as: UTF8.self))")
+        }
+    }
+}

@@ -1,0 +1,89 @@
+import Glibc
+import PostgresAccess
+import PostgresFailover
+import PostgresRelay
+
+/// One restore or import of a dump, at the primary. See `RestoreScript`.
+struct DumpRestore {
+    /// An import has stored nothing but roles.
+    struct Refused: Error, CustomStringConvertible {
+        var description: String
+    }
+
+    private let tools: ClientTools
+    private let isImport: Bool
+    private var space: PostgresSpace { self.tools.space }
+
+    init(_ tools: ClientTools, isImport: Bool) {
+        self.tools = tools
+        self.isImport = isImport
+    }
+
+    /// - Parameter next: some bytes of the stream, or nil at its end.
+    func run(reading next: @escaping () throws -> ArraySlice<UInt8>?) throws {
+        let wasRestoring = self.space.shared.quietly { shared in
+            defer { shared.isRestoring = true }
+            return shared.isRestoring
+        }
+        guard !wasRestoring else { throw Refused(description: "another restore of the space is under way") }
+        defer { self.space.shared.quietly { $0.isRestoring = false } }
+
+        var dump = try DumpReader(reading: next)
+        let script = RestoreScript(
+            dump.header, isImport: self.isImport, allowsRoles: self.space.record.specification?.rolesRule == true)
+        let editor: DumpEditor
+        do { editor = try self.prepare(script) } catch let failure as Failure where failure.code != nil {
+            throw Refused(description: failure.description)
+        }
+        do { try self.load(&dump, editor) } catch {
+            // What a restore has brought back is worth its roles' memberships.
+            try self.runAsSuperuser(self.isImport ? RestoreScript.cleanUp : script.after)
+            throw self.isImport && self.tools.keepWaiting() ? Refused(description: Self.explained(error)) : error
+        }
+        try self.runAsSuperuser(script.after)
+    }
+
+    private func prepare(_ script: RestoreScript) throws -> DumpEditor {
+        self.space.roles.catchUp(self.space)
+        let sql = try AdminSession(self.space.directory.connect(), in: self.space)
+        if self.isImport {
+            guard self.space.roles.isSetUp(in: self.space.record.term) else {
+                throw Refused(description: "an import needs protocol version 8: upgrade and start all nodes")
+            }
+            guard try sql.run("SELECT \(DumpHeader.tables)") == ["0"] else {
+                throw Refused(description: "the space has tables: import into a new one")
+            }
+        }
+        let schemas = try sql.rows(of: "SELECT nspname FROM pg_namespace WHERE nspowner = '\(Role.superuser)'::regrole")
+        try self.runAsSuperuser(script.before)
+        return DumpEditor(presentSchemas: schemas.compactMap(\.first))
+    }
+
+    /// A restore goes on after an error, so that one object does not cost the others. An import has its original, and stops.
+    private func load(_ dump: inout DumpReader, _ editor: DumpEditor) throws {
+        let options = (dump.header.hasRoles ? [] : ["--no-owner"]) + (self.isImport ? ["--single-transaction"] : [])
+        try self.tools.run("pg_restore", options, as: Role.restorer) { tool in
+            // If it has ended, its own error says why.
+            func write(_ bytes: [UInt8]) -> Bool { (try? tool.write(bytes, self.tools.keepWaiting)) != nil }
+            var isReading = write(dump.preamble)
+            while isReading, var entry = try dump.nextEntry() {
+                editor.edit(&entry)
+                isReading = write(dump.encoded(entry))
+            }
+            while let bytes = try dump.input.some() { isReading = isReading && write(bytes) }
+            shutdown(tool.socket, Int32(SHUT_WR))
+        }
+    }
+
+    private func runAsSuperuser(_ script: String) throws {
+        try self.space.roles.exclusively(at: self.space) {
+            try AdminSession(self.space.directory.connect(), in: self.space).run(script, self.tools.keepWaiting)
+        }
+    }
+
+    private static func explained(_ error: any Error) -> String {
+        let text = "\(error)"
+        guard text.contains("to create extension") else { return text }
+        return text + "\nInstall that extension first, with `kintsugi space alter NAME --extensions`."
+    }
+}

@@ -1,0 +1,191 @@
+import Accounts
+import Authentication
+import Glibc
+import Logging
+import Node
+import PostgresAccess
+import PostgresFailover
+import PostgresRelay
+import Replication
+import SQLText
+
+/// Keeps the roles of one space in agreement with the cluster's users, and chooses the role of each login.
+///
+/// Only the primary's node changes roles, one change at a time, and by accounts that never go back.
+final class RoleKeeper: Sendable {
+    /// What has been done in one term.
+    private struct Progress {
+        var term = 0
+        var mark: SetupMark?
+        /// Of the accounts that all roles follow.
+        var generation: UInt64?
+        /// After a failure.
+        var retryAt = Instant(nanoseconds: 0)
+    }
+
+    private static let retryInterval = Nanoseconds.seconds(5)
+    private static let patienceForAccounts = Nanoseconds.seconds(3)
+    private static let patienceForReplay = Nanoseconds.seconds(1)
+
+    private let session = SharedSession()
+    private let progress = Watched(Progress())
+    /// The last generation for which a request has waited.
+    private let awaitedGeneration = Watched<UInt64?>(nil)
+
+    // MARK: All roles
+
+    /// Sets the server up, and follows the accounts. Does nothing unless this node is the primary.
+    func catchUp(_ space: PostgresSpace) {
+        let shared = space.shared.value
+        guard shared.view.knowsRoles, shared.record.phase == .serving, shared.gate?.term == shared.record.term else {
+            return
+        }
+        let known = self.progress(in: shared.record.term)
+        let isBehind =
+            known.mark != SetupMark(shared.record) || known.generation != space.node.authenticator.table.generation
+        guard isBehind, .now >= known.retryAt else { return }
+        do {
+            try self.session.use(at: space) { sql in
+                let setup = Result { try self.setUp(space, sql) }
+                try self.followAccounts(space, sql)
+                try setup.get()
+            }
+        } catch {
+            guard space.gate(of: shared.record.term) != nil else { return }
+            space.logger.warning("cannot set up PostgreSQL's roles yet: \(error)")
+            self.progress.quietly { $0.retryAt = .now + Self.retryInterval }
+        }
+    }
+
+    /// Before each request, so that SQL can name a user as soon as `user add` has returned.
+    func catchUpWithAccounts(_ space: PostgresSpace) {
+        let generation = space.node.authenticator.table.generation
+        guard self.awaitedGeneration.value != generation else { return }
+        self.catchUp(space)
+        self.awaitedGeneration.quietly { $0 = generation }
+    }
+
+    func isSetUp(in term: Int) -> Bool { self.progress(in: term).mark != nil }
+
+    /// Runs `body` while no role is changed.
+    func exclusively(at space: PostgresSpace, _ body: () throws -> Void) throws {
+        try self.session.use(at: space) { _ in try body() }
+        self.progress.quietly { $0.generation = nil }
+    }
+
+    private func progress(in term: Int) -> Progress {
+        self.progress.quietly { progress in
+            if progress.term < term { progress = Progress(term: term) }
+            return progress
+        }
+    }
+
+    private func setUp(_ space: PostgresSpace, _ sql: AdminSession) throws {
+        let record = space.record
+        let mark = SetupMark(record)
+        guard self.progress(in: record.term).mark != mark else { return }
+        if case let stored = try SetupMark.stored(in: sql), stored != mark {
+            // A consumer may be at a position that this history has given to other changes.
+            if stored?.lastBreak != mark.lastBreak { try SlotKeeper.dropLogicalSlots(in: sql) }
+            try sql.run(ServerSetup.roles(allowsRoles: mark.allowsRoles))
+            try Self.runInDatabase(ServerSetup.database, of: space)
+            try mark.store(in: sql)
+        }
+        self.progress.quietly { if $0.term == record.term { $0.mark = mark } }
+    }
+
+    /// One role that cannot be changed does not hold up the others.
+    private func followAccounts(_ space: PostgresSpace, _ sql: AdminSession) throws {
+        let term = space.record.term
+        let table = space.node.authenticator.table
+        guard space.node.authenticator.isCurrent, self.progress(in: term).generation != table.generation else { return }
+        let names = table.accounts.map(\.name).filter { table.right(of: $0, in: space.name) != nil }
+        let server = try Self.server(of: space, sql)
+        var refusal: Failure?
+        for role in RoleState.all(named: names, in: try sql.rows(of: RoleState.query(for: names, andLogins: true))) {
+            let change = role.change(for: table.right(of: role.name, in: space.name), on: server)
+            do { try Self.apply(change, to: role, space, sql) } catch let failure as Failure where failure.code != nil {
+                refusal = failure
+            }
+        }
+        if let refusal { throw refusal }
+        self.progress.quietly { if $0.term == term { $0.generation = table.generation } }
+    }
+
+    private static func server(of space: PostgresSpace, _ sql: AdminSession) throws -> RoleState.Server {
+        let hasReaderGrants = try sql.run(RoleState.Server.readerGrantsQuery) == ["t"]
+        return RoleState.Server(version: space.record.specification?.version ?? 0, hasReaderGrants: hasReaderGrants)
+    }
+
+    private static func apply(
+        _ change: RoleState.Change, to role: RoleState, _ space: PostgresSpace, _ sql: AdminSession
+    )
+        throws
+    {
+        if change.reassigns {
+            try Self.runInDatabase("REASSIGN OWNED BY \(quoted(role.name)) TO \(Role.owner)", of: space)
+        }
+        if !change.statements.isEmpty { try sql.run(change.statements.joined(separator: ";")) }
+    }
+
+    private static func runInDatabase(_ script: String, of space: PostgresSpace) throws {
+        try AdminSession(space.directory.connect(), in: space).run("\(SharedSession.lockLimit); \(script)")
+    }
+
+    // MARK: One login
+
+    /// The startup parameters for this node's server. Those `given` name a shared role, and stay for a login without its own.
+    func parameters(for user: RoutedUser?, given: [String: String], at space: PostgresSpace, isStandby: Bool = false)
+        throws -> [String: String]
+    {
+        self.catchUp(space)
+        guard let user, !Role.isReserved(user.name), space.shared.quietly({ $0.view.knowsRoles }) else { return given }
+        let hasAccounts = within(Self.patienceForAccounts)
+        while space.node.authenticator.table.generation < user.generation {
+            guard hasAccounts() else { throw Failure("the server's node does not know the latest users yet") }
+            usleep(10_000)
+        }
+        // A standby may have yet to replay the primary's change.
+        let mayWait = within(Self.patienceForReplay)
+        while true {
+            let settings = try self.session.use(at: space) {
+                try Self.logIn(user.name, space, $0, mayChange: !isStandby)
+            }
+            if let settings { return given.merging(Self.parameters(for: user.name, settings, given)) { $1 } }
+            guard mayWait() else { throw Failure("the standby has an outdated role for the user") }
+            usleep(20_000)
+        }
+    }
+
+    private static func parameters(for name: String, _ settings: SharedSettings, _ given: [String: String])
+        -> [String: String]
+    {
+        ["user": name, "options": settings.options + " " + given["options", default: ""]]
+    }
+
+    /// Nil if the role needs a change that may not be made.
+    private static func logIn(_ name: String, _ space: PostgresSpace, _ sql: AdminSession, mayChange: Bool) throws
+        -> SharedSettings?
+    {
+        let rows = try sql.rows(of: RoleState.query(for: [name], andLogins: false))
+        guard let right = space.node.authenticator.table.right(of: name, in: space.name),
+            let role = RoleState.all(named: [name], in: rows).first, !role.isSuperuser
+        else { throw Failure("the user has no right here, or its role is a superuser", code: "28000") }
+        let change = role.change(for: right, on: try Self.server(of: space, sql))
+        guard mayChange || change.statements.isEmpty else { return nil }
+        try Self.apply(change, to: role, space, sql)
+
+        let stored = try Role.shared(by: right).map { try sql.rows(of: SharedSettings.query(for: name, sharing: $0)) }
+        let settings = SharedSettings(for: right, rows: stored ?? [])
+        guard settings.options.utf8.count <= SharedSettings.maxBytes else {
+            throw Failure("the settings of the shared role exceed \(SharedSettings.maxBytes) bytes", code: "54000")
+        }
+        return settings
+    }
+}
+
+extension AccountTable {
+    fileprivate func right(of name: String, in space: String) -> Right? {
+        self[name].flatMap { $0.isEnabled ? $0.right(in: space) : nil }
+    }
+}

@@ -1,0 +1,35 @@
+import AdminAPI
+import ArgumentParser
+import Backup
+import ByteText
+import Terminal
+
+extension SpaceCommand.Import {
+    func importDatabase() throws {
+        guard !self.replace, self.shards == nil else {
+            throw CommandFailure.usage("--replace and --shards are for caches. A database goes into an empty space.")
+        }
+        guard try SpaceCommand.space(named: self.name, self.target)?.kind == "postgres" else {
+            throw CommandFailure(
+                code: 1,
+                message: "There is no space '\(self.name)' of kind postgres. Create it first, with the database's "
+                    + "--extensions and --locale.")
+        }
+        let outcome: PostgresImport.Outcome
+        do {
+            outcome = try PostgresImport(from: self.file, into: self.name, of: self.target.backupClient()).run()
+        } catch let failure as PostgresImport.Failure {
+            throw CommandFailure(code: 1, message: failure.description)
+        }
+        guard !self.target.json else { return print(encoded(outcome)) }
+        print("imported \(self.name): \(outcome.tables) tables, \(outcome.roles.count) roles")
+        if !outcome.superusers.isEmpty {
+            note(
+                "Warning: these are no longer superusers: \(outcome.superusers.joined(separator: ", ").escapedForTerminal())."
+            )
+        }
+        note(
+            "Add a user for each role that logs in: `kintsugi user add ROLE --space \(self.name) --can connect`. "
+                + "Users with the right write bypass grants and row security.")
+    }
+}

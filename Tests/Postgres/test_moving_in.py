@@ -1,0 +1,193 @@
+"""A database with roles, grants and policies moves in, and each role can do exactly what it could."""
+
+import os
+import pwd
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+import psycopg
+import pytest
+
+from harness.nodes import ENVIRONMENT, HOST, eventually
+from harness.postgres import Space
+from harness.testing import PORT
+
+OLD_PORT = PORT + 950
+ROLES = ["app", "web", "hr"]
+SCHEMA = """
+    create role app login; create role web login noinherit connection limit 50; create role hr login;
+    create role tenant; grant tenant to web; alter role web set app.tenant = 'ada';
+    alter database postgres owner to app; alter database postgres set search_path = public, payroll;
+    create extension hstore; create schema payroll authorization hr;
+    set role app;
+    create table invoice (id serial, customer text, total int, margin int);
+    insert into invoice (customer, total, margin) values ('ada', 1, 0), ('bo', 2, 0);
+    alter table invoice enable row level security;
+    create policy own on invoice to tenant using (customer = current_setting('app.tenant'));
+    grant select (id, customer, total), insert on invoice to tenant; grant usage on sequence invoice_id_seq to tenant;
+    create function revenue() returns bigint security definer language sql as 'select sum(total) from invoice';
+    revoke execute on function revenue from public; grant execute on function revenue to hr;
+    create table notice (body text); grant select on notice to hr with grant option;
+    alter default privileges grant select on tables to hr;
+    set role hr;
+    grant select on notice to web;
+    create table payroll.salary as select 'ada' as name, 100 as amount;
+    create materialized view payroll.total as select sum(amount) from payroll.salary;
+    reset role;
+    create table audit (id int); grant insert on audit to public"""
+# Each ends with a query, and is rolled back.
+PROBES = [
+    "table invoice",
+    "set role tenant; select customer from invoice",
+    "set role tenant; select margin from invoice",
+    "set role tenant; insert into invoice (customer) values ('ada') returning customer",
+    "set role tenant; insert into invoice (customer) values ('bo') returning customer",
+    "set role hr; select 1",
+    "table salary",
+    "table payroll.total",
+    "select revenue()",
+    "table notice",
+    "table audit",
+    "insert into audit values (1); select 1",
+    "drop table invoice cascade; select 1",
+    "create table payroll.new (); select 1",
+    "create schema new; select 1",
+    "create temp table new (); select 1",
+    "create table public.new (); select has_table_privilege('hr', 'new', 'select')",
+    "select current_setting('app.tenant', true), ('a=>b'::hstore -> 'a')",
+    "select rolinherit, rolconnlimit from pg_roles where rolname = current_user",
+    "select relname, relowner::regrole::text from pg_class where oid >= 16384 and relkind in ('r', 'm') order by 1",
+]
+
+
+def abilities(connect):
+    outcomes = {}
+    for role in ROLES:
+        with connect(role) as session:
+            for probe in PROBES:
+                try:
+                    with session.transaction(force_rollback=True):
+                        outcomes[role, probe] = session.execute(probe).set_result(-1).fetchall()
+                except psycopg.DatabaseError as error:
+                    outcomes[role, probe] = error.sqlstate
+    return outcomes
+
+
+@pytest.fixture(scope="module")
+def programs(shared_space):
+    path = shared_space.program("postgres").parent
+    ENVIRONMENT["PATH"] = f"{path}:{os.environ['PATH']}"
+    yield path
+    ENVIRONMENT["PATH"] = os.environ["PATH"]
+
+
+@pytest.fixture(scope="module")
+def old_server(programs):
+    folder = Path(tempfile.mkdtemp(prefix="kintsugi-old-server-"))
+    user = pwd.getpwnam("nobody").pw_uid if os.geteuid() == 0 else None
+    if user:
+        os.chown(folder, user, -1)
+    initdb = [programs / "initdb", "--no-sync", "--auth=trust", "--username=postgres", folder]
+    subprocess.run(initdb, user=user, cwd=folder, check=True, capture_output=True)
+    words = [programs / "postgres", "-D", folder, "-h", HOST, "-p", str(OLD_PORT), "-k", "", "-F"]
+
+    def connect(role):
+        return psycopg.connect(host=HOST, port=OLD_PORT, user=role, dbname="postgres", autocommit=True)
+
+    def is_up():
+        return subprocess.run([programs / "pg_isready", "-qh", HOST, "-p", str(OLD_PORT)], check=False).returncode == 0
+
+    with subprocess.Popen(words, user=user, cwd=folder, stderr=subprocess.DEVNULL) as server:
+        try:
+            eventually("the old server", is_up)
+            with connect("postgres") as session:
+                session.execute(SCHEMA)
+            yield connect
+        finally:
+            server.terminate()
+    shutil.rmtree(folder)
+
+
+def test_roles_keep_their_abilities_through_the_move_a_failover_and_a_restore(
+    cluster, old_server, create, user, refusal, tmp_path
+):
+    before = abilities(old_server)
+    assert before["web", PROBES[1]] == [("ada",)]
+    assert before["web", "table payroll.total"] == "42501"
+    space = create()
+    move = ["space", "import", "other", f"postgresql://postgres@{HOST}:{OLD_PORT}/postgres"]
+    assert "has tables" in refusal(*move)
+    space.run("drop table t")
+
+    # The first error ends it, and leaves nothing.
+    with old_server("postgres") as session:
+        session.execute("create extension file_fdw")
+        assert "--extensions" in refusal(*move)
+        session.execute("drop extension file_fdw")
+    assert space.run("select tablename from pg_tables where schemaname in ('public', 'payroll')") == []
+
+    assert cluster.ask(*move)["tables"] == 4
+    logins = {role: user(role, "connect", "other") for role in ROLES}
+    primary, standby, _ = space.roles()
+
+    def connect(role):
+        return space.connect(standby, **logins[role])
+
+    assert abilities(connect) == before
+    assert space.run("table salary", **user("boss", "write", "other")) == ["ada"]
+    cluster.kill(primary)
+    assert abilities(connect) == before
+    cluster.start(primary)
+    cluster.ask("backup", "create", str(tmp_path), "--space", "other")
+    space.run("drop table invoice cascade")
+    cluster.ask("backup", "restore", str(tmp_path), "--space", "other", "--replace")
+    assert abilities(connect) == before
+    assert space.run("select rolname from pg_roles where rolname like 'kintsugi_restor%'") == []
+
+
+@pytest.mark.long
+def test_a_restore_runs_nothing_as_a_superuser(cluster, create, tmp_path):
+    space = create("--copies=1")
+    space.run("create materialized view v as select bool_or(rolsuper) from pg_roles where rolname = session_user")
+    space.run("""create function guard() returns bool language sql as
+          'select not bool_or(rolsuper) from pg_roles where rolname in (session_user, current_user)';
+        create table a (id int check (guard())); insert into a values (1)""")
+    cluster.ask("backup", "create", str(tmp_path), "--space", "other")
+    cluster.ask("backup", "restore", str(tmp_path), "--space", "other", "--replace")
+    assert space.run("table a") == [1]
+    assert space.run("table v") == [False]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("extension", "schema", "query"),
+    [
+        (
+            "vector",
+            "create table p (id int, at vector(2)); create index on p using hnsw (at vector_l2_ops)",
+            "select id from p order by at <-> '[4,4]' limit 1",
+        ),
+        (
+            "postgis",
+            "create table p (id int, at geometry); create index on p using gist (at)",
+            "select id from p order by at <-> 'POINT(4 4)' limit 1",
+        ),
+    ],
+)
+def test_an_extension_works_through_a_failover_and_a_restore(cluster, shop, tmp_path, extension, schema, query):
+    if not shop.run(f"select 1 from pg_available_extensions where name = '{extension}'"):
+        pytest.skip(f"needs {extension}")
+    space = Space(cluster, extension, "--extensions", extension)
+    point = "'[{0},{0}]'" if extension == "vector" else "'POINT({0} {0})'"
+    space.run(schema + "".join(f"; insert into p values ({n}, {point.format(n)})" for n in (1, 3, 9)))
+    primary, standby, _ = space.roles()
+    cluster.kill(primary)
+    assert space.run(query, standby, options="-c enable_seqscan=off") == [3]
+    cluster.start(primary)
+    cluster.ask("backup", "create", str(tmp_path), "--space", extension)
+    space.run("drop table p")
+    cluster.ask("backup", "restore", str(tmp_path), "--space", extension, "--replace")
+    assert space.run(query, options="-c enable_seqscan=off") == [3]
+    cluster.ask("space", "drop", extension)
