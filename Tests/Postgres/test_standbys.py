@@ -93,7 +93,7 @@ def test_a_cancel_request_works_at_any_node(cluster, shop, options):
         ):
             sleep = pool.submit(session.execute, "select pg_sleep(30)")
             eventually("the sleep", lambda: any(shop.run_directly(each, SLEEPING) for each in NODES))
-            session.cancel()
+            session.cancel_safe()
             assert isinstance(sleep.exception(), errors.QueryCanceled)
 
 

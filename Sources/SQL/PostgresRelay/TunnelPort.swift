@@ -11,7 +11,7 @@ import TLS
 
 /// What a node wants of the primary of a term, or of another node.
 package struct TunnelRequest: Codable {
-    package enum Purpose: String, Codable {
+    package enum Purpose: String, Codable, Sendable {
         /// A client's, whose replies pass the `CommitGate`.
         case session
         /// A standby's, whose acknowledgements count.

@@ -31,7 +31,8 @@ package struct RestoreScript {
         DO $$ BEGIN IF to_regrole('\(Role.restorer)') IS NOT NULL THEN
           PERFORM pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE usename = '\(Role.restorer)';
           REASSIGN OWNED BY \(Role.restorer) TO \(Role.owner);
-          DROP OWNED BY \(Role.restorer), \(Role.restoreGroup);
+          DROP OWNED BY \(Role.restoreGroup);
+          DROP OWNED BY \(Role.restorer);
           DROP ROLE \(Role.restorer), \(Role.restoreGroup);
         END IF; END $$;
         """

@@ -173,8 +173,10 @@ final class LocalServer {
     }
 
     private func configure(primary: Uplink?) throws {
+        // The primary keeps no slot for a rewound copy that only fetches the WAL to become consistent.
+        let follower = primary?.purpose == .stream ? self.space.node.me : nil
         let settings = self.specification.serverSettings(
-            database: self.space.name, limits: self.limits, follower: primary == nil ? nil : self.space.node.me)
+            database: self.space.name, limits: self.limits, follower: follower)
         try self.directory.configure(settings, primary: primary)
     }
 

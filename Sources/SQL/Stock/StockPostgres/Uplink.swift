@@ -11,6 +11,7 @@ final class Uplink: Sendable {
     private static let port = 1
 
     let term: Int
+    let purpose: TunnelRequest.Purpose
     let connectionString: String
     private let listener: Int32
     private let state = Watched((isOpen: true, progress: StandbyProgress()))
@@ -20,6 +21,7 @@ final class Uplink: Sendable {
         unlink(path)
         let listener = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         self.term = record.term
+        self.purpose = purpose
         self.listener = listener
         self.connectionString =
             "host=\(ChildProcess.home) port=\(Self.port) dbname=postgres user=\(Role.superuser) "
@@ -28,7 +30,7 @@ final class Uplink: Sendable {
             address.withSockAddr { bind(listener, $0, socklen_t($1)) } == 0
         }
         guard isBound, chown(path, ChildProcess.user.id, ChildProcess.user.group) == 0, listen(listener, 8) == 0,
-            startThread(stackBytes: 1 << 20, { self.accept(space, purpose, record) })
+            startThread(stackBytes: 1 << 20, { self.accept(space, record) })
         else { throw Failure(call: "listen on \(path)") }
     }
 
@@ -41,11 +43,11 @@ final class Uplink: Sendable {
         shutdown(self.listener, Int32(SHUT_RDWR))
     }
 
-    private func accept(_ space: PostgresSpace, _ purpose: TunnelRequest.Purpose, _ record: FailoverRecord) {
+    private func accept(_ space: PostgresSpace, _ record: FailoverRecord) {
         while self.state.value.isOpen {
             let socket = Glibc.accept(self.listener, nil, nil)
             if socket >= 0,
-                startThread(stackBytes: 1 << 20, { self.relay(Wire(socket: socket), space, purpose, record) })
+                startThread(stackBytes: 1 << 20, { self.relay(Wire(socket: socket), space, record) })
             {
                 continue
             }
@@ -54,16 +56,14 @@ final class Uplink: Sendable {
         }
     }
 
-    private func relay(
-        _ client: Wire, _ space: PostgresSpace, _ purpose: TunnelRequest.Purpose, _ record: FailoverRecord
-    ) {
+    private func relay(_ client: Wire, _ space: PostgresSpace, _ record: FailoverRecord) {
         do {
             let startup = try client.readPacket(within(Relay.startupTimeout))
             // The worker that copies the primary's slots has an ordinary session, which says nothing about the standby.
             let isStream = PostgresMessage.parameters(ofStartup: startup)["replication"] != nil
             if isStream { self.state.quietly { $0.progress.attempts += 1 } }
             var relay = Relay(
-                client: client, server: try space.connect(isStream ? purpose : .direct, record),
+                client: client, server: try space.connect(isStream ? self.purpose : .direct, record),
                 isWanted: { self.state.value.isOpen && !space.hasLost(record.primary) })
             try relay.server.send(PostgresMessage.packet(startup))
             guard isStream else { return relay.run() }
