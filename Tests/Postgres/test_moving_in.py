@@ -128,7 +128,11 @@ def test_roles_keep_their_abilities_through_the_move_a_failover_and_a_restore(
         session.execute("drop extension file_fdw")
     assert space.run("select tablename from pg_tables where schemaname in ('public', 'payroll')") == []
 
-    assert cluster.ask(*move)["tables"] == 4
+    with old_server("postgres") as session:
+        session.execute("grant pg_execute_server_program to hr")
+    outcome = cluster.ask(*move)
+    assert (outcome["tables"], outcome["omitted_memberships"]) == (4, ["hr in pg_execute_server_program"])
+    assert space.run("select pg_has_role('hr', 'pg_execute_server_program', 'member')") == [False]
     logins = {role: user(role, "connect", "other") for role in ROLES}
     primary, standby, _ = space.roles()
 

@@ -5,12 +5,6 @@ import SQLText
 ///
 /// Both scripts run in the space's database, with `search_path = pg_catalog`, and take the header only as data.
 package struct RestoreScript {
-    /// The predefined roles that reach nothing outside the space.
-    private static let safeRoles = """
-        'pg_read_all_data', 'pg_write_all_data', 'pg_monitor', 'pg_read_all_settings', 'pg_read_all_stats',
-        'pg_stat_scan_tables', 'pg_signal_backend', 'pg_checkpoint', 'pg_maintain'
-        """
-
     private let header: DumpHeader
     /// The dump is of another server, where the common owner did not exist.
     private let isImport: Bool
@@ -23,7 +17,7 @@ package struct RestoreScript {
     }
 
     package var before: String {
-        Self.cleanUp + self.block(self.checkMemberships + Self.createRoles + self.applySettings + Self.createRestorer)
+        Self.cleanUp + self.block(Self.createRoles + self.applySettings + Self.createRestorer)
     }
 
     /// Even if the dump has failed.
@@ -63,16 +57,8 @@ package struct RestoreScript {
     private static let members = """
         jsonb_to_recordset(header -> 'members') AS m (role name, member name, admin bool, inherit bool, "set" bool)
         """
-    private static let isUnsafe = "(role ~ '^pg_' AND role NOT IN (\(Self.safeRoles)))"
-
-    /// A backup's are left out instead, so that its data is never refused for them.
-    private var checkMemberships: String {
-        """
-        FOR item IN SELECT * FROM \(Self.members) WHERE \(self.isImport) AND \(Self.isUnsafe) LOOP
-          RAISE '% is a member of %, which no role of a space can be: revoke that first', item.member, item.role;
-        END LOOP;
-        """
-    }
+    private static let isUnsafe =
+        "(role ~ '^pg_' AND role NOT IN (\(Role.safePredefined.map(literal).joined(separator: ", "))))"
 
     private static let createRoles = """
         FOR item IN SELECT * FROM \(Self.roles) LOOP

@@ -16,6 +16,12 @@ package enum Role {
     /// Meanwhile it lets every role be given an object.
     package static let restoreGroup = "kintsugi_restore_group"
 
+    /// The predefined roles that reach nothing outside the space. A restore or an import keeps membership only in these.
+    package static let safePredefined = [
+        "pg_read_all_data", "pg_write_all_data", "pg_monitor", "pg_read_all_settings", "pg_read_all_stats",
+        "pg_stat_scan_tables", "pg_signal_backend", "pg_checkpoint", "pg_maintain",
+    ]
+
     /// A user of such a name has no role of its own.
     package static func isReserved(_ name: String) -> Bool {
         ["kintsugi_", "pg_"].contains { name.removing(prefix: $0) != nil } || ["public", "none"].contains(name)

@@ -1,3 +1,4 @@
+import ByteText
 import Glibc
 import Platform
 import PostgresFailover
@@ -37,7 +38,14 @@ struct ClientTools {
         defer { child.signal(SIGKILL) }
         try body(wire)
         guard child.wait(self.keepWaiting), child.exitCode == 0 else {
-            throw Failure("\(tool) failed: \(String(decoding: try Files.read(logPath, limit: 1000), as: UTF8.self))")
+            throw Failure("\(tool) failed: \(try Self.firstError(in: logPath))")
         }
+    }
+
+    /// Many warnings may come before it.
+    private static func firstError(in log: String) throws -> String {
+        let lines = String(decoding: try Files.read(log, limit: 4 << 20), as: UTF8.self).fields("\n")
+        let start = lines.firstIndex { $0.contains(": error: ") } ?? 0
+        return String(decoding: lines[start...].joined(separator: "\n").utf8.prefix(1000), as: UTF8.self)
     }
 }

@@ -139,7 +139,11 @@ final class RoleKeeper: Sendable {
         throws -> [String: String]
     {
         self.catchUp(space)
-        guard let user, !Role.isReserved(user.name), space.shared.quietly({ $0.view.knowsRoles }) else { return given }
+        guard let user, !Role.isReserved(user.name) else { return given }
+        guard space.shared.quietly({ $0.view.knowsRoles }) else {
+            guard given["user"] != user.name else { throw Failure("the server's node does not know of roles yet") }
+            return given
+        }
         let hasAccounts = within(Self.patienceForAccounts)
         while space.node.authenticator.table.generation < user.generation {
             guard hasAccounts() else { throw Failure("the server's node does not know the latest users yet") }

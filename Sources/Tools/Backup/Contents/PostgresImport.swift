@@ -12,6 +12,8 @@ package struct PostgresImport {
         package var roles: [String]
         /// Those that the old server had.
         package var superusers: [String]
+        /// Each is `MEMBER in ROLE`.
+        package var omitted_memberships: [String]
     }
 
     package struct Failure: Error, CustomStringConvertible {
@@ -24,8 +26,18 @@ package struct PostgresImport {
             var superuser: Bool
         }
 
+        struct Membership: Decodable {
+            var role: String
+            var member: String
+
+            var isOmitted: Bool {
+                self.role.hasPrefix("pg_") && !PostgresAccess.Role.safePredefined.contains(self.role)
+            }
+        }
+
         var tables: Int
         var roles: [Role]
+        var members: [Membership]
     }
 
     private let source: String
@@ -56,7 +68,8 @@ package struct PostgresImport {
         }
         return Outcome(
             tables: summary.tables, roles: summary.roles.map(\.name),
-            superusers: summary.roles.filter(\.superuser).map(\.name))
+            superusers: summary.roles.filter(\.superuser).map(\.name),
+            omitted_memberships: summary.members.filter(\.isOmitted).map { "\($0.member) in \($0.role)" })
     }
 
     private func readHeader() throws -> [UInt8] {

@@ -23,10 +23,12 @@ extension SpaceCommand.Import {
         }
         guard !self.target.json else { return print(encoded(outcome)) }
         print("imported \(self.name): \(outcome.tables) tables, \(outcome.roles.count) roles")
-        if !outcome.superusers.isEmpty {
-            note(
-                "Warning: these are no longer superusers: \(outcome.superusers.joined(separator: ", ").escapedForTerminal())."
-            )
+        let omissions = [
+            ("these are no longer superusers", outcome.superusers),
+            ("these memberships are left out", outcome.omitted_memberships),
+        ]
+        for (what, names) in omissions where !names.isEmpty {
+            note("Warning: \(what): \(names.joined(separator: ", ").escapedForTerminal()).")
         }
         note(
             "Add a user for each role that logs in: `kintsugi user add ROLE --space \(self.name) --can connect`. "
