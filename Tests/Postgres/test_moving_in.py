@@ -5,6 +5,7 @@ import pwd
 import shutil
 import subprocess
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import psycopg
@@ -36,6 +37,8 @@ SCHEMA = """
     create table payroll.salary as select 'ada' as name, 100 as amount;
     create materialized view payroll.total as select sum(amount) from payroll.salary;
     reset role;
+    create function headcount() returns bigint security definer language sql as 'select count(*) from payroll.salary';
+    create view invoices as select count(*) from invoice; grant select on invoices to web;
     create table audit (id int); grant insert on audit to public"""
 # Each ends with a query, and is rolled back.
 PROBES = [
@@ -48,6 +51,8 @@ PROBES = [
     "table salary",
     "table payroll.total",
     "select revenue()",
+    "select headcount()",
+    "table invoices",
     "table notice",
     "table audit",
     "insert into audit values (1); select 1",
@@ -141,6 +146,8 @@ def test_roles_keep_their_abilities_through_the_move_a_failover_and_a_restore(
 
     assert abilities(connect) == before
     assert space.run("table salary", **user("boss", "write", "other")) == ["ada"]
+    with pytest.raises(psycopg.errors.InsufficientPrivilege):
+        space.run("create temp table new ()", **user("analyst", "read", "other"))
     cluster.kill(primary)
     assert abilities(connect) == before
     cluster.start(primary)
@@ -149,6 +156,31 @@ def test_roles_keep_their_abilities_through_the_move_a_failover_and_a_restore(
     cluster.ask("backup", "restore", str(tmp_path), "--space", "other", "--replace")
     assert abilities(connect) == before
     assert space.run("select rolname from pg_roles where rolname like 'kintsugi_restor%'") == []
+    # The common owner is a member of `web`, and that of `tenant`.
+    assert space.run("select current_user", **user("tenant", "write", "other")) == ["kintsugi_owner"]
+
+
+@pytest.mark.long
+def test_an_import_that_a_failover_cuts_off_leaves_no_rights_behind(cluster, old_server, create, refusal):
+    space = create()
+    space.run("drop table t")
+    primary, standby, _ = space.roles()
+    restorers = "select rolname from pg_roles where rolname like 'kintsugi_restor%'"
+    with old_server("postgres") as session, ThreadPoolExecutor() as pool:
+        session.execute("""create function slow() returns bool language sql
+            as 'select pg_sleep(case session_user when ''postgres'' then 0 else 100 end) is not null';
+            create table late (id int check (slow())); insert into late values (1)""")
+        move = pool.submit(refusal, "space", "import", "other", f"postgresql://postgres@{HOST}:{OLD_PORT}/postgres")
+        eventually(
+            "the load",
+            lambda: space.run_directly(primary, "select 1 from pg_stat_activity where wait_event = 'PgSleep'"),
+        )
+        assert space.run(restorers)
+        cluster.kill(primary)
+        assert "interrupted" in move.result()
+        session.execute("drop table late")
+    assert space.run(restorers, standby) == []
+    cluster.start(primary)
 
 
 @pytest.mark.long

@@ -192,6 +192,7 @@ def test_a_locale_sorts_and_is_restored(cluster, shop, create, refusal, tmp_path
     assert shop.run(words) == ["Zebra", "apple"]
     assert "does not know" in refusal("space", "create", "bad", "--kind=postgres", "--copies=1", "--locale=qq_QQ")
     space = create("--copies=1", "--locale=en_US.UTF-8")
+    assert space.run("select has_function_privilege('public', 'lo_create(oid)', 'execute')") == [False]
     assert "fixed" in refusal("space", "alter", "other", "--locale=de")
     cluster.ask("backup", "create", str(tmp_path), "--space", "other")
     cluster.ask("backup", "restore", str(tmp_path), "--space", "other", "--replace")

@@ -27,6 +27,8 @@ def test_stale_reads_go_to_a_standby_from_any_node_with_the_users_role(shop, use
         with pytest.raises(errors.ReadOnlySqlTransaction):
             shop.run("insert into t values (2)", node, options=STALE)
         assert shop.run("select pg_is_in_recovery()", node) == [False]
+    with pytest.raises(psycopg.OperationalError, match="or stale"):
+        shop.connect(options="-c kintsugi.read=Stale")
 
 
 def test_a_standbys_reader_does_not_hold_up_its_replay(shop):

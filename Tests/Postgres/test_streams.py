@@ -42,7 +42,9 @@ def test_only_logical_replication_is_offered_and_only_to_an_admin(shop, user):
     assert "needs the right admin" in ask(shop, "IDENTIFY_SYSTEM", **user("writer", "write"))
     with pytest.raises(psycopg.OperationalError, match="physical"):
         shop.connect(replication="true")
+    shop.run("create table forced (); alter table forced enable row level security, force row level security")
     for command, answer in [
+        ("copy forced to stdout", "row-level security"),
         ("BASE_BACKUP", "only logical"),
         ("START_REPLICATION 0/1000000", "only logical"),
         ("CREATE_REPLICATION_SLOT s PHYSICAL", "only logical"),

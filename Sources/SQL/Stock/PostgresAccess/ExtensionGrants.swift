@@ -50,7 +50,8 @@ package enum ExtensionGrants {
           REVOKE INSERT, UPDATE ON cron.job_run_details FROM \(Role.owner) CASCADE;
           IF NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = 'cron.job'::regclass AND conname = 'no_superuser') THEN
             ALTER TABLE cron.job ADD CONSTRAINT no_superuser
-              CHECK (username <> '\(Role.superuser)' OR session_user = '\(Role.superuser)') NOT VALID;
+              CHECK (session_user = '\(Role.superuser)' OR username <> '\(Role.superuser)'
+                AND (session_user = '\(Role.restorer)' OR current_setting('cron.use_background_workers') = 'on')) NOT VALID;
           END IF;
           IF current_setting('cron.use_background_workers', true) = 'on' THEN
             GRANT USAGE ON SCHEMA cron TO \(Role.owner) WITH GRANT OPTION;

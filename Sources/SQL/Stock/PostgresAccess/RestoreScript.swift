@@ -17,7 +17,7 @@ package struct RestoreScript {
     }
 
     package var before: String {
-        Self.cleanUp + self.block(Self.createRoles + self.applySettings + Self.createRestorer)
+        Self.cleanUp + self.block(self.createRoles + self.applySettings + self.createRestorer)
     }
 
     /// Even if the dump has failed.
@@ -60,12 +60,18 @@ package struct RestoreScript {
     private static let isUnsafe =
         "(role ~ '^pg_' AND role NOT IN (\(Role.safePredefined.map(literal).joined(separator: ", "))))"
 
-    private static let createRoles = """
+    /// A former superuser's views and functions still reach all data.
+    private var createRoles: String {
+        """
         FOR item IN SELECT * FROM \(Self.roles) LOOP
           EXECUTE format('%s ROLE %I INHERIT',
             CASE WHEN to_regrole(quote_ident(item.name)) IS NULL THEN 'CREATE' ELSE 'ALTER' END, item.name);
+          IF item.superuser AND \(self.isImport) THEN
+            EXECUTE format('ALTER ROLE %1$I BYPASSRLS; GRANT pg_read_all_data, pg_write_all_data TO %1$I', item.name);
+          END IF;
         END LOOP;
         """
+    }
 
     /// Before the dump, whose functions may depend on `search_path`. An import brings none that only a superuser could set.
     private var applySettings: String {
@@ -86,11 +92,12 @@ package struct RestoreScript {
     }
 
     /// To give an object away, the restorer must be a member of the new owner, who must be allowed to create it.
-    private static let createRestorer = """
+    private var createRestorer: String {
+        """
         CREATE ROLE \(Role.restoreGroup);
         CREATE ROLE \(Role.restorer) LOGIN BYPASSRLS;
-        FOR item IN SELECT rolname FROM pg_authid
-          WHERE NOT rolsuper AND rolname !~ '^(pg|kintsugi)_' OR rolname IN ('\(Role.owner)', '\(Role.reader)')
+        FOR item IN SELECT name AS rolname FROM \(Self.roles) UNION SELECT '\(Role.owner)'
+          UNION SELECT '\(Role.reader)' WHERE NOT \(self.isImport)
         LOOP
           EXECUTE format('GRANT \(Role.restoreGroup) TO %1$I; GRANT %1$I TO \(Role.restorer)', item.rolname);
         END LOOP;
@@ -107,6 +114,7 @@ package struct RestoreScript {
         INSERT INTO pg_db_role_setting SELECT setdatabase, '\(Role.restorer)'::regrole, setconfig FROM pg_db_role_setting
           WHERE setrole = '\(Role.owner)'::regrole;
         """
+    }
 
     // MARK: After
 
@@ -115,7 +123,7 @@ package struct RestoreScript {
         FOR item IN SELECT * FROM \(Self.roles) LOOP
           EXECUTE format('ALTER ROLE %I %sINHERIT %sCREATEROLE %sBYPASSRLS CONNECTION LIMIT %s', item.name,
             CASE WHEN item.inherit THEN '' ELSE 'NO' END, CASE WHEN item.createrole AND \(self.allowsRoles) THEN '' ELSE 'NO' END,
-            CASE WHEN item.bypassrls THEN '' ELSE 'NO' END, item.connections);
+            CASE WHEN item.bypassrls OR item.superuser AND \(self.isImport) THEN '' ELSE 'NO' END, item.connections);
         END LOOP;
         """
     }
@@ -142,11 +150,13 @@ package struct RestoreScript {
         """
     }
 
-    /// The former owner of an imported database keeps what it had as that.
+    /// The former owner of an imported database keeps what it had as that. What all its roles could create is not for readers.
     private var applyGrants: String {
         """
         IF header ? 'grants' THEN EXECUTE format('REVOKE ALL ON DATABASE %I FROM PUBLIC', current_database()); END IF;
-        FOR item IN SELECT * FROM jsonb_to_recordset(header -> 'grants') AS g (role name, privilege text, grantable bool)
+        FOR item IN SELECT coalesce(name, role) AS role, privilege, grantable
+          FROM jsonb_to_recordset(header -> 'grants') AS g (role name, privilege text, grantable bool)
+          LEFT JOIN (SELECT name FROM \(Self.roles)) imported ON \(self.isImport) AND role = 'public' AND privilege <> 'CONNECT'
           WHERE privilege IN ('CONNECT', 'CREATE', 'TEMPORARY')
         LOOP
           EXECUTE format('GRANT %s ON DATABASE %I TO %I %s', item.privilege, current_database(), item.role,

@@ -32,6 +32,7 @@ package struct RoleState: Equatable, Sendable {
 
     private struct Membership: Equatable {
         var group: String
+        var member: String
         var grantor: String
     }
 
@@ -42,16 +43,18 @@ package struct RoleState: Equatable, Sendable {
     private var canLogIn = false
     /// In the roles that stand for rights.
     private var memberships: [Membership] = []
-    /// Who has made the common owner a member of it.
-    private var ownerGrantors: [String] = []
+    /// In it, through which the common owner is its member.
+    private var ownerPaths: [Membership] = []
 
     /// For the role of that name, or else for all that can log in or have such a name.
     package static func query(for names: [String], andLogins: Bool) -> String {
         let groups = [Role.owner, Role.reader, Role.viewer].map { "to_regrole('\($0)')" }.joined(separator: ", ")
         return """
-            SELECT r.rolname, r.rolsuper, r.rolcanlogin, m.member = r.oid, pg_get_userbyid(m.roleid), pg_get_userbyid(m.grantor)
+            SELECT r.rolname, r.rolsuper, r.rolcanlogin, m.member = r.oid, pg_get_userbyid(m.roleid),
+              pg_get_userbyid(m.member), pg_get_userbyid(m.grantor)
             FROM pg_authid r LEFT JOIN pg_auth_members m
-              ON m.member = r.oid AND m.roleid IN (\(groups)) OR m.roleid = r.oid AND m.member = '\(Role.owner)'::regrole
+              ON m.member = r.oid AND m.roleid IN (\(groups))
+              OR m.roleid = r.oid AND pg_has_role('\(Role.owner)', m.member, 'MEMBER')
             WHERE r.rolname = ANY (ARRAY[\(names.map(literal).joined(separator: ", "))]::name[])
             \(andLogins ? "OR r.rolcanlogin" : "")
             """
@@ -60,7 +63,7 @@ package struct RoleState: Equatable, Sendable {
     /// One for each name and for each other role in the query's rows, sorted by name. Reserved names are left out.
     package static func all(named names: [String], in rows: [[String]]) -> [RoleState] {
         var states = Dictionary(names.map { (ExactText($0), RoleState(name: $0)) }) { first, _ in first }
-        for row in rows where row.count == 6 { states[ExactText(row[0]), default: RoleState(name: row[0])].take(row) }
+        for row in rows where row.count == 7 { states[ExactText(row[0]), default: RoleState(name: row[0])].take(row) }
         return states.values.filter { !Role.isReserved($0.name) }.sorted { $0.name < $1.name }
     }
 
@@ -70,8 +73,9 @@ package struct RoleState: Equatable, Sendable {
         self.exists = true
         self.isSuperuser = row[1] == "t"
         self.canLogIn = row[2] == "t"
-        if row[3] == "t" { self.memberships.append(Membership(group: row[4], grantor: row[5])) }
-        if row[3] == "f" { self.ownerGrantors.append(row[5]) }
+        let membership = Membership(group: row[4], member: row[5], grantor: row[6])
+        if row[3] == "t" { self.memberships.append(membership) }
+        if row[3] == "f" { self.ownerPaths.append(membership) }
     }
 
     /// Empty if nothing needs to change.
@@ -81,24 +85,21 @@ package struct RoleState: Equatable, Sendable {
         var change = Change()
         guard !self.isSuperuser else { return change }
         let role = quoted(self.name)
-        func revoke(_ group: String, from member: String, grantedBy grantor: String) {
-            let clause = server.hasOptions ? " GRANTED BY \(quoted(grantor)) CASCADE" : ""
-            change.statements.append("REVOKE \(group) FROM \(member)\(clause)")
+        func revoke(_ membership: Membership) {
+            let clause = server.hasOptions ? " GRANTED BY \(quoted(membership.grantor)) CASCADE" : ""
+            change.statements.append("REVOKE \(quoted(membership.group)) FROM \(quoted(membership.member))\(clause)")
         }
         if right != nil, !self.canLogIn {
             change.statements.append("\(self.exists ? "ALTER" : "CREATE") ROLE \(role) LOGIN")
         }
 
         let wanted = right.flatMap { Self.group(for: $0, on: server) }
-        for membership in self.memberships where membership.group != wanted {
-            revoke(membership.group, from: role, grantedBy: membership.grantor)
-        }
+        for membership in self.memberships where membership.group != wanted { revoke(membership) }
         guard let wanted, !self.memberships.contains(where: { $0.group == wanted }) else { return change }
         if wanted == Role.owner {
-            // Two roles cannot be members of each other. The owner's own grant depends on the other, and goes first.
-            let grantors =
-                self.ownerGrantors.filter { $0 == Role.owner } + self.ownerGrantors.filter { $0 != Role.owner }
-            for grantor in grantors { revoke(role, from: Role.owner, grantedBy: grantor) }
+            // Two roles cannot be members of each other. Other grants depend on the superuser's, and go first.
+            for path in self.ownerPaths where path.grantor != Role.superuser { revoke(path) }
+            for path in self.ownerPaths where path.grantor == Role.superuser { revoke(path) }
             change.reassigns = self.exists
         }
         let options = server.hasOptions ? " WITH INHERIT TRUE, SET \(wanted == Role.owner)" : ""

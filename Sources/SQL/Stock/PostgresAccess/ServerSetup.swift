@@ -46,6 +46,7 @@ package enum ServerSetup {
           FOR item IN SELECT oid::regprocedure AS name FROM pg_proc
             WHERE pronamespace = 'pg_catalog'::regnamespace AND proname ~ '\(Self.slotFunctions)'
           LOOP EXECUTE format('REVOKE EXECUTE ON FUNCTION %s FROM PUBLIC', item.name); END LOOP;
+          REVOKE EXECUTE ON FUNCTION lo_creat(int), lo_create(oid), lo_from_bytea(oid, bytea) FROM PUBLIC;
           GRANT EXECUTE ON FUNCTION lo_creat(int), lo_create(oid), lo_from_bytea(oid, bytea) TO \(Role.owner) WITH GRANT OPTION;
         END $setup$;
         \(ExtensionGrants.script)

@@ -10,8 +10,8 @@ final class ChangeStream {
     static let maxStreams = 8
     /// Queries that wait for their answers.
     private static let maxPending = 64
-    /// Its acknowledgements wait while a reply is held.
-    private static let options = "-c role=\(Role.owner) -c wal_sender_timeout=60s "
+    /// A first copy of a table must fail rather than lack the rows that a policy hides. Acknowledgements wait while a reply is held.
+    private static let options = "-c role=\(Role.owner) -c row_security=off -c wal_sender_timeout=60s "
 
     private let space: PostgresSpace
     private let gate: CommitGate

@@ -91,6 +91,10 @@ final class RoleKeeper: Sendable {
             try Self.runInDatabase(ServerSetup.database, of: space)
             try mark.store(in: sql)
         }
+        // A restore that a failover has cut off has left its roles, and their rights.
+        if try sql.run("SELECT to_regrole('\(Role.restorer)')") != [""], !space.shared.value.isRestoring {
+            try Self.runInDatabase(RestoreScript.cleanUp, of: space)
+        }
         self.progress.quietly { if $0.term == record.term { $0.mark = mark } }
     }
 
@@ -123,6 +127,8 @@ final class RoleKeeper: Sendable {
         throws
     {
         if change.reassigns {
+            space.logger.notice(
+                "a role becomes a writer's: its objects go to \(Role.owner)", metadata: ["role": "\(role.name)"])
             try Self.runInDatabase("REASSIGN OWNED BY \(quoted(role.name)) TO \(Role.owner)", of: space)
         }
         if !change.statements.isEmpty { try sql.run(change.statements.joined(separator: ";")) }

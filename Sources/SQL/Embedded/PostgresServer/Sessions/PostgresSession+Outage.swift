@@ -30,12 +30,13 @@ extension PostgresSession {
     /// Before authentication, as PostgreSQL does while it starts: `pg_isready` goes no further, and libpq tries its next host.
     func refuseIfCutOff(_ parameters: [String: String]) throws {
         guard self.server.cannotServe(parameters["database"] ?? parameters["user"] ?? "") else { return }
-        guard Self.asksForStaleReads(parameters) else { throw self.cutOff("57P03") }
+        guard Self.readMode(in: parameters) == "stale" else { throw self.cutOff("57P03") }
     }
 
-    static func asksForStaleReads(_ parameters: [String: String]) -> Bool {
+    /// The value of `kintsugi.read` at the login.
+    static func readMode(in parameters: [String: String]) -> String {
         let settings = Self.settings(inOptions: parameters["options"] ?? "") + parameters.map { ($0.key, $0.value) }
-        return settings.last { $0.0.lowercased() == "kintsugi.read" }?.1 == "stale"
+        return settings.last { $0.0.lowercased() == "kintsugi.read" }?.1 ?? "linearizable"
     }
 
     /// Between two queries.

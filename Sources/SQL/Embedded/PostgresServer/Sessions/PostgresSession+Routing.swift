@@ -15,11 +15,15 @@ extension PostgresSession {
         guard account?.has(least, in: name) ?? true else {
             throw PostgresError("42501", "permission denied for database \"\(name)\"")
         }
+        let mode = Self.readMode(in: parameters)
+        guard ["linearizable", "stale"].contains(mode) else {
+            throw PostgresError("22023", "invalid value for parameter \"kintsugi.read\": it is linearizable, or stale")
+        }
         try self.flush()
         var client = RoutedClient(connection: self.stream.lend(), database: name, parameters: parameters) {
             !self.cancellation.isGone && self.renewLogin()
         }
-        client.readsStale = Self.asksForStaleReads(parameters)
+        client.readsStale = mode == "stale"
         guard let account else { return client }
         client.user = RoutedUser(name: account.name, generation: self.server.options.authenticator.table.generation)
         client.right = account.right(in: name) ?? least
