@@ -408,7 +408,8 @@ extension RedisConnection {
         guard let backend = self.server.backend else { return nil }
         var node = backend.describe()
         let mayBeNamed = self.port == .cluster || self.server.discovery.sentinel?.master == .sticky
-        if mayBeNamed, !node.isLeader, backend.hasServed, !self.server.outage.affects(self.space) {
+        let isServing = backend.hasServed && !self.server.outage.affects(self.space)
+        if !node.isLeader, self.server.discovery.role == .master || mayBeNamed && isServing {
             node.isLeader = true
             node.peers = []
         }

@@ -50,6 +50,7 @@ final class RedisFrontEnd {
         self.server.setBackend(self)
         self.server.discovery.source = self
         self.server.discovery.sentinel = service.sentinel
+        self.server.discovery.role = service.role
     }
 
     func cache(of space: GroupID) -> CacheMachine? { self.node.machine(of: space) as? CacheMachine }

@@ -10,6 +10,7 @@ package struct RedisService: Service {
     package private(set) var ports: [ServicePort]
     /// Goes with a Sentinel port.
     package var sentinel: SentinelOptions?
+    package var role = RedisRole.auto
     let maxClients: Int
 
     package init(address: (host: String, port: Int), maxClients: Int) {

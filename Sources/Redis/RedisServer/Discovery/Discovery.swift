@@ -56,6 +56,7 @@ final class Discovery {
     weak var source: (any TopologySource)?
     /// Nil without a Sentinel port.
     var sentinel: SentinelOptions?
+    var role = RedisRole.auto
     var sentinelClients: [ConnectionID: RedisConnection] = [:]
     var held: [HeldRequest] = []
     private var sentinelChoice = SentinelChoice()

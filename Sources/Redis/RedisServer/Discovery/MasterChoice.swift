@@ -9,6 +9,14 @@ package enum SentinelMaster: String, CaseIterable, Sendable {
     case leader
 }
 
+/// Which nodes call themselves master on the Redis port. Every node takes writes, whatever it calls itself.
+package enum RedisRole: String, CaseIterable, Sendable {
+    /// The leader of `default`, and those that `SentinelMaster` adds.
+    case auto
+    /// Every node at all times: clients remember the role, and would not write to a node that has only been starting.
+    case master
+}
+
 extension Topology {
     var availableLeader: NodeID? { self[self.leader]?.isAvailable == true ? self.leader : nil }
 

@@ -17,9 +17,10 @@ struct AnnouncedHosts {
 }
 
 extension RedisService {
-    /// Adds the Sentinel and Cluster ports that the settings ask for.
+    /// Adds the role, and the Sentinel and Cluster ports, that the settings ask for.
     func withDiscovery(_ settings: Settings, hosts: AnnouncedHosts) -> RedisService {
         var service = self
+        service.role = RedisRole(rawValue: settings.text(.redisRole)!)!
         for (setting, port) in [(Setting.sentinelListen, RedisPort.sentinel), (.clusterListen, .cluster)] {
             guard let address = settings.text(setting).flatMap(HostPort.init) else { continue }
             service.add(port, at: (address.host, address.port), announcedHost: hosts.host(forListener: address.host))

@@ -18,6 +18,7 @@ enum Setting: String, CaseIterable, Sendable {
     case tlsClientAuthority = "tls-client-ca"
     case redisListen = "redis.listen"
     case redisAdvertise = "redis.advertise"
+    case redisRole = "redis.role"
     case sentinelListen = "sentinel.listen"
     case sentinelName = "sentinel.name"
     case sentinelMaster = "sentinel.master"
@@ -77,6 +78,7 @@ enum Setting: String, CaseIterable, Sendable {
         case .node: .number(1...65535)
         case .peerFind: .nodes
         case .sentinelListen, .clusterListen: .announcedAddress
+        case .redisRole: .choice(RedisRole.allCases.map(\.rawValue))
         case .sentinelName: .name
         case .sentinelMaster: .choice(SentinelMaster.allCases.map(\.rawValue))
         case .s3Domain: .domain
@@ -112,6 +114,7 @@ enum Setting: String, CaseIterable, Sendable {
             .peerFind, .maxMemory, .filesMemory, .postgresListen, .s3Listen, .s3Domain, .filesListen, .consoleListen,
             .postgresBin, .postgresPeerListen, .zone:
             nil
+        case .redisRole: "auto"
         case .sentinelName: "mymaster"
         case .sentinelMaster: "sticky"
         case .peerEncryption: "auto"
@@ -149,6 +152,8 @@ enum Setting: String, CaseIterable, Sendable {
             "The address for Redis clients. Default: the last one used; at first 127.0.0.1, port 7000 + node."
         case .redisAdvertise:
             "The address that ROLE, INFO and sentinels advertise. Default: redis.listen, or the seed's host if that is a wildcard."
+        case .redisRole:
+            "master: ROLE, INFO and HELLO say master on every node, for clients that write only to a master. auto: on the leader of `default`, or as sentinel.master says."
         case .sentinelListen:
             "The address for Redis Sentinel clients. Off by default. Kept for later starts; `none` clears it."
         case .sentinelName: "The service name that Sentinel clients ask for. Use the same value on all nodes."

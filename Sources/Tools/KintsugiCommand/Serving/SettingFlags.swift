@@ -46,6 +46,7 @@ struct SettingFlags: ParsableArguments {
     var tlsClientAuthority: String?
     @Option(name: Setting.redisListen.flag, help: Setting.redisListen.help) var redisListen: String?
     @Option(name: Setting.redisAdvertise.flag, help: Setting.redisAdvertise.help) var redisAdvertise: String?
+    @Option(name: Setting.redisRole.flag, help: Setting.redisRole.help) var redisRole: String?
     @Option(name: Setting.sentinelListen.flag, help: Setting.sentinelListen.help) var sentinelListen: String?
     @Option(name: Setting.sentinelName.flag, help: Setting.sentinelName.help) var sentinelName: String?
     @Option(name: Setting.sentinelMaster.flag, help: Setting.sentinelMaster.help) var sentinelMaster: String?
@@ -83,7 +84,7 @@ struct SettingFlags: ParsableArguments {
             .node: self.node, .dir: self.dir, .seed: self.seed, .config: self.config, .passwordFile: self.passwordFile,
             .tls: self.tls, .tlsCertificate: self.tlsCertificate, .tlsKey: self.tlsKey,
             .tlsClientAuthority: self.tlsClientAuthority, .redisListen: self.redisListen,
-            .redisAdvertise: self.redisAdvertise, .peerListen: self.peerListen,
+            .redisAdvertise: self.redisAdvertise, .redisRole: self.redisRole, .peerListen: self.peerListen,
             .sentinelListen: self.sentinelListen, .sentinelName: self.sentinelName,
             .sentinelMaster: self.sentinelMaster, .clusterListen: self.clusterListen,
             .postgresListen: self.postgresListen,
