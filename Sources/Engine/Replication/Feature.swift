@@ -36,6 +36,14 @@ package enum Feature: Sendable {
     /// Users have PostgreSQL roles of their own, the right `connect` and prepared passwords. A space of kind `postgres` has a
     /// locale, change streams and reads from standbys, and rebuilds a copy on request.
     case postgresRoles
+    /// The cluster's certificate authority is in the catalog, and a join file has the password.
+    case authority
+    /// The commands of Redis 7.4, hash fields that expire, and client tracking.
+    case redis74
+    /// A sharded cache's first shard orders its functions and settings.
+    case orderedDefinitions
+    /// A cache that has no copy left can start empty.
+    case emptyRecovery
 
     /// The protocol version that introduced it.
     @inlinable
@@ -51,7 +59,8 @@ package enum Feature: Sendable {
             .bucketSettings, .reservedSequences, .heartbeatChallenges, .provedRefusals:
             7
         case .sickPostgres, .spaceSwaps, .backupOptions, .plainRefusals, .relayedReports, .diskLevels, .diskQuotas,
-            .chunkRooms, .relocations, .archives, .postgresRoles:
+            .chunkRooms, .relocations, .archives, .authority, .redis74, .orderedDefinitions, .emptyRecovery,
+            .postgresRoles:
             8
         }
     }
