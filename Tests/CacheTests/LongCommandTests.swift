@@ -259,6 +259,22 @@ import Testing
                 == "*5\r\n:12\r\n$6\r\nstring\r\n$8\r\nfunction\r\n$1\r\nA\r\n:1\r\n")
     }
 
+    @Test func aPausedScriptKeepsItsMessagesUntilItIsDone() {
+        let machine = CacheMachine.small()
+        machine.notifies = true
+        let script = CommandCoding.encode(
+            .eval, ["redis.call('publish', 'a', 'b') for i = 1, 1e5 do end", "0"].map(bytes))
+        var call = Call(index: 1, time: WallTime(nanoseconds: 1))
+        var pauses = 0
+        call.budget = 10_000
+        while script.withUnsafeBytes({ machine.apply($0, &call) }) == .paused {
+            #expect(call.notices.isEmpty)
+            call.budget = 10_000
+            pauses += 1
+        }
+        #expect(pauses > 1 && call.notices.count == 1)
+    }
+
     @Test func onlyAScriptThatRunsAsAReadIsKilled() {
         let machine = CacheMachine.small()
         let endless = ["while true do pcall(function() end) end", "0"].map(bytes)

@@ -89,8 +89,9 @@ extension CacheMachine: StateMachine, DigestedState {
         self.giveNotices(to: &call)
     }
 
+    /// Not those of a command that has paused: the same `call` serves other spaces meanwhile, whose clients would get them.
     private func giveNotices(to call: inout Call) {
-        guard !self.notices.isEmpty else { return }
+        guard !self.notices.isEmpty, !self.isPaused else { return }
         for notice in self.notices { call.notices.append(notice.encoded) }
         self.notices.removeAll(keepingCapacity: true)
     }
