@@ -96,7 +96,7 @@ extension CoreCluster {
             core.snapshotRepairFailed(group, index: mark.index)
         case .lent, .abandonRepair: break
         case .keepTail(let group, let index, _, _): core.tailKept(group, after: index, isDurable: true)
-        case .dropTail, .copyTail, .lendTail, .abandonStaging: break
+        case .dropTail, .keepCopy, .copyTail, .lendTail, .abandonStaging: break
         }
     }
 }

@@ -54,6 +54,8 @@ package struct SpaceInfo: Codable, Equatable, Sendable {
     package var postgres: PostgresInfo?
     /// Of a sharded cache, whose other fields then summarize these. `leader` is the first shard's, or null if any has none.
     package var shards: [SpaceInfo]?
+    /// The names of the shards that lack the cache's latest functions and settings. Missing if there are none.
+    package var shards_behind: [String]?
     /// Of a shard: its first and last slot.
     package var slots: [Int]?
     /// True if it cannot be dropped or replaced, and otherwise missing.
@@ -139,6 +141,8 @@ package struct SpaceRecovery: Codable, Equatable, Sendable {
     package var aside: [Int]
     /// They delete only their copy of this space.
     package var deleted: [Int]?
+    /// They set aside only their copy of this space, which has started empty.
+    package var copy_aside: [Int]?
 
     package init(aside: [Int], deleted: [Int]? = nil) {
         self.aside = aside

@@ -174,7 +174,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
     }
 
     private func recover(_ reader: inout FieldReader) throws(CatalogRefusal) {
-        guard let recovery = Recovery(&reader), self.spaces[recovery.group] != nil,
+        guard let recovery = Recovery(&reader, agreed: self.version), self.spaces[recovery.group] != nil,
             case var record = self.records[recovery.group] ?? .ofVotingGroup,
             record.recover(from: recovery.primary, recovery.end, madeOf: recovery.version)
         else {

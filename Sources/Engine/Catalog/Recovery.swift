@@ -12,6 +12,8 @@ package struct Recovery: Sendable, Equatable {
     package var lost: [MemberID]
     /// Other spaces wait for those disks: they stay in use, and delete their copies of this one, which is placed.
     package var keepsDisks = false
+    /// No copy is left, and the primary begins an empty one. From `Feature.emptyRecovery` on.
+    package var startsEmpty = false
 
     package init(
         group: GroupID, madeOf version: UInt64, primary: GroupRecord.Primary, end: GroupRecord.LogEnd, lost: [MemberID]
@@ -23,7 +25,8 @@ package struct Recovery: Sendable, Equatable {
         self.lost = lost
     }
 
-    /// u64 group, u64 version, member, u64 run, u64 index, u64 term, members; u8 1 where it keeps the disks.
+    /// u64 group, u64 version, member, u64 run, u64 index, u64 term, members; then u8 1 where it keeps the disks.
+    /// Where it starts empty, that byte is always there, and u8 1 follows.
     func encode(into out: inout FieldWriter) {
         out.put(self.group.rawValue)
         out.put(self.version)
@@ -32,10 +35,12 @@ package struct Recovery: Sendable, Equatable {
         out.put(self.end.index)
         out.put(self.end.term)
         out.put(self.lost)
-        if self.keepsDisks { out.put(UInt8(1)) }
+        if self.keepsDisks || self.startsEmpty { out.put(UInt8(self.keepsDisks ? 1 : 0)) }
+        if self.startsEmpty { out.put(UInt8(1)) }
     }
 
-    init?(_ reader: inout FieldReader) {
+    /// - Parameter agreed: the version of entries that all nodes know.
+    init?(_ reader: inout FieldReader, agreed: UInt16) {
         guard let group = reader.take(UInt64.self), let version = reader.take(UInt64.self),
             let member = reader.member(), let run = reader.take(UInt64.self), let index = reader.take(UInt64.self),
             let term = reader.take(UInt64.self), let lost = reader.members()
@@ -44,6 +49,7 @@ package struct Recovery: Sendable, Equatable {
             group: GroupID(rawValue: group), madeOf: version, primary: .init(member: member, run: run),
             end: .init(index: index, term: term), lost: lost)
         self.keepsDisks = reader.take(UInt8.self) == 1
+        if agreed >= Feature.emptyRecovery.version { self.startsEmpty = reader.take(UInt8.self) == 1 }
         guard reader.isAtEnd else { return nil }
     }
 }

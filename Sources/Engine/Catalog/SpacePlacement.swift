@@ -109,6 +109,17 @@ package struct SpacePlacement: Equatable, Sendable {
         self.settledAt = self.floor
         self.version += 1
     }
+
+    /// A person has the space go on with no copy, in the first term of a new era. The node asks for that itself, which is its word
+    /// that it has nothing of the space.
+    mutating func startEmpty(at member: MemberID, in term: Term) {
+        let version = self.version
+        self = SpacePlacement(founders: [member])
+        self.version = version + 1
+        // Above all earlier logs. A copy that is opened with a floor leads only later terms than the floor's.
+        self.floor = LogPosition(term: term - 1)
+        self.settledAt = self.floor
+    }
 }
 
 // MARK: Choosing

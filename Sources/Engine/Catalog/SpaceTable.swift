@@ -182,7 +182,11 @@ package struct SpaceTable: Equatable, Sendable {
 
     mutating func giveUp(_ nodes: [NodeID], of recovery: Recovery, in term: Term) {
         guard let at = self.spaces.firstIndex(where: { $0.group.id == recovery.group }) else { return }
-        self.spaces[at].placement?.giveUp(nodes, for: recovery.primary.member, in: term)
+        if recovery.startsEmpty {
+            self.spaces[at].placement?.startEmpty(at: recovery.primary.member, in: term)
+        } else {
+            self.spaces[at].placement?.giveUp(nodes, for: recovery.primary.member, in: term)
+        }
     }
 
     /// What may be changed of a space while it is used; nil: stays.

@@ -28,6 +28,21 @@ extension SnapshotStore {
                 name: name, offset: offset, size: bytes == nil ? 0 : UInt64(size), bytes: bytes ?? [], to: node))
     }
 
+    /// Makes `NAME.snapshot` and `NAME.log`. A node never reads or removes them.
+    ///
+    /// - Returns: why they are not durable; nil if they are.
+    func keepCopy(_ group: GroupID, _ index: LogIndex, _ name: String, _ entries: [UInt8]) -> String? {
+        // First, as it makes the directory.
+        if let failure = self.writeTail(name + ".log", entries) { return failure }
+        let path = "\(self.quarantine)/\(name).snapshot"
+        // An earlier attempt may have made the link, and a snapshot that is gone cannot be kept.
+        if index > 0, link(self.path(group, index), path) != 0, errno != EEXIST, errno != ENOENT {
+            return "\(FileError(call: "link", path: path, code: errno))"
+        }
+        do { try Files.syncDirectory(self.quarantine) } catch { return "\(error)" }
+        return nil
+    }
+
     /// - Returns: why the file is not durable; nil if it is.
     func writeTail(_ name: String, _ bytes: [UInt8]) -> String? {
         let path = self.quarantine + "/" + name

@@ -180,6 +180,8 @@ package final class SnapshotStore: Sendable {
                     shelves.tidy(group)
                 case .request(.keepTail(let group, let index, let name, let bytes)):
                     self.completion(.tailKept(group, after: index, failure: self.writeTail(name, bytes)))
+                case .request(.keepCopy(let group, let index, let name, let bytes)):
+                    self.completion(.tailKept(group, after: index, failure: self.keepCopy(group, index, name, bytes)))
                 case .request(.copyTail(let name, let bytes)):
                     self.completion(.tailCopied(name: name, failure: self.writeTail(name, bytes)))
                 case .request(.lendTail(let name, let offset, let node)): self.lendTail(name, offset: offset, to: node)

@@ -207,6 +207,10 @@ extension Runtime {
         case .groupOpened(let group):
             self.logger.notice(
                 "space opened", metadata: self.about(group))
+        case .copySetAside(let group, let name):
+            self.logger.warning(
+                "space was started empty while this node was away; setting the local replica aside",
+                metadata: ["space": "\(self.name(of: group))", "files": "quarantine/\(name).*"])
         case .copyDeleted(let group):
             self.logger.notice(
                 "space moved to other nodes; deleting the local replica", metadata: ["space": "\(self.name(of: group))"]

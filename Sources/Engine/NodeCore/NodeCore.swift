@@ -46,6 +46,7 @@ package final class NodeCore {
     var hasPlacedSpaces = false
     /// Kept here, because a shard's state may be made anew while the catalog's is.
     var slots: [GroupID: Range<Int>] = [:]
+    var givenUpCopies = GivenUpCopies()
     /// How many SQL sessions read this node's copy of each database (`NodeCore+SQLSessions`).
     var sqlSessions: [GroupID: Int] = [:]
     /// Set by the shell, for this node's `Layout.Site`.

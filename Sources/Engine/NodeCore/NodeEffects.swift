@@ -200,6 +200,8 @@ package enum NodeEvent: Sendable {
     case programTooOld(agreed: UInt16)
     /// Other nodes keep the space now.
     case copyDeleted(GroupID)
+    /// The space was started empty while this node was away. Its copy goes to files of this name in `quarantine/`.
+    case copySetAside(GroupID, name: String)
     /// This node keeps a copy of a space; the catalog has a space no more.
     case groupOpened(GroupID)
     case groupClosed(GroupID)

@@ -36,7 +36,10 @@ package enum SnapshotRequest: Sendable {
     case drop(GroupID, index: LogIndex)
     /// Keep entries that are to be cut off, in a file of this name: answered by `tailKept`.
     case keepTail(GroupID, after: LogIndex, name: String, [UInt8])
-    /// Write such a file, which came from a peer: answered by `tailCopied`.
+    /// Keep a whole copy that is to be deleted: its snapshot, unless the index is 0, and the entries after that. Answered
+    /// by `tailKept`.
+    case keepCopy(GroupID, snapshot: LogIndex, name: String, [UInt8])
+    /// Write a file of entries that came from a peer: answered by `tailCopied`.
     case copyTail(name: String, [UInt8])
     /// Read a piece of such a file for a peer: answered by `tailLent`.
     case lendTail(name: String, offset: UInt64, to: NodeID)

@@ -50,11 +50,12 @@ extension NodeCore {
             group.follow(placement)
             guard !isHolder else { return }
             if self.guests[id] == nil { self.becomeGuest(of: group, placement) }
+            guard self.mayDeleteCopy(of: id) else { return }
             self.close(group)
             self.effects.events.append(.copyDeleted(id))
         } else if isHolder {
             self.open(space)
-        } else if self.recovered[id]?.isDropped == false {
+        } else if self.recovered[id]?.isDropped == false, self.mayDeleteCopy(of: id) {
             // Let go of while it was away.
             self.forget(id)
             self.effects.events.append(.copyDeleted(id))
@@ -67,7 +68,8 @@ extension NodeCore {
     func offerCopy(of guest: Guest, to host: NodeID) -> Bool {
         let me = self.configuration.me.node
         guard guest.placement.wants(me), !guest.placement.holders.contains(me), self.followed.isCurrent,
-            !self.journal.hasPendingMark(of: guest.id), self.startsWithPlacement(of: guest)
+            !self.givenUpCopies.isPending(guest.id), !self.journal.hasPendingMark(of: guest.id),
+            self.startsWithPlacement(of: guest)
         else { return false }
         self.send(.ready(version: guest.placement.version), of: guest.id, to: host)
         return true
@@ -77,8 +79,8 @@ extension NodeCore {
     ///
     /// 1. A space on all nodes is placed. Node 4 deletes its copy, and is later given a new, empty one.
     /// 2. It restarts with an older catalog, opens that copy without a floor, and votes for a log that lacks what it once had.
-    private func startsWithPlacement(of guest: Guest) -> Bool {
-        guard guest.placement.wasEverywhere else { return true }
+    func startsWithPlacement(of guest: Guest?) -> Bool {
+        guard let guest, guest.placement.wasEverywhere else { return true }
         if case .ready = self.snapshot(of: .system, holding: guest.catalogIndex) { return true }
         return false
     }
@@ -217,7 +219,7 @@ extension NodeCore {
     }
 
     /// Who may be given a copy: not one that was added and has never come.
-    private func candidates(in register: NodeRegister) -> [NodeID] {
+    func candidates(in register: NodeRegister) -> [NodeID] {
         register.nodes.filter {
             $0.part == .member && (self.isUp($0.node) || self.system.replica.membership.names($0.node))
         }.map(\.node)

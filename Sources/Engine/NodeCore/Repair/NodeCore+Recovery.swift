@@ -1,4 +1,5 @@
 package import Catalog
+import Formats
 package import Replication
 
 /// What this node has of a group whose copies the catalog counts.
@@ -40,9 +41,7 @@ extension NodeCore {
     /// This node's copy is to be the first of a new era.
     /// - Parameter compared: nodes whose copies are no better.
     package func recovery(of space: Space, compared: [NodeID]) throws(CatalogRefusal) -> Recovery {
-        guard let group = self.wake(space.group.id) else {
-            throw CatalogRefusal("node \(self.configuration.me.node) keeps no copy of '\(space.name)'")
-        }
+        guard let group = self.wake(space.group.id) else { return try self.emptyRecovery(of: space) }
         let record = self.catalog.records[group.id] ?? .ofVotingGroup
         guard record.strategy.isAppointed || space.placement != nil else {
             throw CatalogRefusal(
@@ -60,12 +59,7 @@ extension NodeCore {
         var recovery = Recovery(
             group: group.id, madeOf: record.version, primary: self.present,
             end: GroupRecord.LogEnd(index: group.replica.lastIndex, term: group.replica.lastTerm), lost: others)
-        // A disk is put aside with all that is on it, and may have what another space cannot do without.
-        let waiting = self.spaces.filter { other in
-            guard other.group.id != group.id, let voters = other.placement?.members.voters else { return false }
-            return voters.contains(where: others.contains)
-                && voters.count { others.contains($0) || self.isAway($0) } * 2 >= voters.count
-        }
+        let waiting = self.spaces(needing: others, besides: group.id)
         guard waiting.isEmpty || space.placement != nil else {
             let names = waiting.map { "'\($0.name)'" }.joined(separator: ", ")
             throw CatalogRefusal(
@@ -73,5 +67,44 @@ extension NodeCore {
         }
         recovery.keepsDisks = !waiting.isEmpty
         return recovery
+    }
+
+    /// No node that can be reached has a copy of the cache, and this one is to begin an empty one.
+    private func emptyRecovery(of space: Space) throws(CatalogRefusal) -> Recovery {
+        let id = space.group.id
+        guard space.rules.holdsKeys, let placement = space.placement else {
+            throw CatalogRefusal("node \(self.configuration.me.node) keeps no copy of '\(space.name)'")
+        }
+        guard self.hasAgreed(on: .emptyRecovery) else {
+            throw CatalogRefusal("starting a cache empty needs all nodes to be upgraded: see `kintsugi node list`")
+        }
+        if let holder = placement.holders.first(where: self.isUp) {
+            throw CatalogRefusal(
+                "node \(holder) is running, and keeps a copy of '\(space.name)': take --from \(holder)")
+        }
+        guard self.followed.isCurrent, self.recovered[id]?.isDropped != false, !self.journal.hasPendingMark(of: id),
+            self.startsWithPlacement(of: self.guests[id])
+        else { throw CatalogRefusal("node \(self.configuration.me.node) is not ready for a copy yet: try again") }
+        guard self.candidates(in: self.register).contains(self.configuration.me.node) else {
+            throw CatalogRefusal("node \(self.configuration.me.node) takes no copies: name another one with --from")
+        }
+        let record = self.catalog.records[id] ?? .ofVotingGroup
+        // A member that is no holder any more has deleted its copy, and its disk is in use.
+        let lost = placement.members.all.filter { placement.holders.contains($0.node) }
+        var recovery = Recovery(
+            group: id, madeOf: record.version, primary: self.present, end: GroupRecord.LogEnd(index: 0, term: 0),
+            lost: lost)
+        recovery.startsEmpty = true
+        recovery.keepsDisks = !self.spaces(needing: lost, besides: id).isEmpty
+        return recovery
+    }
+
+    /// A disk is put aside with all that is on it, and may have what another space cannot do without.
+    private func spaces(needing disks: [MemberID], besides id: GroupID) -> [Space] {
+        self.spaces.filter { other in
+            guard other.group.id != id, let voters = other.placement?.members.voters else { return false }
+            return voters.contains(where: disks.contains)
+                && voters.count { disks.contains($0) || self.isAway($0) } * 2 >= voters.count
+        }
     }
 }

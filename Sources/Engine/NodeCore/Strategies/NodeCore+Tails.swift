@@ -48,6 +48,7 @@ extension NodeCore {
 
     /// The file is durable, or the disk refused it.
     package func tailKept(_ id: GroupID, after index: LogIndex, isDurable: Bool) {
+        if self.givenUpCopies.written(id, isDurable: isDurable, now: self.now) { return self.reviewCopies() }
         guard let group = self.wake(id), let tail = group.tail, tail.after == index else { return }
         guard isDurable else {
             group.tail?.failedAt = self.now

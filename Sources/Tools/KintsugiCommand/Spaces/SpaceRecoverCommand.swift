@@ -17,12 +17,13 @@ extension SpaceCommand {
                   kintsugi space recover carts --from 2 --accept-loss --dir /tmp/k
                 Under consensus, a majority that is only partitioned keeps serving, and those writes would be lost too. If \
                 the nodes are unreachable, stop them and pass --stopped.
+                If no reachable node has a replica of a cache or shard, it starts empty. That always needs --stopped.
                 When an absent node returns, its data is moved to lost-.... If another space needs its disk, only its \
-                replica of this space is deleted.
+                replica of this space is deleted; or, if the space has started empty, moved to quarantine/lost-....
                 """)
 
         @Argument(help: "The name of a space, or of a shard as `space show` has it.") var name: String
-        @Option(help: "The node whose replica is promoted.") var from: Int
+        @Option(help: "The node whose replica is promoted, or that begins an empty one.") var from: Int
         @Flag(help: "Accept the loss of writes that only the lost replicas had.") var acceptLoss = false
         @Flag(help: "Confirm that the unreachable nodes are stopped.") var stopped = false
         @OptionGroup var target: Target
@@ -37,7 +38,7 @@ extension SpaceCommand {
             guard let address = view.addresses.first(where: { $0.id == self.from })?.address else {
                 throw CommandFailure.usage("--from names a node: there is no node \(self.from).")
             }
-            let compared = try self.compare(view)
+            let (compared, startsEmpty) = try self.compare(view)
             if !self.stopped { try self.refuseBesideMajority(compared, view) }
             let outcome: SpaceRecovery = try self.ask(
                 address, .recover(name: self.name, compared: compared), view, patience: 15_000)
@@ -51,10 +52,13 @@ extension SpaceCommand {
                 usleep(20_000)
             }
             guard !self.target.json else { return print(encoded(outcome)) }
-            print("\(self.name) continues from the replica on node \(self.from)")
+            print("\(self.name) \(startsEmpty ? "starts empty" : "continues from the replica") on node \(self.from)")
             for node in outcome.aside { print("node \(node)'s disk is set aside when it returns") }
             for node in outcome.deleted ?? [] {
                 print("node \(node) deletes its copy of \(self.name) when it comes back; other spaces need its disk")
+            }
+            for node in outcome.copy_aside ?? [] {
+                print("node \(node) sets its copy of \(self.name) aside when it returns; other spaces need its disk")
             }
             let others = self.leaderlessShards.filter { $0 != self.name }
             if !others.isEmpty { print("still without a leader: \(others.joined(separator: ", "))") }
@@ -68,8 +72,8 @@ extension SpaceCommand {
         }
 
         /// Refuses where somebody leads, or has more.
-        /// - Returns: the nodes that were asked.
-        private func compare(_ view: ClusterView) throws -> [Int] {
+        /// - Returns: the nodes that were asked, and whether none of them has a copy.
+        private func compare(_ view: ClusterView) throws -> (nodes: [Int], startsEmpty: Bool) {
             var copies: [(id: Int, copy: SpaceCopy)] = []
             for (id, address) in view.addresses {
                 guard ClusterView.answers(address, as: view.access) else { continue }
@@ -91,6 +95,10 @@ extension SpaceCommand {
                 throw CommandFailure(
                     code: 1, message: "Node \(best.id) has a better copy of \(self.name): take --from \(best.id).")
             }
+            if !own.whole, try self.isCacheWithoutCopy(on: copies.map(\.id)) {
+                guard self.stopped else { throw self.refusalToStartEmpty }
+                return (copies.map(\.id), true)
+            }
             guard own.whole else {
                 let advice =
                     self.leaderlessShards.isEmpty
@@ -102,7 +110,24 @@ extension SpaceCommand {
                 )
             }
             if own.index == 0, !self.target.json { note("Warning: the replica on node \(self.from) is empty.") }
-            return copies.map(\.id)
+            return (copies.map(\.id), false)
+        }
+
+        private func isCacheWithoutCopy(on nodes: [Int]) throws -> Bool {
+            guard let space = try SpaceCommand.group(named: self.name, self.target) else { return false }
+            return space.kind == "cache" && !space.nodes.contains(where: nodes.contains)
+        }
+
+        private var refusalToStartEmpty: CommandFailure {
+            let advice =
+                self.leaderlessShards.isEmpty
+                ? "" : " Meanwhile, `kintsugi space export --partial` saves the other shards."
+            return CommandFailure(
+                code: 1,
+                message: """
+                    No reachable node has a copy of \(self.name). To start it empty, make sure that the nodes with its copies \
+                    are stopped, and pass --stopped.\(advice)
+                    """)
         }
 
         /// A primary needs the cluster's majority for each write. A space that votes needs nobody but its own:

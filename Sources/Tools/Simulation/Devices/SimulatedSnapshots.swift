@@ -173,6 +173,8 @@ struct SimulatedSnapshots {
         case .keepTail(let group, let index, let name, let bytes):
             return .tailKept(
                 group, after: index, failure: self.replace("quarantine/" + name, bytes) ? nil : Self.refusal)
+        case .keepCopy(let group, let index, let name, let bytes):
+            return .tailKept(group, after: index, failure: self.replace(name + ".log", bytes) ? nil : Self.refusal)
         case .copyTail(let name, let bytes):
             return .tailCopied(name: name, failure: self.replace("quarantine/" + name, bytes) ? nil : Self.refusal)
         case .lendTail(let name, let offset, let node):
