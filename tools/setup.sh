@@ -50,6 +50,12 @@ elif [ "${1:-}" != build ]; then
   compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || missing+=(postgresql)
   # The system's own Python: the client library comes as a package for that one.
   /usr/bin/python3 -c 'import redis' 2>/dev/null || missing+=(python3 python3-redis)
+  # Debian's Valkey is too old for the commands that are compared with it. Those tests are skipped without one.
+  valkey=$(dirname "$0")/../.build/valkey
+  if [ -z "${VALKEY_SERVER:-}" ] && [ ! -x "$valkey/bin/valkey-server" ]; then
+    micromamba create -qy -p "$(realpath -m "$valkey")" -c conda-forge 'valkey-server=9.1' >/dev/null 2>&1 ||
+      echo "setup: no valkey-server 9.1 from conda-forge (needs micromamba); name one with VALKEY_SERVER" >&2
+  fi
 fi
 [ ${#missing[@]} -eq 0 ] && exit 0
 echo "installing ${missing[*]}"

@@ -84,7 +84,19 @@ struct CommandGrammar {
         hgetall H
         hexists H M
         hrandfield H [ N [ withvalues ] ]
-        hscan H N { match P | count N }
+        hscan H N { match P | count N | novalues }
+        hexpire H N [ nx | xx | gt | lt ] fields ( 1 M | 3 M M M )
+        hpexpire H N [ nx | xx | gt | lt ] fields ( 1 M | 3 M M M )
+        hexpireat H N fields ( 1 M | 3 M M M )
+        hpexpireat H N fields ( 1 M | 3 M M M )
+        httl H fields ( 1 M | 3 M M M )
+        hpttl H fields ( 1 M | 3 M M M )
+        hexpiretime H fields 1 M
+        hpexpiretime H fields 1 M
+        hpersist H fields ( 1 M | 3 M M M )
+        hgetex H [ persist | ex N | px N | pxat N ] fields ( 1 M | 3 M M M )
+        hsetex H [ fnx | fxx | nx | xx ] [ keepttl | ex N | px N | pxat N ] fields ( 1 M V | 3 M V M V M V )
+        hgetdel H fields ( 1 M | 3 M M M )
         rpush L M { M }
         lpush L M { M }
         rpushx L M { M }
@@ -149,7 +161,7 @@ struct CommandGrammar {
         zcard Z
         zscore Z M
         zmscore Z M { M }
-        zrank Z M
+        zrank Z M [ withscore ]
         zrevrank Z M
         zscan Z N { match P | count N }
         zpopmin Z [ N ]
@@ -175,7 +187,7 @@ struct CommandGrammar {
         xrange X ( - | I | (I ) ( + | I | (I ) [ count N ]
         xrevrange X ( + | I | (I ) ( - | I | (I ) [ count N ]
         xlen X
-        xread { count N | block N } streams ( X ( I | $ ) | X X I I )
+        xread { count N | block N } streams ( X ( I | $ | + ) | X X I I )
         xreadgroup group G C { count N | block N | noack } streams ( X ( > | I ) | X X > > )
         xgroup create X G ( I | $ ) { mkstream | entriesread N }
         xgroup setid X G ( I | $ | - | + ) [ entriesread N ]
@@ -243,8 +255,8 @@ struct CommandGrammar {
     private static let lines: [String: [String]] = .init(
         grouping: Self.text.split(separator: "\n").map(String.init), by: { String($0.prefix { $0 != " " }) })
     /// Of every command that is applied or read, whether or not `text` has a line for it.
-    static let names: [String] = CommandTable.specs.filter { $0.kind != .local }.map { "\($0.name)" }
-        .filter { !["exec", "watch", "subscriptions", "setting", "trial", "flushall", "flushdb"].contains($0) }
+    static let names: [String] = CommandTable.specs.filter { $0.kind != .local && $0.kind != .internal }
+        .map { "\($0.name)" }.filter { !["exec", "watch", "flushall", "flushdb"].contains($0) }
 
     var random: Random
 

@@ -38,6 +38,19 @@ extension CacheMachine {
         return cache
     }
 
+    @Test func aReadWithNoTouchLeavesTheKeyIdle() {
+        let cache = CacheMachine.small()
+        cache.enter(.set, "key", "value")
+        cache.wait(seconds: 100)
+        var read = CommandCoding.encode(.get, [bytes("key")])
+        CommandCoding.markAsNoTouch(&read)
+        var call = Call(index: cache.appliedIndex, time: cache.time)
+        _ = read.withUnsafeBytes { cache.read($0, &call) }
+        #expect(call.reply == bytes("$5\r\nvalue\r\n") && cache.ask("object", "idletime", "key") != ":0\r\n")
+        _ = cache.ask("get", "key")
+        #expect(cache.ask("object", "idletime", "key") == ":0\r\n")
+    }
+
     @Test(arguments: EvictionPolicy.allCases) func onlyAllowedKeysGo(_ policy: EvictionPolicy) throws {
         let cache = self.filled(policy)
         cache.enter(.rpush, "queue", "job")

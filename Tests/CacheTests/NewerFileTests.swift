@@ -3,7 +3,7 @@ import Testing
 
 @testable import Cache
 
-private func hexadecimal(_ text: String) -> [UInt8] {
+func hexadecimal(_ text: String) -> [UInt8] {
     let digits = text.compactMap(\.hexDigitValue)
     return stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] << 4 | digits[$0 + 1]) }
 }
@@ -63,8 +63,8 @@ private let newerFiles = [
             """
         #expect(Self.refusal("REDIS0014", "1b016b" + released).contains("'k' is a stream with released entries"))
         #expect(Self.refusal("REDIS0014", "1b016b" + idempotent).contains("idempotent producers"))
-        #expect(Self.refusal("REDIS0012", "19016b").contains("a hash whose fields expire"))
-        #expect(Self.refusal("VALKEY080", "16016b").contains("a hash whose fields expire"))
+        #expect(Self.refusal("REDIS0012", "16016b").contains("a release candidate"))
+        #expect(Self.refusal("VALKEY080", "19016b").contains("an unknown type (25)"))
         #expect(Self.refusal("REDIS0014", "1c016b").contains("an array"))
         #expect(Self.refusal("REDIS0012", "07016b 81 45e25238df912c03").contains("ReJSON-RL"))
         #expect(Self.refusal("REDIS0015", "").contains("version 15"))

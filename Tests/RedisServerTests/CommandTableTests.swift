@@ -9,6 +9,11 @@ import Testing
         $0 != "kintsugi"
     }
 
+    /// They came or changed after Redis 7.0: see `LaterCommandTests`.
+    private static let later = Set(
+        CommandTable.specs.filter(\.id.needsVersion8).map { "\($0.name)" }
+            + ["hscan", "zrank", "zrevrank", "client|setinfo", "client|no-touch"])
+
     private static func ask(_ socket: ClientSocket, _ words: [String]) throws -> [UInt8] {
         try socket.replies(to: encode(words.map { Array($0.utf8) }), count: 1)[0]
     }
@@ -25,7 +30,7 @@ import Testing
             "slowlog",
             "latency", "acl", "cluster",
         ]
-        for name in Self.names where !containers.contains(name) {
+        for name in Self.names where !containers.contains(name) && !Self.later.contains(name) {
             for about in ["INFO", "DOCS"] {
                 #expect(
                     try Reply(Self.ask(ours, ["COMMAND", about, name]))
@@ -40,11 +45,11 @@ import Testing
             )
             #expect(expected.elements.count == 10 && given.elements.count == 10)
             for field in 0..<9 { #expect(expected.elements[field] == given.elements[field], "\(name) \(field)") }
-            let there = Set(expected.elements[9].elements.map { $0.elements[0].bytes })
+            let there = Set(expected.elements[9].elements.map { $0.elements[0].bytes }).union(
+                Self.later.map { Array($0.utf8) })
             #expect(given.elements[9].elements.allSatisfy { there.contains($0.elements[0].bytes) }, "\(name)")
         }
-        // SETINFO came after 7.0.
-        for subcommand in CommandTable.subcommands where "\(subcommand.fullName)" != "client|setinfo" {
+        for subcommand in CommandTable.subcommands where !Self.later.contains("\(subcommand.fullName)") {
             for about in ["INFO", "DOCS"] {
                 let words = ["COMMAND", about, "\(subcommand.fullName)"]
                 #expect(try Reply(Self.ask(ours, words)) == Reply(Self.ask(theirs, words)).withoutProse, "\(words)")
@@ -54,9 +59,12 @@ import Testing
 
     @Test func theTableIsThatOfCommandInfo() throws {
         let reference = try ReferenceServer()
-        let socket = try reference.connect()
+        let server = try TestServer()
+        defer { try? server.stop() }
+        let (socket, ours) = (try reference.connect(), try server.connect())
         for spec in CommandTable.specs where spec.kind != .internal && "\(spec.name)" != "kintsugi" {
-            let info = Reply(try Self.ask(socket, ["COMMAND", "INFO", "\(spec.name)"])).elements[0].elements
+            let source = Self.later.contains("\(spec.name)") ? ours : socket
+            let info = Reply(try Self.ask(source, ["COMMAND", "INFO", "\(spec.name)"])).elements[0].elements
             #expect(info[1] == .integer(Int64(spec.arity)), "\(spec.name)")
             let flags = Set(info[2].elements.map { String(decoding: $0.bytes, as: UTF8.self) })
             // What those do that are named here, and where, Redis does not say in its flags.

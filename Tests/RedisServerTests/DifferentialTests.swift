@@ -98,6 +98,7 @@ private struct Comparison {
             var (reference, ours) = (reference.elements, ours.elements)
             guard reference.count == 14, ours.count == 14, case .integer = ours[7] else { return false }
             reference[7] = ours[7]
+            reference[3] = .bulk(Array("7.4.0".utf8))
             return reference == ours
         // The replication offset is in it.
         case ("role", .array(let reference), .array(let ours)):
@@ -138,7 +139,10 @@ private struct Comparison {
             "rbp", "tot-mem", "events",
             "obl", "oll", "omem",
         ]
-        return String(decoding: line, as: UTF8.self).split(separator: " ").map { field in
+        return String(decoding: line, as: UTF8.self).split { $0 == " " || $0 == "\n" }.filter {
+            // They came with Redis 7.2.
+            !$0.hasPrefix("lib-")
+        }.map { field in
             let name = field.prefix { $0 != "=" }
             // Flag `d`, that a watched key was changed, is known at EXEC only.
             return own.contains(name)

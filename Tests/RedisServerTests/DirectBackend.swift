@@ -206,6 +206,12 @@ final class DirectBackend: RedisBackend {
     }
 
     let supportsEviction = true
+    /// Some node has an earlier release.
+    var isUpgrading = false
+    var highestNumber: UInt32 { self.numbers.keys.max() ?? 0 }
+
+    func supports(_ feature: Feature) -> Bool { !self.isUpgrading }
+    func trackChanges(_ isOn: Bool, in space: GroupID) { self.machines[space]?.tracksChanges = isOn }
 
     func value(of setting: CacheSetting, in space: GroupID) -> [UInt8] {
         self.machines[space]?.value(of: setting) ?? []

@@ -8,11 +8,20 @@ final class ReferenceServer {
     private let process: pid_t
     private let lifeline: Int32
 
-    static let version = "7.0.15"
+    /// What its INFO has to say.
+    private let version: String
+
+    /// For the commands that Redis 7.0 lacks. `tools/setup.sh` installs it where it can.
+    static let valkey: String? = {
+        let root = "/" + #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
+        let programs = [getenv("VALKEY_SERVER").map { String(cString: $0) }, root + "/.build/valkey/bin/valkey-server"]
+        return programs.compactMap { $0 }.first { access($0, X_OK) == 0 }
+    }()
 
     /// Fails, with what to do, where there is no redis-server of the right version.
-    init(_ options: [String] = []) throws {
-        guard let program = Self.find() else {
+    init(_ options: [String] = [], isValkey: Bool = false) throws {
+        self.version = isValkey ? "valkey_version:9.1." : "redis_version:7.0.15"
+        guard let program = isValkey ? Self.valkey : Self.find() else {
             throw SocketError(
                 description:
                     "redis-server is not installed: this test compares with it (Debian: apt-get install redis-server)")
@@ -114,9 +123,9 @@ final class ReferenceServer {
             if let socket = try? self.connect() {
                 let reply = try socket.ask("INFO", "server")
                 // With a password it is not told.
-                if reply.contains("redis_version:\(Self.version)") || reply.contains("NOAUTH") { return }
+                if reply.contains(self.version) || reply.contains("NOAUTH") { return }
                 throw SocketError(
-                    description: "the differential tests need redis-server \(Self.version), found: \(reply.prefix(80))")
+                    description: "the differential tests need \(self.version), found: \(reply.prefix(80))")
             }
             usleep(2000)
         }

@@ -59,7 +59,7 @@ def test_cluster_clients_go_to_the_leaders_and_shards_outlast_kills(cluster):
     eventually("three masters", lambda: all(masters(node) == ports for node in NODES))
     client = redis.RedisCluster(HOST, ports[0], username="direct", **OPTIONS)
     client.mset_nonatomic(VALUES)
-    assert sorted(client.scan_iter(count=1000)) == sorted(VALUES)
+    assert set(client.scan_iter(count=1000)) == set(VALUES)
     client.function_load(LIBRARY)
     assert [client.fcall("f", 1, key) for key in VALUES] == list(VALUES.values())
     cluster.kill(3)

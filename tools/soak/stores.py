@@ -101,6 +101,11 @@ class ShardedCache(Cache):
     pause = 0.5
     lists = 8
 
+    def write(self, node: int, client: Client, number: int) -> None:
+        # Replicas compare their states, so they have to free these fields alike through every fault.
+        self._writers[node].hsetex(f"{client.name}.recent", client.item(number), "", px=2000)
+        super().write(node, client, number)
+
 
 class Database(Store):
     space = "database"

@@ -10,6 +10,9 @@ extension ServiceHost {
 
     package func isSharded(_ space: GroupID) -> Bool { self.node.core.space(of: space)?.shard != nil }
 
+    /// Nil unless the space is sharded, and all nodes order its functions and settings.
+    package func definitions(of space: GroupID) -> ShardDefinitions? { ShardDefinitions(of: space, at: self.node) }
+
     /// The nodes' zones, and their free disk space if balancing may move copies to them.
     package var sites: [NodeID: (zone: Zone, room: Int?)] {
         let layout = self.node.core.layout

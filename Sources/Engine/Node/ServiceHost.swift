@@ -51,6 +51,9 @@ package struct ServiceHost {
     package func name(of space: GroupID) -> String { self.node.name(of: space) }
     package func number(of space: GroupID) -> UInt32? { self.node.core.spaces.first { $0.group.id == space }?.number }
 
+    /// The highest number that selects a cache, apart from those that a restore is building.
+    package var highestNumber: UInt32 { self.node.core.spaces.filter { !$0.isStaged }.compactMap(\.number).max() ?? 0 }
+
     /// Including those that have no copy here.
     package var spaces: [GroupID] { self.node.core.spaces.map(\.group.id) }
     package var groups: [GroupStatus] { self.node.core.groupStatus }

@@ -6,6 +6,8 @@ package protocol HostedState: AnyObject {
     func watch(_ subject: [UInt8], isWatched: Bool)
     /// The few bytes by which the empty one answers what servers ask without a read. Any bytes may be set.
     var summary: [UInt8] { get set }
+    /// Changes when the summary has news that must not wait for the next report.
+    var summaryVersion: UInt64 { get }
     /// Keys, or what it has in their place.
     var count: Int { get }
 }

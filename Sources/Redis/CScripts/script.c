@@ -26,7 +26,7 @@ static bool is_open;
 /// Whose bytes are in the arena; null where nobody needs them.
 static kintsugi_script *present;
 /// What every script begins with, by its rules.
-static buffer images[KINTSUGI_SCRIPT_PORTABLE + 1];
+static buffer images[KINTSUGI_SCRIPT_REDIS_7_4 + 1];
 static lua_State *state;
 /// One stack is kept for the next.
 static char *spare_stack;
@@ -84,6 +84,38 @@ static void change_library(const char *name, void (*change)(lua_State *)) {
     lua_settop(state, 0);
 }
 
+/// Takes the value at the top. It goes past the protection of the table below it.
+static void put_field(lua_State *L, const char *name) {
+    lua_pushstring(L, name);
+    lua_insert(L, -2);
+    lua_rawset(L, -3);
+}
+
+/// In the table at the top.
+static void set_version(lua_State *L) {
+    lua_pushliteral(L, "7.4.0");
+    put_field(L, "REDIS_VERSION");
+    lua_pushinteger(L, 0x00070400);
+    put_field(L, "REDIS_VERSION_NUM");
+    lua_pushliteral(L, "kintsugi");
+    put_field(L, "SERVER_NAME");
+}
+
+/// In the globals at the top.
+static void name_server(lua_State *L) {
+    lua_getfield(L, -1, "redis");
+    put_field(L, "server");
+}
+
+/// A library has globals of its own while it is loaded.
+static void renew_library_globals(lua_State *L) {
+    lua_getfield(L, LUA_REGISTRYINDEX, "library");
+    name_server(L);
+    lua_getfield(L, -1, "redis");
+    set_version(L);
+    lua_settop(L, 0);
+}
+
 static bool make_images(void) {
     if (!arena_open()) return false;
     arena_clear();
@@ -97,6 +129,10 @@ static bool make_images(void) {
     change_library("math", set_portable_math);
     change_library("cjson", set_json);
     keep_image(KINTSUGI_SCRIPT_PORTABLE);
+    change_library("redis", set_version);
+    change_library("_G", name_server);
+    renew_library_globals(state);
+    keep_image(KINTSUGI_SCRIPT_REDIS_7_4);
     return true;
 }
 

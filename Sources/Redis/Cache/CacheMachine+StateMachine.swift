@@ -15,6 +15,7 @@ extension CacheMachine: StateMachine, DigestedState {
         self.contentLimit = call.stateLimit
         self.isBeforeVersion5 = call.version < Feature.sealedScripts.version
         self.isBeforeVersion7 = call.version < Feature.eviction.version
+        self.isBeforeVersion8 = call.version < Feature.redis74.version
         if !self.isBeforeVersion7 { self.hasVersion7State = true }
         self.budget = call.budget
         defer {
@@ -50,7 +51,7 @@ extension CacheMachine: StateMachine, DigestedState {
     package func isQuick(_ query: UnsafeRawBufferPointer) -> Bool {
         guard query.count <= 4096, let id = CommandReader(query)?.id else { return false }
         switch id {
-        case .lcs, .keys, .evalRO, .evalshaRO, .fcallRO, .trial: return false
+        case .lcs, .keys, .evalRO, .evalshaRO, .fcallRO, .trial, .definitions: return false
         default: return true
         }
     }

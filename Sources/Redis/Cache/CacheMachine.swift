@@ -53,6 +53,10 @@ package final class CacheMachine {
     var isBeforeVersion5 = false
     /// Such entries compute with the processor's own `long double` and mathematical functions.
     var isBeforeVersion7 = false
+    /// Such entries know the commands of Redis 7.0 alone.
+    var isBeforeVersion8 = false
+    /// The read under way does not count as a use of its keys.
+    private var isNoTouch = false
     /// For this node's clients: see `Notice`. Only where somebody takes them.
     package var notices: [Notice] = []
     package var notifies = false
@@ -63,12 +67,13 @@ package final class CacheMachine {
     var hasAwaitedChanged = false
     /// The same of nodes that keep no copy: at how many of them.
     var awaitedElsewhere: [DatabaseKey: Int] = [:]
+    var tracking = TrackedChanges()
     /// Those that clients of any node listen to: made from the state.
     var patterns: [[UInt8]] = []
     /// Which changes of keys are published, and those of the command under way. See `KeyspaceEvents`.
     var events = KeyspaceEvents()
     var changes: [KeyChange] = []
-    var streamNodeEntries = 100
+    var streamNodeEntries = CacheMachine.defaultStreamNodeEntries
     var eviction = EvictionSettings()
     /// The settings as `summary` last encoded or decoded them.
     var settingsSummary: [UInt8]?
@@ -81,6 +86,12 @@ package final class CacheMachine {
     var compaction: Compaction?
     /// Libraries of functions, as they were loaded: made from the state.
     var libraries: [FunctionLibrary] = []
+    /// Of a shard: see `ShardState`. Made from the state.
+    package internal(set) var definitionsVersion: UInt64 = 0
+    /// The change of the definitions that is under way may have been made before.
+    var isRepeatable = false
+    /// Hashes with fields that expire. Of a state that stands in for another node's, 1 if that has any.
+    var expiringHashes = 0
     /// Bytes of the shards' tables.
     private var tableBytes = 0
     var checkpoint: CheckpointState?
@@ -153,6 +164,7 @@ package final class CacheMachine {
         self.isReading = true
         self.isBeforeVersion5 = false
         self.isBeforeVersion7 = false
+        self.isBeforeVersion8 = false
         self.readClock = clock
         self.needsTime = false
         self.randomBits = random
@@ -172,6 +184,8 @@ package final class CacheMachine {
 
     private func abandon() {
         self.dropResult()
+        self.tracking.forgetReads()
+        self.notices.removeAll()
         self.isPaused = false
         self.long = LongCommand()
     }
@@ -200,6 +214,7 @@ package final class CacheMachine {
         let isDone = self.run(command, reply: &reply)
         if isDone {
             if !self.long.isFresh { self.long = LongCommand() }
+            self.noticeTrackedKeys()
         } else {
             self.isPaused = true
             self.long.isBegun = true
@@ -213,16 +228,21 @@ package final class CacheMachine {
     }
 
     private func run(_ command: UnsafeRawBufferPointer, reply: inout ReplyBuffer) -> Bool {
-        guard var reader = CommandReader(command), let id = reader.id else {
+        guard var reader = CommandReader(command), let id = reader.id, self.knows(id) else {
             reply.error("ERR malformed command")
             return true
         }
+        self.isNoTouch = reader.isNoTouch && self.isReading && id != .touch
         guard self.slots == nil || self.long.isBegun || self.serves(command) else {
             reply.error(Self.notHere)
             return true
         }
         self.select(reader.database)
         if id == .trial, self.isReading, let script = reader.next() { return self.trial(of: script, &reply) }
+        if id == .definitions, self.isReading {
+            reply.bytes += self.adoption
+            return true
+        }
         let spec = CommandTable.spec(id)
         guard !(self.isReading && spec.kind != .read) else {
             reply.error("ERR not a read")
@@ -241,8 +261,20 @@ package final class CacheMachine {
             self.statistics?.note(.exec, nil, CommandStatistics.now &- begun, hasFailed: reply.bytes[start] == 0x2d)
             return true
         }
+        if id == .define { return self.define(reader, reply: &reply) }
         guard self.load(&reader, spec, reply: &reply) else { return true }
         return self.dispatch(id, reply: &reply)
+    }
+
+    /// Whether the version of the entry that is applied has the command.
+    @inline(__always)
+    func knows(_ id: CommandID) -> Bool { !self.isBeforeVersion8 || !id.needsVersion8 }
+
+    /// By the version of the entry that is applied.
+    @inline(__always)
+    func accepts(_ spec: CommandSpec, argumentCount: Int) -> Bool {
+        if self.isBeforeVersion8, spec.id == .zrank || spec.id == .zrevrank { return argumentCount == 2 }
+        return spec.accepts(argumentCount: argumentCount)
     }
 
     /// Takes the arguments apart; false, with an error as reply, where they are malformed or too few.
@@ -254,7 +286,7 @@ package final class CacheMachine {
             self.callerRules = isComplete ? nil : reader.trailer.flatMap(CommandRules.init(encoded:))
             isComplete = isComplete || self.callerRules != nil
         }
-        guard isComplete, spec.accepts(argumentCount: self.arguments.count) else {
+        guard isComplete, self.accepts(spec, argumentCount: self.arguments.count) else {
             reply.error("ERR wrong number of arguments for '\(spec.name)' command")
             return false
         }
@@ -303,19 +335,26 @@ package final class CacheMachine {
         guard let slot = self.shards[self.shardIndex(hash)].find(key, hash: hash) else { return nil }
         let record = self.shards[self.shardIndex(hash)].record(at: slot)!
         guard self.isAlive(record) else { return nil }
-        if touches, self.access.isOn {
+        guard touches, !self.isNoTouch else { return record }
+        if self.access.isOn {
             self.noteUse(of: record, hash: hash)
-        } else if touches, self.isReading {
+        } else if self.isReading {
             record.accessed = AccessTime(self.readClock)
         }
         return record
     }
 
     func isAlive(_ record: Record) -> Bool {
-        guard let expiry = record.expiry else { return true }
-        if self.nowMilliseconds > expiry { return false }
+        guard let expiry = record.lastExpiry else { return true }
+        return !self.isOver(expiry)
+    }
+
+    /// By the state's time. A read of what is over only by the clock has to wait for that.
+    @inline(__always)
+    func isOver(_ expiry: UInt64) -> Bool {
+        if self.nowMilliseconds > expiry { return true }
         if self.isReading, self.readClock.milliseconds > expiry { self.needsTime = true }
-        return true
+        return false
     }
 
     /// Sets a key; `fill` writes the value's bytes. `keepsTrees`: the key's old value had the same trees, or gave them away.
@@ -334,6 +373,7 @@ package final class CacheMachine {
             accessed: AccessTime(self.time), form: form)
         fill(record.mutableValue)
         if form.treeCount > 0 { self.noteReady(key) }
+        self.noteInvalid(key, in: shard)
         if let slot = self.shards[shard].find(key, hash: hash) {
             let old = self.shards[shard].record(at: slot)!
             if old.form == .stream, form != .stream { self.noteVanished(key, in: shard) }
@@ -398,6 +438,7 @@ package final class CacheMachine {
     func remove(_ slot: Int, in shard: Int, keepsTrees: Bool = false) {
         let record = self.shards[shard].record(at: slot)!
         if record.form == .stream { self.noteVanished(record.key, in: shard) }
+        self.noteInvalid(record.key, in: shard)
         if !self.events.isEmpty { self.note(record, with: nil, in: shard) }
         if !keepsTrees { self.dropTrees(of: record) }
         self.forget(record, in: shard)
@@ -437,6 +478,7 @@ package final class CacheMachine {
         self.databases.keys = .init(repeating: 0)
         self.databases.expiring = .init(repeating: 0)
         self.countWithExpiry = 0
+        self.expiringHashes = 0
         self.contentBytes = 0
         self.expiringBytes = 0
         self.digest = .zero
@@ -457,10 +499,13 @@ package final class CacheMachine {
 
     private func remember(_ record: Record, hash: UInt64, in shard: Int) {
         if record.hasExpiry {
-            self.shards[shard].expiring += 1
             self.countWithExpiry += 1
             self.expiringBytes += record.size
             self.databases.expiring[self.area(of: shard)] += 1
+        }
+        if record.hasExpiry || record.hasExpiringFields {
+            self.shards[shard].expiring += 1
+            if record.hasExpiringFields { self.expiringHashes += 1 }
             self.noteExpiry(of: record, hash: hash, in: shard)
         }
         self.contentBytes += record.size
@@ -468,8 +513,11 @@ package final class CacheMachine {
     }
 
     private func forget(_ record: Record, in shard: Int) {
-        if record.hasExpiry {
+        if record.hasExpiry || record.hasExpiringFields {
             self.shards[shard].expiring -= 1
+            if record.hasExpiringFields { self.expiringHashes -= 1 }
+        }
+        if record.hasExpiry {
             self.countWithExpiry -= 1
             self.expiringBytes -= record.size
             self.databases.expiring[self.area(of: shard)] -= 1
@@ -521,10 +569,11 @@ package final class CacheMachine {
     /// The same for a value of many elements.
     func restore(_ aggregate: Aggregate, at key: UnsafeRawBufferPointer, modified: LogIndex, shard: Int) -> Bool {
         guard !aggregate.first.isEmpty || aggregate.form == .stream else { return false }
-        return withUnsafeBytes(of: (aggregate.first.word, aggregate.second.word)) { words in
-            let value = UnsafeRawBufferPointer(rebasing: words[..<(aggregate.form.treeCount * 8)])
+        return withUnsafeTemporaryAllocation(byteCount: aggregate.recordBytes, alignment: 8) { value in
+            aggregate.write(to: value)
             return self.restore(
-                key, value, expiry: aggregate.expiry, modified: modified, form: aggregate.form, shard: shard)
+                key, UnsafeRawBufferPointer(value), expiry: aggregate.expiry, modified: modified, form: aggregate.form,
+                shard: shard)
         }
     }
 

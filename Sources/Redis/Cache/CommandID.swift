@@ -89,6 +89,7 @@ package enum CommandID: UInt16, CaseIterable, Sendable {
     case replconf = 104
     case cluster = 105
     case shutdown = 106
+    case waitaof = 107
     // Strings as arrays of bits, and as sets that only count: 112 to 127.
     case setbit = 112
     case getbit = 113
@@ -117,6 +118,18 @@ package enum CommandID: UInt16, CaseIterable, Sendable {
     case hexists = 141
     case hrandfield = 142
     case hscan = 143
+    case hexpire = 144
+    case hpexpire = 145
+    case hexpireat = 146
+    case hpexpireat = 147
+    case httl = 148
+    case hpttl = 149
+    case hexpiretime = 150
+    case hpexpiretime = 151
+    case hpersist = 152
+    case hgetex = 153
+    case hsetex = 154
+    case hgetdel = 155
     // Lists: 160 to 191.
     case rpush = 160
     case lpush = 161
@@ -242,9 +255,23 @@ package enum CommandID: UInt16, CaseIterable, Sendable {
     case pubsub = 360
     case subscriptions = 361
     case setting = 362
+    // Functions and settings of a sharded cache.
+    case define = 363
+    case definitions = 364
+    case adopt = 365
 }
 
 extension CommandID {
+    /// Entries of earlier versions do not know it.
+    package var needsVersion8: Bool {
+        switch self {
+        case .waitaof, .hexpire, .hpexpire, .hexpireat, .hpexpireat, .httl, .hpttl, .hexpiretime, .hpexpiretime,
+            .hpersist, .hgetex, .hsetex, .hgetdel, .define, .definitions, .adopt:
+            true
+        default: false
+        }
+    }
+
     /// Its client may wait for it.
     package var blocks: Bool {
         switch self {

@@ -41,6 +41,9 @@ package struct CommandRules: Equatable, Sendable {
 
     package var readsAllKeys: Bool { self.readable.contains(Self.everything) }
 
+    /// By the patterns alone.
+    package func mayRead(_ key: [UInt8]) -> Bool { key.withUnsafeBytes { Self.matches(self.readable, $0) } }
+
     /// O(1) for a user with all keys, except for subcommands and channels.
     ///
     /// - Parameters:
@@ -96,7 +99,9 @@ package struct CommandRules: Equatable, Sendable {
 
     /// The bitmap, then a kind and a name for each denied subcommand and each pattern, all as the arguments of a command.
     package var encoded: [UInt8] {
-        let lists = [self.deniedSubcommands, self.readable, self.writable, self.channels]
+        // No script can call CLIENT, and earlier releases do not know all its subcommands.
+        let subcommands = self.deniedSubcommands.filter { !$0.starts(with: "client|".utf8) }
+        let lists = [subcommands, self.readable, self.writable, self.channels]
         let entries = lists.enumerated().flatMap { kind, list in list.map { [UInt8(kind)] + $0 } }
         return CommandCoding.encode(.acl, [self.allowed] + entries)
     }

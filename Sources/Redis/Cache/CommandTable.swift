@@ -10,7 +10,7 @@ package enum CommandKind: UInt8, Sendable {
     case `internal`
 }
 
-/// A command as the table has it. Names and arity as Redis 7.0 has them: an arity counts the name; a negative one is a
+/// A command as the table has it. Names and arity as Redis 7.4 has them: an arity counts the name; a negative one is a
 /// minimum.
 package struct CommandSpec: Sendable {
     package let id: CommandID
@@ -49,6 +49,7 @@ package enum CommandTable {
             Self.strings, Self.keys, Self.transactions, Self.connections, Self.hashes, Self.lists, Self.sets,
             Self.sortedSets, Self.streams, Self.blockingPops, Self.publishSubscribe, Self.scripts,
             Self.functions, Self.bitmaps, Self.hyperLogLogs, Self.sorting, Self.dumps, Self.geography,
+            Self.fieldExpiry, Self.definitions,
         ].flatMap { $0 }
 
     private static let connections: [CommandSpec] = [
@@ -62,6 +63,7 @@ package enum CommandTable {
         CommandSpec(.info, "info", -1, .local),
         CommandSpec(.role, "role", 1, .local),
         CommandSpec(.wait, "wait", 3, .local),
+        CommandSpec(.waitaof, "waitaof", 4, .local),
         CommandSpec(.client, "client", -2, .local),
         CommandSpec(.command, "command", -1, .local),
         CommandSpec(.config, "config", -2, .local),
@@ -188,6 +190,11 @@ extension CommandTable {
         sub(.client, "setinfo", "client|setinfo", 4),
         sub(.client, "reply", "client|reply", 3),
         sub(.client, "no-evict", "client|no-evict", 3),
+        sub(.client, "no-touch", "client|no-touch", 3),
+        sub(.client, "tracking", "client|tracking", -3),
+        sub(.client, "trackinginfo", "client|trackinginfo", 2),
+        sub(.client, "caching", "client|caching", 3),
+        sub(.client, "getredir", "client|getredir", 2),
         sub(.client, "unblock", "client|unblock", -3),
         sub(.client, "help", "client|help", 2),
         sub(.command, "count", "command|count", 2),
@@ -249,6 +256,12 @@ extension CommandTable {
 /// A command in canonical form: u16 id, u16 database, u32 count of arguments without the name, then each as u32 length,
 /// bytes. Little-endian.
 package enum CommandCoding {
+    /// Added to the database of a read that does not count as a use of its keys. Never in the log.
+    fileprivate static let noTouchBit: UInt16 = 1 << 15
+
+    /// For CLIENT NO-TOUCH.
+    package static func markAsNoTouch(_ read: inout [UInt8]) { read[3] |= UInt8(Self.noTouchBit >> 8) }
+
     package static func begin(_ id: CommandID, database: Int = 0, argumentCount: Int, into out: inout [UInt8]) {
         Self.put(id.rawValue, into: &out)
         Self.put(UInt16(database), into: &out)
@@ -282,7 +295,7 @@ extension CommandTable {
             .brpoplpush, .blmpop, .bzpopmin,
             .bzpopmax, .bzmpop, .getset,
             .getdel, .getex, .exec, .lpop, .rpop, .lmpop, .lmove, .rpoplpush, .spop, .zpopmin, .zpopmax, .zmpop,
-            .xreadgroup, .xclaim, .xautoclaim:
+            .xreadgroup, .xclaim, .xautoclaim, .hgetex, .hgetdel:
             return true
         case .set:
             _ = (reader.next(), reader.next())
@@ -298,6 +311,8 @@ package struct CommandReader {
     /// Nil where there is no such command, or no such database.
     package let id: CommandID?
     package let database: Int
+    /// See `CommandCoding.markAsNoTouch`.
+    package let isNoTouch: Bool
     private let bytes: UnsafeRawBufferPointer
     private var offset = 8
     private var remaining: UInt32
@@ -319,7 +334,9 @@ package struct CommandReader {
     package init?(_ bytes: UnsafeRawBufferPointer) {
         guard bytes.count >= 8 else { return nil }
         self.bytes = bytes
-        self.database = Int(UInt16(littleEndian: bytes.loadUnaligned(fromByteOffset: 2, as: UInt16.self)))
+        let word = UInt16(littleEndian: bytes.loadUnaligned(fromByteOffset: 2, as: UInt16.self))
+        self.database = Int(word & ~CommandCoding.noTouchBit)
+        self.isNoTouch = word & CommandCoding.noTouchBit != 0
         self.id =
             self.database < Databases.count
             ? CommandID(rawValue: UInt16(littleEndian: bytes.loadUnaligned(as: UInt16.self))) : nil

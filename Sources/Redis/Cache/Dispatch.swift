@@ -133,6 +133,19 @@ extension CacheMachine {
         case .hexists: try self.hexists(&reply)
         case .hrandfield: return try self.hrandfield(&reply)
         case .hscan: try self.hscan(&reply)
+        case .hexpire: return try self.hexpire(.seconds, name: "hexpire", &reply)
+        case .hpexpire: return try self.hexpire(.milliseconds, name: "hpexpire", &reply)
+        case .hexpireat: return try self.hexpire(.secondsSince1970, name: "hexpireat", &reply)
+        case .hpexpireat: return try self.hexpire(.millisecondsSince1970, name: "hpexpireat", &reply)
+        case .httl: return try self.httl(.seconds, &reply)
+        case .hpttl: return try self.httl(.milliseconds, &reply)
+        case .hexpiretime: return try self.httl(.secondsSince1970, &reply)
+        case .hpexpiretime: return try self.httl(.millisecondsSince1970, &reply)
+        case .hpersist: return try self.hpersist(&reply)
+        case .hgetex: return try self.hgetex(&reply)
+        case .hsetex: return try self.hsetex(&reply)
+        case .hgetdel: return try self.hgetdel(&reply)
+        case .adopt: try self.adoptDefinitions(&reply)
         case .rpush: return try self.push(.right, onlyIfPresent: false, &reply)
         case .lpush: return try self.push(.left, onlyIfPresent: false, &reply)
         case .rpushx: return try self.push(.right, onlyIfPresent: true, &reply)
@@ -230,7 +243,7 @@ extension CacheMachine {
             .unwatch, .ping, .echo, .hello, .auth, .select, .reset, .quit, .info, .role,
             .wait, .client, .command, .config, .kintsugi,
             .time, .slowlog, .latency, .monitor, .lastsave, .acl, .save, .bgsave, .sync, .psync, .replconf, .cluster,
-            .shutdown, .trial:
+            .shutdown, .trial, .waitaof, .define, .definitions:
             reply.error("ERR not a command of the cache")
         }
         return true

@@ -64,6 +64,9 @@ extension CacheMachine {
             guard !self.isBeforeVersion7, let word = reader.next() else { return size }
             let adding: [StaticString] = ["create", "createconsumer", "load", "restore"]
             return adding.contains { spells(word, $0) } ? size : 0
+        case .define:
+            guard let change = DefinitionChange(reader), change.reader.id == .function else { return 0 }
+            return self.growth(by: change.reader, .function, size: size)
         case .pfadd, .pfmerge: return size + 12_304
         case .copy:
             return size + (reader.next().map { self.valueBytes($0) } ?? 0)

@@ -77,7 +77,11 @@ extension CacheMachine {
         guard self.notifies, let database = self.database(ofShard: shard) else { return }
         let key = Array((new ?? old)!.key)
         if let old, !self.isAlive(old) {
-            self.changes.append(KeyChange(database: database, key: key, kind: .expired))
+            if old.expiry.map(self.isOver) ?? false {
+                self.changes.append(KeyChange(database: database, key: key, kind: .expired))
+            } else {
+                self.noteExpiredFields(of: (new ?? old).key, in: shard, areAll: true)
+            }
             if new == nil { return }
         }
         guard new != nil else {
@@ -92,6 +96,22 @@ extension CacheMachine {
     func note(_ type: KeyspaceEvents, _ event: StaticString, _ key: UnsafeRawBufferPointer) {
         guard !self.events.isEmpty, self.notifies else { return }
         self.changes.append(KeyChange(database: self.database, key: Array(key), kind: .named(type, event)))
+    }
+
+    /// Of the hash that the command under way is on. Once, however many fields it concerns.
+    func noteFields(_ event: StaticString) {
+        guard !self.events.isEmpty else { return }
+        let isTold = self.changes.contains { change in
+            if case .named(_, let told) = change.kind { "\(told)" == "\(event)" } else { false }
+        }
+        if !isTold { self.note(.hash, event, self.arguments[0]) }
+    }
+
+    /// - Parameter areAll: the key has gone with them.
+    func noteExpiredFields(of key: UnsafeRawBufferPointer, in shard: Int, areAll: Bool) {
+        guard !self.events.isEmpty, self.notifies, let database = self.database(ofShard: shard) else { return }
+        self.changes.append(KeyChange(database: database, key: Array(key), kind: .named(.hash, "hexpired")))
+        if areAll { self.changes.append(KeyChange(database: database, key: Array(key), kind: .named(.generic, "del"))) }
     }
 
     /// Of a shard's keys; nil where they are none of clients.
@@ -110,16 +130,22 @@ extension CacheMachine {
 
     /// Keys that were over, and are freed.
     func publishExpired() {
-        for change in self.changes { self.publish(.expired, "expired", change) }
+        for change in self.changes {
+            if case .named(let type, let event) = change.kind {
+                self.publish(type, event, change)
+            } else {
+                self.publish(.expired, "expired", change)
+            }
+        }
         self.changes.removeAll(keepingCapacity: true)
     }
 
     func publishEvicted() {
         for change in self.changes {
-            if case .expired = change.kind {
-                self.publish(.expired, "expired", change)
-            } else {
-                self.publish(.evicted, "evicted", change)
+            switch change.kind {
+            case .expired: self.publish(.expired, "expired", change)
+            case .named(let type, let event): self.publish(type, event, change)
+            case .stored, .removed: self.publish(.evicted, "evicted", change)
             }
         }
         self.changes.removeAll(keepingCapacity: true)
@@ -133,6 +159,12 @@ extension CacheMachine {
         if isMove || [.lmove, .rpoplpush, .blmove, .brpoplpush].contains(id) {
             // Which of two keys is stored first is ours; which is told first is Redis's.
             if changes.count > 1, changes[1].key.elementsEqual(self.arguments[isMove ? 0 : 1]) { changes.swapAt(0, 1) }
+        }
+        // A new hash is told before its fields.
+        if id == .hsetex,
+            let at = changes.firstIndex(where: { if case .stored(true) = $0.kind { true } else { false } })
+        {
+            changes.insert(changes.remove(at: at), at: 0)
         }
         if isMove, let target = changes.last { self.publish(.new, "new", target) }
         for change in changes {

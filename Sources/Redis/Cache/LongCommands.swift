@@ -105,6 +105,7 @@ extension CacheMachine {
         case .xreadgroup:
             key = words.firstIndex { spells($0, "streams") }.map { $0 + 1 }
             count = .max
+        case .hgetex, .hgetdel: (key, count) = (0, Int64(words.count + command.remainingArguments.count))
         case .xclaim: (key, count) = (0, Int64(words.count))
         case .xautoclaim: (key, count) = (0, 100)
         default:
@@ -259,6 +260,7 @@ extension CacheMachine {
         }
         if self.long.phase == 1 { self.endFlush() }
         self.noteFlush(ofAll: all)
+        self.tracking.noteAllChanged()
         reply.ok()
         return true
     }

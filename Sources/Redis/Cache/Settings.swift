@@ -58,6 +58,8 @@ package enum CacheSetting: String, CaseIterable, Sendable {
 }
 
 extension CacheMachine {
+    static let defaultStreamNodeEntries = 100
+
     package func value(of setting: CacheSetting) -> [UInt8] {
         switch setting {
         case .keyspaceEvents: self.events.text
@@ -83,6 +85,15 @@ extension CacheMachine {
             }
         }
         reply.ok()
+    }
+
+    /// To what a new cache has.
+    func resetSettings() {
+        self.events = KeyspaceEvents()
+        self.streamNodeEntries = Self.defaultStreamNodeEntries
+        self.eviction = EvictionSettings()
+        self.access.isOn = false
+        self.settingsSummary = nil
     }
 
     /// Whether there is such a setting, and such a value of it.

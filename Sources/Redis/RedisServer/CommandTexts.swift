@@ -1,8 +1,8 @@
 import CKintsugi
 import Cache
 
-/// What COMMAND INFO and COMMAND DOCS say of each command, by its full name: taken from redis-server 7.0.15 by
-/// `tools/command-texts`, and cut down to what there is here. They hold facts only: summaries are empty.
+/// What COMMAND INFO and COMMAND DOCS say of each command, by its full name: taken from redis-server 7.0.15, and for later
+/// commands from valkey-server, by `tools/command-texts`, and cut down to what there is here. They hold facts only: summaries are empty.
 struct CommandTexts {
     private(set) var information: [[UInt8]: ReplyNotation] = [:]
     private(set) var documentation: [[UInt8]: ReplyNotation] = [:]

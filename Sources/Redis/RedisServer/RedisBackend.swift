@@ -50,6 +50,19 @@ package protocol RedisBackend: AnyObject {
     /// Every node knows quotas, eviction and `WatchMark.wasAbsent`.
     var supportsEviction: Bool { get }
 
+    /// Every node knows it.
+    func supports(_ feature: Feature) -> Bool
+    /// Of those that select a cache.
+    var highestNumber: UInt32 { get }
+
+    /// Whether the space is to give a notice of each key that changes. To be said again when its state is replaced.
+    func trackChanges(_ isOn: Bool, in space: GroupID)
+
+    /// A change of functions or settings, as the first shard takes it. Nil if the change is to be submitted as it is.
+    func command(ordering change: [UInt8], in space: GroupID, isRepeatable: Bool) -> [UInt8]?
+    /// Gives the first shard's functions and settings to the others, and names those that have not confirmed it.
+    func spreadDefinitions(of space: GroupID, _ completion: @escaping ([String]) -> Void)
+
     /// The script that this node's copy of the space is busy with.
     func pausedScript(in space: GroupID) -> PausedScript?
 
@@ -145,5 +158,7 @@ package struct RedisNodeDescription: Sendable {
 extension RedisBackend {
     package func describeSpaces() -> [(space: SpaceInfo, expiring: Int)] { [] }
     package func name(ofSpace space: GroupID) -> String? { nil }
+    package func command(ordering change: [UInt8], in space: GroupID, isRepeatable: Bool) -> [UInt8]? { nil }
+    package func spreadDefinitions(of space: GroupID, _ completion: @escaping ([String]) -> Void) { completion([]) }
     package func shards(of space: GroupID) -> ShardMap? { nil }
 }

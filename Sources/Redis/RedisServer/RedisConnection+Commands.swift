@@ -4,7 +4,7 @@ import NIOCore
 import NodeCore
 import Replication
 
-/// What each request does. Texts as in Redis 7.0.15.
+/// What each request does. Texts as in Redis.
 extension RedisConnection {
     func run(_ arguments: RedisArguments) {
         switch self.port {
@@ -43,12 +43,17 @@ extension RedisConnection {
         if self.server.busyMilliseconds < PausedScript.mostMilliseconds, self.refuseBesideScript(spec, arguments) {
             return
         }
+        if spec.id.needsVersion8, self.lacks(.redis74) {
+            self.server.statistics.rejected(spec.id)
+            return self.fail(Self.needsUpgrade)
+        }
         if !self.server.monitors.isEmpty { self.server.show(arguments, of: self) }
         if self.transaction != nil, ![.exec, .watch, .multi, .discard, .reset, .quit].contains(spec.id) {
             return self.queue(spec, arguments)
         }
         switch spec.kind {
         case .read where spec.id == .watch: self.watch(spec, arguments)
+        case .read where self.asksAboutOwnSubscribers(spec, arguments): self.local(spec, arguments)
         case .write where spec.id == .exec: self.exec()
         case .write where self.selected != self.database && Self.namesDatabase(spec.id, arguments):
             self.fail("ERR keys do not go from one space to another, and this one has one database")
@@ -62,6 +67,13 @@ extension RedisConnection {
         case .local: self.local(spec, arguments)
         case .internal: self.unknown(arguments)
         }
+    }
+
+    static let needsUpgrade = "ERR this needs all nodes to be upgraded: see `kintsugi node list`"
+
+    /// A node that is starting does not know yet, and its requests wait until it does.
+    func lacks(_ feature: Feature) -> Bool {
+        self.server.backend.map { !$0.supports(feature) && $0.hasServed } ?? false
     }
 
     static func namesDatabase(_ id: CommandID, _ arguments: RedisArguments) -> Bool {
@@ -115,6 +127,8 @@ extension RedisConnection {
         case .info: self.info(arguments)
         case .role: self.role()
         case .wait: self.waitFor(arguments)
+        case .waitaof: self.waitForDisks(arguments)
+        case .pubsub: self.ownSubscribers(arguments)
         case .client: self.client(arguments)
         case .command: self.commandTable(arguments)
         case .config: self.config(arguments)
@@ -232,7 +246,7 @@ extension RedisConnection {
             }
             if Self.databases.contains(number) { self.transaction!.database = Int(number) }
         }
-        if spec.kind == .local {
+        if spec.kind == .local || self.asksAboutOwnSubscribers(spec, arguments) {
             guard spec.id != .save, spec.id != .shutdown else {
                 return self.fail("ERR Command not allowed inside a transaction")
             }
@@ -370,7 +384,7 @@ extension RedisConnection {
     }
 
     /// What clients are told they talk to: the version whose behaviour the commands have.
-    static let redisVersion: StaticString = "7.0.15"
+    static let redisVersion: StaticString = "7.4.0"
 
     static let databases: Range<Int64> = 0..<16
     private static let spaces: ClosedRange<Int64> = 16...Int64(UInt32.max)
@@ -394,6 +408,7 @@ extension RedisConnection {
         self.space = space
         self.selected = Int(index)
         self.database = Self.databases.contains(index) ? Int(index) : 0
+        self.trackSelectedSpace()
         self.answer { $0.ok() }
     }
 
@@ -407,9 +422,11 @@ extension RedisConnection {
     func describeNode() -> RedisNodeDescription? {
         guard let backend = self.server.backend else { return nil }
         var node = backend.describe()
-        let mayBeNamed = self.port == .cluster || self.server.discovery.sentinel?.master == .sticky
+        let discovery = self.server.discovery
+        let isNamed = discovery.sentinel != nil && discovery.sentinelMaster()?.node.rawValue == node.node
+        let mayBeNamed = self.port == .cluster || discovery.sentinel?.master == .sticky || isNamed
         let isServing = backend.hasServed && !self.server.outage.affects(self.space)
-        if !node.isLeader, self.server.discovery.role == .master || mayBeNamed && isServing {
+        if !node.isLeader, discovery.role == .master || mayBeNamed && isServing {
             node.isLeader = true
             node.peers = []
         }
@@ -443,19 +460,39 @@ extension RedisConnection {
     }
 
     private func waitFor(_ arguments: RedisArguments) {
-        guard let replicas = self.number(arguments[1]),
-            let timeout = self.number(
-                arguments[2], in: 0...Int64.max, "ERR timeout is not an integer or out of range",
-                outOfRange: "ERR timeout is negative")
+        guard let replicas = self.number(arguments[1]), let timeout = self.timeout(arguments[2]) else { return }
+        guard self.executing == nil else { return self.answer { $0.integer(self.currentReplicas) } }
+        self.wait(replicas: Int(max(0, replicas)), timeoutMilliseconds: timeout, .command)
+    }
+
+    /// WAITAOF. WAIT counts a replica only when it has synced a write, too.
+    private func waitForDisks(_ arguments: RedisArguments) {
+        let negative: StaticString = "ERR value is out of range, must be positive"
+        guard self.number(arguments[1], in: 0...1) != nil,
+            let replicas = self.number(arguments[2], in: 0...Int64.max, negative, outOfRange: negative),
+            let timeout = self.timeout(arguments[3])
         else { return }
-        // Within a transaction it does not wait: its reply is part of one that is whole.
-        guard self.executing == nil else {
-            let node = self.server.backend?.describe()
-            let copies =
-                node.map { node in node.peers.count { $0.matchIndex >= node.commitIndex && $0.matchIndex > 0 } } ?? 0
-            return self.answer { $0.integer(Int64(copies)) }
+        guard self.executing != nil else {
+            return self.wait(replicas: Int(replicas), timeoutMilliseconds: timeout, .durability)
         }
-        self.wait(replicas: Int(max(0, replicas)), timeoutMilliseconds: UInt64(timeout))
+        self.answer { reply in
+            reply.array(2)
+            reply.integer(1)
+            reply.integer(self.currentReplicas)
+        }
+    }
+
+    private func timeout(_ word: UnsafeRawBufferPointer) -> UInt64? {
+        self.number(
+            word, in: 0...Int64.max, "ERR timeout is not an integer or out of range",
+            outOfRange: "ERR timeout is negative"
+        ).map { UInt64($0) }
+    }
+
+    /// For a transaction, in which nothing waits: its reply is part of one that is whole.
+    private var currentReplicas: Int64 {
+        guard let node = self.server.backend?.describe() else { return 0 }
+        return Int64(node.peers.count { $0.matchIndex >= node.commitIndex && $0.matchIndex > 0 })
     }
 
     private func time() {

@@ -13,9 +13,11 @@ extension RedisConnection {
             let value = String(decoding: self.server.backend?.value(of: setting, in: self.space) ?? [], as: UTF8.self)
             return (setting.rawValue, setting == .quota && value == "0" ? "\(options.maxMemory)" : value)
         }
+        // Some clients refuse a number that is not below it, without asking.
+        let databases = max(Self.databases.count, Int(self.server.backend?.highestNumber ?? 0) + 1)
         let fixed = [
             ("appendfsync", "always"), ("appendonly", "yes"), ("bind", options.host), ("cluster-enabled", "no"),
-            ("databases", "\(Self.databases.count)"), ("hz", "10"), ("io-threads", "1"),
+            ("databases", "\(databases)"), ("hz", "10"), ("io-threads", "1"),
             ("maxclients", "\(options.maxClients)"), ("maxmemory-clients", "0"),
             ("port", "\(self.server.port)"), ("proto-max-bulk-len", "\(RESPParser.maxBulk)"), ("protected-mode", "no"),
             ("replica-read-only", "no"), ("requirepass", self.user == nil ? options.password ?? "" : ""), ("save", ""),
@@ -26,6 +28,7 @@ extension RedisConnection {
             ("slowlog-max-len", "\(self.server.slowLog.maxLength)"),
             ("busy-reply-threshold", "\(self.server.busyMilliseconds)"),
             ("lua-time-limit", "\(self.server.busyMilliseconds)"),
+            ("tracking-table-max-keys", "\(self.server.trackers.maxKeys)"),
         ]
         return (fixed + slow + shared + Self.hints.map { ($0.name, self.server.hints[$0.name] ?? $0.value) }).sorted {
             $0.0 < $1.0
@@ -41,7 +44,7 @@ extension RedisConnection {
         ("latency-monitor-threshold", "0"), ("lazyfree-lazy-expire", "no"), ("lazyfree-lazy-server-del", "no"),
         ("lazyfree-lazy-user-del", "no"), ("lazyfree-lazy-user-flush", "no"), ("list-compress-depth", "0"),
         ("list-max-listpack-size", "-2"), ("list-max-ziplist-size", "-2"),
-        ("set-max-intset-entries", "512"),
+        ("set-max-intset-entries", "512"), ("set-max-listpack-entries", "128"), ("set-max-listpack-value", "64"),
         ("stream-node-max-bytes", "4096"), ("zset-max-listpack-entries", "128"),
         ("zset-max-listpack-value", "64"), ("zset-max-ziplist-entries", "128"), ("zset-max-ziplist-value", "64"),
     ]
@@ -83,6 +86,7 @@ extension RedisConnection {
         var settings: [[UInt8]] = []
         var slow: (from: Int64?, length: Int64?)
         var busy: Int64?
+        var trackedKeys: Int64?
         for at in stride(from: 2, to: arguments.count, by: 2) {
             let name = arguments.text(at).lowercased()
             guard let parameter = known.first(where: { $0.name == name }) else {
@@ -100,10 +104,8 @@ extension RedisConnection {
                 let isSupported = !setting.needsVersion7 || self.server.backend?.supportsEviction == true
                 let isSame = arguments[at + 1].elementsEqual(parameter.value.utf8)
                 guard isSupported || isSame else { return refuse("not all nodes are upgraded yet") }
-                // This node's copy may be behind, and a lost change of policy would cost keys. Other shards may have another value.
-                if !isSame || (setting == .policy || self.shards != nil) && isSupported && self.executing == nil {
-                    settings += [Array(name.utf8), Array(arguments[at + 1])]
-                }
+                // Also if it seems the same: what this node knows of the space may be behind.
+                if isSupported { settings += [Array(name.utf8), Array(arguments[at + 1])] }
             } else if name.hasPrefix("slowlog-") {
                 guard let value = integer(arguments[at + 1]) else {
                     return refuse("argument couldn't be parsed into an integer")
@@ -113,11 +115,11 @@ extension RedisConnection {
                     return refuse("argument must be between \(least) and \(Int64.max) inclusive")
                 }
                 if least == 0 { slow.length = value } else { slow.from = value }
-            } else if name == "busy-reply-threshold" || name == "lua-time-limit" {
+            } else if ["busy-reply-threshold", "lua-time-limit", "tracking-table-max-keys"].contains(name) {
                 guard let value = integer(arguments[at + 1]), value >= 0 else {
                     return refuse("argument must be between 0 and \(Int64.max) inclusive")
                 }
-                busy = value
+                if name == "tracking-table-max-keys" { trackedKeys = value } else { busy = value }
             } else if Self.hints.contains(where: { $0.name == name }) {
                 hints[name] = arguments.text(at + 1)
             } else if !arguments[at + 1].elementsEqual(parameter.value.utf8) {
@@ -129,13 +131,14 @@ extension RedisConnection {
         }
         self.server.hints.merge(hints) { $1 }
         if let busy { self.server.busyMilliseconds = busy }
+        if let trackedKeys { self.server.trackers.maxKeys = Int(trackedKeys) }
         if let length = slow.length { self.server.slowLog.maxLength = Int(length) }
         if let from = slow.from {
             self.server.statistics.slowFrom =
                 from < 0 ? nil : UInt64(from).multipliedReportingOverflow(by: 1000).partialValue
         }
         guard !settings.isEmpty else { return self.answer { $0.ok() } }
-        self.submit(.write, CommandCoding.encode(.setting, settings), .setting)
+        self.submitDefinition(CommandCoding.encode(.setting, settings), .setting)
     }
 
     private static let configHelp: [StaticString] = [

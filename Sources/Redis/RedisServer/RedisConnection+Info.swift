@@ -24,6 +24,7 @@ extension RedisConnection {
             [
                 "connected_clients:\(self.server.connections.count)", "maxclients:\(self.server.options.maxClients)",
                 "blocked_clients:\(self.server.waitingCount)",
+                "tracking_clients:\(self.server.connections.values.count { $0.tracking != nil })",
             ])
         section("Memory", self.memoryLines(node))
         // Each write is on the disks of a majority before it is acknowledged: nothing waits for a save.
@@ -113,6 +114,7 @@ extension RedisConnection {
     private var statisticsLines: [String] {
         let (traffic, statistics) = (self.server.traffic, self.server.statistics)
         let channels = self.server.spaces.values.flatMap(\.subscribers.wanted.keys)
+        let prefixes = Set(self.server.connections.values.flatMap { $0.tracking?.prefixes ?? [] })
         return [
             "total_connections_received:\(traffic.connections)", "total_commands_processed:\(traffic.total.commands)",
             "instantaneous_ops_per_sec:\(traffic.perSecond.commands)",
@@ -125,6 +127,8 @@ extension RedisConnection {
             "pubsub_channels:\(channels.count { $0.kind == .channel })",
             "pubsub_patterns:\(channels.count { $0.kind == .pattern })",
             "pubsubshard_channels:\(channels.count { $0.kind == .shard })",
+            "tracking_total_keys:\(self.server.trackers.keyCount)",
+            "tracking_total_items:\(self.server.trackers.itemCount)", "tracking_total_prefixes:\(prefixes.count)",
             "total_error_replies:\(statistics.errors.values.reduce(0, +))",
         ]
     }

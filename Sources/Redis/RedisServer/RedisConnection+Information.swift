@@ -2,6 +2,7 @@ import Accounts
 import Authentication
 import Cache
 import NIOCore
+import Replication
 
 /// CLIENT and COMMAND.
 extension RedisConnection {
@@ -23,6 +24,15 @@ extension RedisConnection {
             guard arguments.isWord(2, "on") || arguments.isWord(2, "off") else { return self.fail("ERR syntax error") }
             self.noEvict = arguments.isWord(2, "on")
             self.answer { $0.ok() }
+        case "no-touch":
+            guard arguments.isWord(2, "on") || arguments.isWord(2, "off") else { return self.fail("ERR syntax error") }
+            guard !self.lacks(.redis74) else { return self.fail(Self.needsUpgrade) }
+            self.noTouch = arguments.isWord(2, "on")
+            self.answer { $0.ok() }
+        case "tracking": self.clientTracking(arguments)
+        case "trackinginfo": self.trackingInfo()
+        case "caching": self.clientCaching(arguments)
+        case "getredir": self.answer { $0.integer(self.redirectNumber) }
         case "unblock": self.clientUnblock(arguments)
         case "reply":
             if arguments.isWord(2, "on") {
@@ -59,14 +69,18 @@ extension RedisConnection {
         func seconds(_ since: NIODeadline) -> Int64 { (now - since).nanoseconds / 1_000_000_000 }
         let name = String(decoding: self.name, as: UTF8.self)
         let queued = self.transaction?.commands.count ?? self.executing
-        let flags = (queued == nil ? "" : "x") + (self.noEvict ? "e" : "") + (self.subscriptions.isEmpty ? "" : "P")
+        let flags =
+            (queued == nil ? "" : "x") + (self.noEvict ? "e" : "") + (self.subscriptions.isEmpty ? "" : "P")
+            + self.trackingFlags + (self.noTouch ? "T" : "")
+        let library = [self.library.name, self.library.version].map { String(decoding: $0, as: UTF8.self) }
         let unsent = self.unsentBytes
         return "id=\(self.id) addr=\(self.remoteAddress) laddr=\(self.localAddress) fd=-1 name=\(name) "
             + "age=\(seconds(self.openedAt)) idle=\(seconds(self.lastCommandAt)) flags=\(flags.isEmpty ? "N" : flags) "
             + "db=\(self.selected) sub=\(self.subscriptionCount(.channel)) "
             + "psub=\(self.subscriptionCount(.pattern)) ssub=\(self.subscriptionCount(.shard)) multi=\(queued ?? -1) qbuf=0 qbuf-free=0 argv-mem=0 "
             + "multi-mem=\(self.transaction?.bytes ?? 0) rbs=0 rbp=0 obl=0 oll=0 omem=\(unsent) tot-mem=\(unsent) "
-            + "events=r cmd=\(self.lastCommand) user=\(self.userName) redir=-1 resp=\(self.version)"
+            + "events=r cmd=\(self.lastCommand) user=\(self.userName) redir=\(self.redirectNumber) resp=\(self.version) "
+            + "lib-name=\(library[0]) lib-ver=\(library[1])"
     }
 
     /// Whether a TYPE of CLIENT LIST or KILL stands for ordinary clients, as all here are; nil, with an error, for
@@ -119,6 +133,9 @@ extension RedisConnection {
                 filters.append { $0.id == ConnectionID(id) }
             } else if arguments.isWord(at, "addr") {
                 filters.append { $0.remoteAddress == value }
+            } else if arguments.isWord(at, "maxage") {
+                guard let seconds = self.number(arguments[at + 1], in: 1...Int64(UInt32.max)) else { return }
+                filters.append { NIODeadline.now() - $0.openedAt >= .seconds(seconds) }
             } else if arguments.isWord(at, "laddr") {
                 filters.append { $0.localAddress == value }
             } else if arguments.isWord(at, "user") {
@@ -230,6 +247,10 @@ extension RedisConnection {
 
     private static let clientHelp: [StaticString] = [
         "CLIENT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
+        "CACHING (YES|NO)",
+        "    Enable/disable tracking of the keys for next command in OPTIN/OPTOUT modes.",
+        "GETREDIR",
+        "    Return the client ID we are redirecting to when tracking is enabled.",
         "GETNAME",
         "    Return the name of the current connection.",
         "ID",
@@ -260,6 +281,11 @@ extension RedisConnection {
         "    Assign the name <name> to the current connection.",
         "UNBLOCK <clientid> [TIMEOUT|ERROR]",
         "    Unblock the specified blocked client.",
+        "TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> [...]]",
+        "         [OPTIN] [OPTOUT] [NOLOOP]",
+        "    Control server assisted client side caching.",
+        "TRACKINGINFO",
+        "    Report tracking status for the current connection.",
         "NO-EVICT (ON|OFF)",
         "    Protect current client connection from eviction.",
         "HELP",

@@ -11,6 +11,7 @@ extension RedisConnection {
     func submit(_ spec: CommandSpec, _ arguments: RedisArguments, purpose: Purpose = .command) {
         self.scratch.removeAll(keepingCapacity: true)
         self.encode(spec.id, arguments, database: self.database, into: &self.scratch)
+        if self.noTouch, spec.kind == .read { CommandCoding.markAsNoTouch(&self.scratch) }
         #if PLANT_EARLY_REPLY
             if spec.id == .append {
                 // The planted bug: a write is acknowledged before it is replicated.
@@ -25,6 +26,7 @@ extension RedisConnection {
         guard self.server.backend != nil else { return self.answer { $0.error("ERR the node is stopping") } }
         self.isBlocked = purpose != .command
         self.owe(purpose, for: command)
+        if self.tracking != nil, space == nil { self.track(command, purpose) }
         if self.hasGivenUp, kind == .write {
             return self.refuse(Self.tooLate, command)
         }
@@ -127,7 +129,11 @@ extension RedisConnection {
     private func owe(_ purpose: Purpose, for command: [UInt8] = []) {
         let bytes = command.count
         let asked = if case .trial = purpose { self.onTrial } else { command }
-        asked.withUnsafeBytes { self.timed.append($0, to: self.space, arrival: self.lastCommandAt) }
+        asked.withUnsafeBytes { bytes in
+            let change = purpose == .definition ? CommandReader(bytes)?.remainingArguments.last : nil
+            self.timed.append(change ?? bytes, to: self.space, arrival: self.lastCommandAt)
+        }
+        self.invalidations.noteAsked(isOpenEnded: purpose == .blocking || command.isEmpty)
         self.isChangingRouting = false
         self.burst = self.owed.isEmpty ? 1 : self.burst + 1
         self.noteAsked(1, bytes: bytes)
@@ -139,6 +145,9 @@ extension RedisConnection {
 
     func refuse(_ text: StaticString, _ command: [UInt8]) {
         self.owed.removeLast()
+        self.invalidations.noteRefused()
+        // Never within the reply of a transaction, whose local commands submit nothing.
+        self.sendInvalidations()
         self.measureRefusal()
         self.noteAsked(-1, bytes: -command.count)
         self.isBlocked = false
@@ -188,9 +197,10 @@ extension RedisConnection {
         }
     }
 
-    func wait(replicas: Int, timeoutMilliseconds: UInt64) {
+    func wait(replicas: Int, timeoutMilliseconds: UInt64, _ purpose: Purpose) {
         guard let backend = self.server.backend else { return self.answer { $0.error("ERR the node is stopping") } }
-        self.owe(.command)
+        self.isBlocked = purpose != .command
+        self.owe(purpose)
         backend.wait(replicas: replicas, timeoutMilliseconds: timeoutMilliseconds, from: self.id, in: self.space)
     }
 

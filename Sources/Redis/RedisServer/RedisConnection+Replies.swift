@@ -12,6 +12,7 @@ extension RedisConnection {
         guard case .operation(let purpose, let version, let isSilent, let bytes)? = self.owed.first else { return }
         if purpose == .blocking, self.server.goesOnWaiting(self, reply) { return }
         if case .trial(let script) = purpose, self.passes(trial: script, reply) { return }
+        if purpose == .definition, reply.first != 0x2d { return self.spreadDefinitions(then: Array(reply)) }
         self.owed.removeFirst()
         self.measureReply(hasFailed: reply.first == 0x2d)
         self.noteAsked(-1, bytes: -bytes)
@@ -24,7 +25,12 @@ extension RedisConnection {
         switch purpose {
         case .blocking where reply.first == 0x2d && self.server.discovery.hangsUpOnWorkers(of: self.space):
             if !self.isClosing { self.closeAfterReplies() }
-        case .command, .setting, .blocking, .trial, .administration:
+        case .durability where reply.first == UInt8(ascii: ":"):
+            if isSilent { break }
+            // What is acknowledged is on a disk, which stands for the master's.
+            self.output.writeStaticString("*2\r\n:1\r\n")
+            self.output.writeBytes(reply)
+        case .command, .setting, .definition, .durability, .blocking, .trial, .administration:
             if isSilent { break }
             if reply.first == 0x2d, self.burst == 1, reply.starts(with: Self.nothingDone), self.failsAsAWhole {
                 // The one word on which common clients try again by themselves. They send their whole pipeline again, so it
@@ -50,6 +56,7 @@ extension RedisConnection {
             }
         }
         self.markDirty()
+        self.sendInvalidations(after: purpose)
         while let next = self.owed.first {
             if case .operation = next { break }
             self.owed.removeFirst()
@@ -265,6 +272,8 @@ extension RedisConnection {
         self.server.unsubscribe(self)
         self.transaction = nil
         self.watched.removeAll()
+        self.endTracking()
+        self.noTouch = false
         self.become(nil)
         self.space = .default
         self.selected = 0

@@ -59,7 +59,13 @@ extension RedisConnection {
         else {
             // A function's name may stand for another text from now on.
             if isFunction { self.server.spaces[self.space]?.triedScripts = [] }
-            return self.submit(spec, arguments)
+            let changes: [StaticString] = ["load", "delete", "flush", "restore"]
+            guard isFunction, changes.contains(where: { arguments.isWord(1, $0) }) else {
+                return self.submit(spec, arguments)
+            }
+            var change: [UInt8] = []
+            arguments.encode(spec.id, database: self.database, into: &change)
+            return self.submitDefinition(change, .command)
         }
         if script.isFunction != isFunction {
             self.fail(Self.isBusy(with: script))

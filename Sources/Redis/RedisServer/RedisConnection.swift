@@ -27,6 +27,10 @@ final class RedisConnection: ChannelInboundHandler {
         case command
         /// CONFIG SET. A later CONFIG GET is answered by this node, and must not overtake it.
         case setting
+        /// A change of a sharded cache's functions or settings, at its first shard: see `submitDefinition`.
+        case definition
+        /// WAITAOF. The reply is that of WAIT.
+        case durability
         /// The reply is the index from which the keys of WATCH count as unchanged.
         case watch
         /// EXEC of a transaction that holds local commands: they run, and answer, between the node's replies.
@@ -109,6 +113,10 @@ final class RedisConnection: ChannelInboundHandler {
     private var bytesBeforeLogin = 0
     var replyMode = ReplyMode.on
     var noEvict = false
+    /// Its reads do not count as uses of their keys.
+    var noTouch = false
+    var tracking: Tracking?
+    var invalidations = InvalidationQueue()
     /// That SELECT named: its group.
     var space = GroupID.default {
         didSet {
@@ -453,6 +461,7 @@ final class RedisConnection: ChannelInboundHandler {
         } else {
             self.run(RedisArguments(bytes: input, ranges: self.parser.arguments))
         }
+        if self.tracking?.isException == true { self.endCachingException() }
         if self.replyMode == .skip { self.replyMode = .on }
         if self.replyMode == .skipNext { self.replyMode = .skip }
     }

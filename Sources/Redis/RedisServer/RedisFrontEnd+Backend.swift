@@ -59,7 +59,9 @@ extension RedisFrontEnd: RedisBackend {
     }
 
     func value(of setting: CacheSetting, in space: GroupID) -> [UInt8] {
-        self.cache(of: space)?.value(of: setting) ?? []
+        // The first of the shards with the latest settings.
+        self.groups(of: space).compactMap(self.cache).max { $0.definitionsVersion < $1.definitionsVersion }?
+            .value(of: setting) ?? []
     }
 
     func memory(of space: GroupID) -> (use: MemoryUse, reserved: Int)? {
@@ -73,6 +75,9 @@ extension RedisFrontEnd: RedisBackend {
     }
 
     var supportsEviction: Bool { self.node.supports(.eviction) }
+
+    func supports(_ feature: Feature) -> Bool { self.node.supports(feature) }
+    var highestNumber: UInt32 { self.node.highestNumber }
 
     func pausedScript(in space: GroupID) -> PausedScript? {
         self.groups(of: space).compactMap(self.cache).compactMap(PausedScript.init).first

@@ -59,13 +59,20 @@ extension RedisFrontEnd {
         let bound = NIOLoopBound(self, eventLoop: self.context.loop)
         let (loop, logger) = (self.context.loop, self.context.logger)
         let origin = self.node.number(of: space).map { (name: self.node.name(of: space), number: Int($0)) }
+        let expectsExpiringFields = self.groups(of: space).contains {
+            $0 != space && self.cache(of: $0)?.hasExpiringFields == true
+        }
         self.node.linkSnapshot(of: space, at: index, as: "copy-\(number)") { path in
             thread.start(name: "copy") {
                 do {
                     // A newer one may have taken its place just now.
                     guard let path else { throw FileError(call: "link", path: "snapshot", code: ENOENT) }
                     defer { unlink(path) }
-                    try Self.send(path, of: origin, to: copy)
+                    var writer = RedisFileWriter(space: origin)
+                    // Only a cache's first shard has a number.
+                    writer.omitsFunctions = origin == nil
+                    writer.expectsExpiringFields = expectsExpiringFields
+                    try Self.send(path, through: &writer, to: copy)
                     copy.end(isWhole: true)
                 } catch {
                     // Its client may have ended it.
@@ -79,10 +86,7 @@ extension RedisFrontEnd {
         }
     }
 
-    /// - Parameter space: nil for a shard after the first.
-    private static func send(_ path: String, of space: (name: String, number: Int)?, to copy: RedisCopy) throws {
-        var writer = RedisFileWriter(space: space)
-        writer.omitsFunctions = space == nil
+    private static func send(_ path: String, through writer: inout RedisFileWriter, to copy: RedisCopy) throws {
         var sessions = SessionTable.Blocks()
         var bytes: [UInt8] = []
         try copy.begin()

@@ -1,3 +1,4 @@
+import Cache
 import Catalog
 import Logging
 import Node
@@ -33,6 +34,37 @@ extension RedisFrontEnd: ShardRouterDelegate {
         let me = NodeID(self.context.configuration.node)
         return map.shards.indices.filter { self.server.discovery.choice(for: map.shards[$0].group).master ?? me == me }
     }
+
+    func scannedShards(of map: ShardMap, for client: ClientID) -> [Int] {
+        let listed = self.listedShards(of: map, for: client)
+        guard self.server.connections[client]?.port == .cluster else { return listed }
+        let discovery = self.server.discovery
+        discovery.observeLeaders(of: map.shards.map(\.group))
+        return map.shards.indices.filter { listed.contains($0) || discovery.coverage.covers(map.shards[$0].group) }
+    }
+
+    // MARK: Functions and settings
+
+    func command(ordering change: [UInt8], in space: GroupID, isRepeatable: Bool) -> [UInt8]? {
+        guard self.maps[space] != nil else { return nil }
+        return self.node.definitions(of: space)?.command(ordering: change, isRepeatable: isRepeatable)
+    }
+
+    func spreadDefinitions(of space: GroupID, _ completion: @escaping ([String]) -> Void) {
+        guard let definitions = self.node.definitions(of: space) else { return completion([self.node.name(of: space)]) }
+        definitions.spread(completion)
+    }
+
+    /// Once a second. A shard may have been down during a change, or the node that made the change may have died.
+    func catchUpShards() {
+        for (group, map) in self.maps where group == map.parent && !self.catchingUp.contains(group) {
+            guard let definitions = self.node.definitions(of: group) else { continue }
+            self.catchingUp.insert(group)
+            definitions.catchUp { self.catchingUp.remove(group) }
+        }
+    }
+
+    // MARK: Replies
 
     func deliver(_ bytes: UnsafeRawBufferPointer, ofShard reply: Reply, to client: ClientID) {
         if case .notice = reply.outcome { return self.answer(client, reply.outcome, bytes) }

@@ -21,6 +21,9 @@ final class RedisFrontEnd {
     lazy var router = ShardRouter(delegate: self)
     /// Of the sharded caches, by the group of each shard.
     var maps: [GroupID: ShardMap] = [:]
+    /// Sharded caches whose functions and settings this node is copying.
+    var catchingUp: Set<GroupID> = []
+    var freshness = FreshnessWatch()
     /// Exports under way, each on a thread of its own.
     var copies: [UInt64: JoinableThread] = [:]
     var lastCopy: UInt64 = 0
@@ -86,15 +89,25 @@ extension RedisFrontEnd: RunningService {
         case .tick:
             self.server.supervise()
             self.publishRequests()
-        case .second: self.forgetDepartedSubscribers()
+            if self.discoveryPorts.contains(.cluster) { self.server.discovery.observeLeaders(of: self.maps.keys) }
+        case .second:
+            self.forgetDepartedSubscribers()
+            self.catchUpShards()
+            self.confirmTrackedSpaces()
         case .accountsChanged: self.server.followAccounts()
-        case .spaceOpened(let group): self.measure(group)
+        case .spaceOpened(let group):
+            self.measure(group)
+            // It may be the first state of a space that a client has tracked since the node's start.
+            if self.node.hasCopy(of: group) { self.server.trackers.stateReplaced(in: self.space(of: group)) }
         case .spaceDropped(let group):
             self.maps[group] = nil
+            self.server.discovery.coverage.forget(group)
             self.server.spaceDropped(group)
         case .stateReplaced(let group, let hasSkipped):
             self.measure(group)
             self.server.stateReplaced(in: self.space(of: group), hasSkipped: hasSkipped)
+            // The turn's replies have left already, and no invalidation may wait for the next.
+            self.server.flush()
         }
     }
 

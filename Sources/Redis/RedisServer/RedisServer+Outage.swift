@@ -10,7 +10,8 @@ extension RedisServer {
         let now = NIODeadline.now()
         for connection in self.connections.values where !connection.isClosing {
             let isListening = connection.subscriptions.contains { self.outage.affects($0.space) }
-            guard isListening || connection.usedSpace.map(self.outage.affects) ?? false else { continue }
+            let isTracking = connection.tracking?.spaces.contains { $0.value && self.outage.affects($0.key) } ?? false
+            guard isListening || isTracking || connection.usedSpace.map(self.outage.affects) ?? false else { continue }
             _ = self.unblock(connection.id, .cutOff)
             // A pipeline that never pauses is cut short: what it has sent beyond that was never run.
             let deadline = connection.turnedAwayBy ?? now + .seconds(1)

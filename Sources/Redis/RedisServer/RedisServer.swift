@@ -66,6 +66,7 @@ package final class RedisServer {
     var backend: (any RedisBackend)?
     private var listeners: [any Channel] = []
     let discovery = Discovery()
+    private(set) lazy var trackers = Trackers(self)
     private(set) var connections: [ConnectionID: RedisConnection] = [:]
     private var dirty: [RedisConnection] = []
     /// What the connections hold: see `RedisConnection.heldBytes`.
@@ -235,6 +236,7 @@ package final class RedisServer {
         self.traffic.count(now: .now())
         self.askPostponed()
         self.discovery.tick()
+        self.trackers.evict()
         if !self.outage.spaces.isEmpty { self.turnClientsAway() }
         for clients in self.spaces.values {
             self.noteListeners(clients)
@@ -312,6 +314,7 @@ package final class RedisServer {
         self.discovery.sentinelClients[connection.id] = nil
         self.unsubscribe(connection)
         self.endWaiting(connection, takesNothing: true)
+        connection.endTracking()
         self.monitors.remove(connection.id)
         self.backend?.closed(connection.id)
         if self.connections.isEmpty { self.whenEmpty?.succeed() }

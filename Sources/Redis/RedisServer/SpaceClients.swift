@@ -1,5 +1,6 @@
 package import Cache
 package import Replication
+import Sharding
 
 /// This node's clients of one space: who listens to its channels, and who waits for its keys. Both are the space's, as its
 /// keys are: what is published in one is heard by nobody in another. A client that goes on to another space listens on in
@@ -40,21 +41,28 @@ extension RedisServer {
 
     /// What an entry of a space's log means for this node's clients, or a command of `client` alone.
     package func notice(_ notice: Notice, of client: ConnectionID, in space: GroupID) {
-        if case .slow(let microseconds, let words) = notice {
+        switch notice {
+        case .slow(let microseconds, let words):
             guard let connection = self.connections[client] else { return }
-            return self.slowLog.add(words, microseconds: microseconds, of: connection)
+            self.slowLog.add(words, microseconds: microseconds, of: connection)
+        case .invalidated(let invalidation): self.trackers.invalidate(invalidation, in: space, by: client)
+        case .scriptRead(let keys): self.connections[client]?.scriptRead(keys, in: space)
+        case .message, .changed, .settled, .ready, .vanished, .forgotten:
+            if let clients = self.spaces[space] { self.notice(notice, of: client, to: clients) }
         }
-        guard let clients = self.spaces[space] else { return }
+    }
+
+    private func notice(_ notice: Notice, of client: ConnectionID, to clients: SpaceClients) {
         switch notice {
         case .message(let kind, let channel, let message): self.publish(kind, channel, message, to: clients)
         case .changed(let isByKey, let key, let event):
             let database = clients.firstDatabase + key.database
-            if isByKey {
-                self.publish(.channel, Array("__keyspace@\(database)__:".utf8) + key.key, event, to: clients)
-            } else {
-                self.publish(.channel, Array("__keyevent@\(database)__:".utf8) + event, key.key, to: clients)
+            let channel =
+                isByKey ? "__keyspace@\(database)__:".utf8 + key.key : "__keyevent@\(database)__:".utf8 + event
+            self.publish(.channel, channel, isByKey ? event : key.key, to: clients) { connection in
+                connection.port != .cluster || self.isMaster(of: key.key, in: clients.space)
             }
-        case .slow: break
+        case .slow, .invalidated, .scriptRead: break
         case .settled(let command): clients.waiting.settle(client, command)
         case .ready(let key): self.wake(key, clients)
         case .vanished(let key): self.streamVanished(key, clients)
@@ -63,10 +71,19 @@ extension RedisServer {
         }
     }
 
+    /// Cluster clients listen to the events of a sharded cache at every master, so one of them has to tell each.
+    private func isMaster(of key: [UInt8], in space: GroupID) -> Bool {
+        guard let map = self.backend?.shards(of: space) else { return true }
+        return self.discovery.announcesEvents(of: map.shards[map.position(of: HashSlot.of(key))].group)
+    }
+
     /// A space's state was made anew, and nobody saw meanwhile which keys got elements: who waits asks again. Where what was
     /// published is lost too, who listens is told by the end of its connection.
     package func stateReplaced(in space: GroupID, hasSkipped: Bool) {
+        self.trackers.stateReplaced(in: space)
         guard let clients = self.spaces[space] else { return }
+        // A state that was started empty knows of no subscribers.
+        clients.subscribers.sayAll()
         self.tellAwaited(clients)
         for waiting in clients.waiting.clients { for key in waiting.keys { self.wake(key, clients) } }
         if hasSkipped { self.endListeners(in: space) }
@@ -74,6 +91,7 @@ extension RedisServer {
 
     /// Nothing comes from it any more.
     package func spaceDropped(_ space: GroupID) {
+        self.trackers.spaceDropped(space)
         guard let clients = self.spaces[space] else { return }
         self.endListeners(in: space)
         for waiting in clients.waiting.clients { _ = self.unblock(waiting.connection, .spaceDropped) }

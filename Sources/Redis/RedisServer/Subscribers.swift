@@ -190,10 +190,13 @@ extension RedisServer {
 
     // MARK: Messages
 
-    func publish(_ kind: ChannelKind, _ channel: [UInt8], _ message: [UInt8], to clients: SpaceClients) {
+    func publish(
+        _ kind: ChannelKind, _ channel: [UInt8], _ message: [UInt8], to clients: SpaceClients,
+        where hears: (RedisConnection) -> Bool = { _ in true }
+    ) {
         let subscribers = clients.subscribers
         if let listeners = subscribers.listeners[Subscription(space: clients.space, kind: kind, name: channel)] {
-            self.send(to: listeners) { reply in
+            self.send(to: listeners, where: hears) { reply in
                 reply.push(3)
                 if kind == .shard { reply.bulk("smessage") } else { reply.bulk("message") }
                 reply.bulk(channel)
@@ -206,7 +209,7 @@ extension RedisServer {
                 channel.withUnsafeBytes { globMatches(pattern, $0) }
             }
             guard isMatch, let listeners = subscribers.listeners[pattern] else { continue }
-            self.send(to: listeners) { reply in
+            self.send(to: listeners, where: hears) { reply in
                 reply.push(4)
                 reply.bulk("pmessage")
                 reply.bulk(pattern.name)
@@ -217,14 +220,16 @@ extension RedisServer {
     }
 
     /// The same bytes to all that speak the same protocol.
-    private func send(to listeners: [ConnectionID], _ body: (inout ReplyBuffer) -> Void) {
+    private func send(
+        to listeners: [ConnectionID], where hears: (RedisConnection) -> Bool, _ body: (inout ReplyBuffer) -> Void
+    ) {
         var reply = ReplyBuffer()
         body(&reply)
         let newer = reply.bytes
         var older = newer
         older[0] = 0x2a
         for id in listeners {
-            guard let connection = self.connections[id] else { continue }
+            guard let connection = self.connections[id], hears(connection) else { continue }
             connection.push(connection.version == 2 ? older : newer)
         }
     }

@@ -12,8 +12,10 @@ enum Route {
     case one(shard: Int)
     case divided([Part], ReplyMerge)
 
-    /// - Parameter listed: the shards that KEYS, SCAN, DBSIZE, RANDOMKEY and FUNCTION cover, in ascending order.
-    init(_ command: UnsafeRawBufferPointer, by map: ShardMap, listed: () -> [Int]) {
+    /// - Parameters:
+    ///   - listed: the shards that KEYS, DBSIZE and RANDOMKEY cover, in ascending order.
+    ///   - scanned: the same for SCAN.
+    init(_ command: UnsafeRawBufferPointer, by map: ShardMap, listed: () -> [Int], scanned: () -> [Int]) {
         let use = SlotUse(of: command)
         guard use.isCrossing, let reader = CommandReader(command), let id = reader.id else {
             self = .one(shard: map.position(of: use.slots?.lowerBound ?? 0))
@@ -27,17 +29,19 @@ enum Route {
             subcommands.contains { word in arguments.first.map { spells($0, word) } ?? false }
         }
         switch id {
-        case .mget, .mset, .del, .unlink, .exists, .touch: self = Self.byKey(id, arguments, map)
-        case .scan: self = Self.scan(arguments, map, listed: listed())
+        case .mget, .mset, .del, .unlink, .exists, .touch:
+            self = Self.byKey(id, arguments, map, isNoTouch: reader.isNoTouch)
+        case .scan: self = Self.scan(arguments, map, listed: scanned())
         case .keys: self = each(listed(), .concatenation)
         case .dbsize: self = each(listed(), .sum)
         case .randomkey: self = each(listed(), .anyKey)
         case .script where has("exists"): self = each(map.shards.indices, .conjunction)
         case .script: self = has("load", "flush") ? each(map.shards.indices, .first) : .one(shard: 0)
-        case .function:
+        // Changes of functions and settings come as `define`, for the first shard, once all nodes know that command.
+        case .function where has("load", "flush", "delete", "restore"):
             // Cluster clients send it to every master, and a shard refuses a library that it has.
-            let shards = listed().isEmpty ? Array(map.shards.indices) : listed()
-            self = has("load", "flush", "delete", "restore") ? each(shards, .first) : .one(shard: shards[0])
+            self = each(listed().isEmpty ? Array(map.shards.indices) : listed(), .first)
+        case .function: self = .one(shard: 0)
         // Any shard may publish: a script, or a keyspace event. So each knows all subscriptions.
         case .flushdb, .flushall, .setting, .subscriptions: self = each(map.shards.indices, .first)
         case .exec where use.slots?.lowerBound == use.slots?.upperBound:
@@ -48,7 +52,9 @@ enum Route {
 
     private static func error(_ text: String) -> Route { .divided([], .error(text)) }
 
-    private static func byKey(_ id: CommandID, _ arguments: [UnsafeRawBufferPointer], _ map: ShardMap) -> Route {
+    private static func byKey(_ id: CommandID, _ arguments: [UnsafeRawBufferPointer], _ map: ShardMap, isNoTouch: Bool)
+        -> Route
+    {
         let step = CommandTable.spec(id).keys.step
         guard arguments.count % step == 0 else { return .error("ERR wrong number of arguments for 'mset' command") }
         var words = [[UnsafeRawBufferPointer]](repeating: [], count: map.shards.count)
@@ -61,6 +67,7 @@ enum Route {
             var command: [UInt8] = []
             CommandCoding.begin(id, argumentCount: words[shard].count, into: &command)
             for word in words[shard] { CommandCoding.append(word, into: &command) }
+            if isNoTouch { CommandCoding.markAsNoTouch(&command) }
             return Part(shard: shard, command: command)
         }
         return .divided(parts, id == .mget ? .values(owners: owners) : id == .mset ? .first : .sum)

@@ -159,6 +159,9 @@ extension Situation {
                 command: "kintsugi space alter \(space.name) --maxmemory SIZE")
             findings.append(Finding("\(name) uses \(size(used)) of its quota of \(size(quota))", remedy: remedy))
         }
+        for shard in space.shards_behind ?? [] {
+            findings.append(Finding("the shard \(shard) is behind with the functions and settings of \(space.name)"))
+        }
         for copy in space.postgres?.copies ?? [] where copy.state != "down" {
             guard let problem = copy.problem else { continue }
             let subject = "the copy of \(space.name) on node \(copy.node)"

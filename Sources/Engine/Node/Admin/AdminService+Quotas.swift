@@ -58,6 +58,18 @@ extension AdminService {
         }
         let policy = settings.maxMemoryPolicy.flatMap(EvictionPolicy.init)
         let command = cache.command(settingQuota: settings.maxMemory, policy: policy)
+        if let definitions = ShardDefinitions(of: space.group.id, at: self.node) {
+            return self.node.write(definitions.command(ordering: command), to: space.group.id) { answer in
+                guard case .reply(let reply) = answer, reply.first == UInt8(ascii: "+") else {
+                    return completion(.failure(unconfirmed))
+                }
+                definitions.spread { behind in
+                    let names = behind.joined(separator: "', '")
+                    let late = SpaceRefusal(.notInTime, "'\(names)' will get the new memory settings when available")
+                    completion(behind.isEmpty ? .success(space) : .failure(late))
+                }
+            }
+        }
         let parts = self.core.parts(of: space)
         var (awaited, failed) = (parts.count, [String]())
         for part in parts {

@@ -146,7 +146,11 @@ extension AdminService {
         let zones = self.core.zones
         return spaces.filter { !$0.isHidden }.map { space in
             let shards = space.shard == nil ? [] : self.core.parts(of: space)
-            return SpaceInfo(shards: shards.map { self.info($0, zones: zones) }) ?? self.info(space, zones: zones)
+            var info = SpaceInfo(shards: shards.map { self.info($0, zones: zones) }) ?? self.info(space, zones: zones)
+            if let behind = ShardDefinitions(of: space.group.id, at: self.node)?.behind, !behind.isEmpty {
+                info.shards_behind = behind
+            }
+            return info
         }
     }
 
@@ -237,8 +241,14 @@ extension AdminService {
                 return completion(.failure(.refused(refusal.description)))
             }
             let away = recovery.lost.map(\.node).filter { !self.core.isUp($0) }.map(\.number)
-            let (aside, deleted) = recovery.keepsDisks ? ([], away) : (away, [])
-            completion(.success(.spaceRecovered(SpaceRecovery(aside: aside, deleted: deleted))))
+            var outcome = SpaceRecovery(aside: recovery.keepsDisks ? [] : away, deleted: [])
+            // A copy is deleted only if it has a successor.
+            if recovery.keepsDisks, recovery.end.index > 0 {
+                outcome.deleted = away
+            } else if recovery.keepsDisks {
+                outcome.copy_aside = away
+            }
+            completion(.success(.spaceRecovered(outcome)))
         }
     }
 }

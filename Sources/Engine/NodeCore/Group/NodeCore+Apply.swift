@@ -68,10 +68,11 @@ extension NodeCore {
     }
 
     /// Those of the entry that is being applied: for this node's clients, and for those of nodes that keep no copy.
-    private func takeNotices(of group: Group, for client: ClientID = 0) {
+    private func takeNotices(of group: Group, for client: ClientID = 0, from origin: NodeID? = nil) {
         guard !self.call.notices.isEmpty else { return }
         group.host?.backlog.note(
-            self.call.notices, at: group.position(of: self.call.index), group.sessions, now: self.now)
+            self.call.notices, from: self.call.version >= Feature.redis74.version ? origin : nil,
+            at: group.position(of: self.call.index), group.sessions, now: self.now)
         self.giveNotices(of: group, for: client)
     }
 
@@ -189,7 +190,7 @@ extension NodeCore {
         // Below that its client had the reply, and the state went back since, to a snapshot.
         let client =
             isOwn && sequence >= group.origin.firstUnapplied ? group.origin.applied(sequence, now: self.now) : nil
-        self.takeNotices(of: group, for: client ?? 0)
+        self.takeNotices(of: group, for: client ?? 0, from: block.origin)
         self.call.budget -= self.call.reply.count
         self.call.reply.withUnsafeBytes { reply in
             group.sessions[at].remember(reply)

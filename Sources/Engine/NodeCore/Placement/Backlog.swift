@@ -21,6 +21,8 @@ struct Backlog {
         var position: LogPosition
         var given: Instant
         var bytes: [UInt8]
+        /// Whose command has caused it, if its node may be told.
+        var origin: NodeID?
         /// How far each stream was applied.
         var streams: [(node: NodeID, run: Run, lastSequence: UInt64)]
 
@@ -41,10 +43,13 @@ struct Backlog {
     /// - Parameter index: of the state that entries are applied to from now on.
     init(after index: LogIndex = 0) { self.forgotten = index }
 
-    mutating func note(_ notices: [[UInt8]], at position: LogPosition, _ sessions: SessionTable, now: Instant) {
+    mutating func note(
+        _ notices: [[UInt8]], from origin: NodeID? = nil, at position: LogPosition, _ sessions: SessionTable,
+        now: Instant
+    ) {
         let streams = sessions.sessions.map { ($0.node, $0.run, $0.lastSequence) }
         for bytes in notices {
-            let notice = Notice(position: position, given: now, bytes: bytes, streams: streams)
+            let notice = Notice(position: position, given: now, bytes: bytes, origin: origin, streams: streams)
             self.notices.append(notice)
             self.bytes += notice.memoryBytes
         }
@@ -77,7 +82,9 @@ struct Backlog {
             let first = (self.notices.lastIndex { $0.position <= mark.heard } ?? -1) + 1
             report.notices = self.notices[first...].map { notice in
                 let own = notice.streams.first { $0.node == mark.node && $0.run == report.stream.run }
-                return Report.Notice(after: own?.lastSequence ?? 0, bytes: notice.bytes)
+                return Report.Notice(
+                    after: own?.lastSequence ?? 0, isOfNextCommand: own != nil && notice.origin == mark.node,
+                    bytes: notice.bytes)
             }
         }
         if hasSession { (mark.run, mark.next) = (report.stream.run, report.stream.lastSequence + 1) }

@@ -72,6 +72,7 @@ extension NodeCore {
             guest.isDue = true
             self.expireRequests(of: guest)
             self.superviseCopies(of: guest)
+            if self.givenUpCopies.isRetryDue(guest.id, now: self.now) { self.reviewCopies() }
             // Its successor says so when it leads, but that word may be lost.
             if let host = guest.host, self.peers.contains(where: { $0.member.node == host && $0.isInDoubt }) {
                 self.endVisit(of: guest)
@@ -279,7 +280,8 @@ extension NodeCore {
         }
         for notice in report.notices {
             self.deliver(report.stream, through: notice.after, at: guest)
-            self.give(notice.bytes, of: guest.id, for: 0)
+            let isOwn = notice.isOfNextCommand && report.stream.run == guest.origin.run
+            self.give(notice.bytes, of: guest.id, for: isOwn ? guest.origin.client(ofNext: notice.after + 1) : 0)
         }
         self.deliver(report.stream, through: .max, at: guest)
     }

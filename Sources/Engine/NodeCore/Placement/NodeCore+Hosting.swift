@@ -20,7 +20,7 @@ final class Visitor {
     var channel: VisitChannel
     var bookmark: Bookmark
     /// Of the last report that was sent.
-    var told: (run: Run, end: LogPosition, at: Instant)?
+    var told: (run: Run, end: LogPosition, summaryVersion: UInt64, at: Instant)?
     let state: (any HostedState)?
     var watched: Set<[UInt8]> = []
     /// It gets what is on its way, and nothing more: it has to come again.
@@ -74,14 +74,16 @@ extension NodeCore {
         }
         var report = host.backlog.report(
             since: &visitor.bookmark, to: end, group.sessions, isWatching: !visitor.watched.isEmpty)
-        if let told = visitor.told, told.run == report.stream.run, report.stream.replies.isEmpty,
+        let summaryVersion = visitor.state?.summaryVersion ?? 0
+        if let told = visitor.told, told.run == report.stream.run, told.summaryVersion == summaryVersion,
+            report.stream.replies.isEmpty,
             report.notices.isEmpty, !report.hasSkipped, self.now - told.at < Self.reportInterval
         {
             return
         }
         report.summary = visitor.state?.summary ?? []
         report.size = StateSize(keys: visitor.state?.count ?? 0, bytes: group.paged?.size ?? group.machine.usedMemory)
-        visitor.told = (report.stream.run, end, self.now)
+        visitor.told = (report.stream.run, end, summaryVersion, self.now)
         visitor.channel.send(.report(report))
     }
 

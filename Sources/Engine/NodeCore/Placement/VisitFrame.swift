@@ -33,6 +33,8 @@ struct Report: Equatable {
     struct Notice: Equatable {
         /// The node's last command before it: a subscriber hears what is published after its SUBSCRIBE, and nothing earlier.
         var after: UInt64
+        /// The node's command that follows `after` has caused it. From `Feature.redis74` on, as the top bit of that number.
+        var isOfNextCommand = false
         var bytes: [UInt8]
     }
 
@@ -104,7 +106,7 @@ extension VisitFrame {
             }
             stream(report.stream)
             list(report.notices) {
-                number($0.after)
+                number($0.after | ($0.isOfNextCommand ? Report.Notice.ownBit : 0))
                 bytes($0.bytes)
             }
             number(report.hasSkipped ? 1 : 0)
@@ -139,12 +141,20 @@ extension VisitFrame {
             var report = try Report(end: LogPosition(term: number(), index: number()))
             report.endings = try list { try Report.Ending(term: number(), stream: stream()) }
             report.stream = try stream()
-            report.notices = try list { try Report.Notice(after: number(), bytes: bytes()) }
+            report.notices = try list { try Report.Notice(marked: number(), bytes: bytes()) }
             report.hasSkipped = try number() != 0
             report.summary = try bytes()
             report.size = try StateSize(keys: size(), bytes: size())
             self = .report(report)
         default: throw MalformedBytes("a frame of unknown kind")
         }
+    }
+}
+
+extension Report.Notice {
+    fileprivate static let ownBit: UInt64 = 1 << 63
+
+    fileprivate init(marked: UInt64, bytes: [UInt8]) {
+        self.init(after: marked & ~Self.ownBit, isOfNextCommand: marked & Self.ownBit != 0, bytes: bytes)
     }
 }

@@ -70,6 +70,8 @@ struct OriginStream {
     /// Some commands have left this node and have no outcome.
     var hasSent: Bool { self.blocks.contains(where: \.isSent) }
     var isEmpty: Bool { self.waiting.isEmpty }
+    /// Who waits for this command, if it is the next to be applied; else 0.
+    func client(ofNext sequence: UInt64) -> ClientID { sequence == self.firstUnapplied ? self.waiting.first ?? 0 : 0 }
     /// When the oldest command arrived whose client has no answer yet.
     var waitingSince: Instant? { self.blocks.first { !$0.answeredUnknown }?.created }
     var hasAttachedReads: Bool { !self.reads.isEmpty }

@@ -27,6 +27,8 @@ typedef enum {
     KINTSUGI_SCRIPT_SEALED,
     /// Its mathematics does not depend on the processor. All that it builds outside its arena has a limit, and counts as work.
     KINTSUGI_SCRIPT_PORTABLE,
+    /// The version that it is told is 7.4, and `server` is another name of `redis`.
+    KINTSUGI_SCRIPT_REDIS_7_4,
 } kintsugi_script_rules;
 
 typedef enum {

@@ -29,6 +29,18 @@ struct Aggregate {
 
     var count: Int { self.first.count }
 
+    /// Of the value of its record.
+    var recordBytes: Int {
+        self.form.treeCount * 8 + (self.form == .expiringHash ? MemoryLayout<FieldExpiries.Span>.size : 0)
+    }
+
+    func write(to value: UnsafeMutableRawBufferPointer) {
+        value.storeBytes(of: self.first.word, as: UInt64.self)
+        if self.form.treeCount > 1 { value.storeBytes(of: self.second.word, toByteOffset: 8, as: UInt64.self) }
+        guard self.form == .expiringHash else { return }
+        value.storeBytes(of: self.expiries.span(ofFields: self.count), toByteOffset: 16, as: FieldExpiries.Span.self)
+    }
+
     mutating func drop(_ nodes: TreeNodes) {
         self.first.drop(nodes)
         self.second.drop(nodes)
@@ -71,15 +83,14 @@ extension CacheMachine {
             self.remove(key, keepsTrees: aggregate.isStored)
             return
         }
-        self.set(
-            key, valueLength: aggregate.form.treeCount * 8, expiry: aggregate.expiry, form: aggregate.form,
-            keepsTrees: aggregate.isStored
-        ) { words in
-            words.storeBytes(of: aggregate.first.word, as: UInt64.self)
-            if aggregate.form.treeCount > 1 {
-                words.storeBytes(of: aggregate.second.word, toByteOffset: 8, as: UInt64.self)
-            }
+        if aggregate.form == .expiringHash, self.fieldCount(aggregate) == 0 {
+            self.remove(key, keepsTrees: aggregate.isStored)
+            var over = aggregate
+            return over.drop(self.nodes)
         }
+        self.set(
+            key, valueLength: aggregate.recordBytes, expiry: aggregate.expiry, form: aggregate.form,
+            keepsTrees: aggregate.isStored, fill: aggregate.write)
     }
 
     /// One of its own with the same elements. O(n).
@@ -171,7 +182,11 @@ extension CacheMachine {
     /// To be called before a write that answers with values takes effect: where its reply could not be kept for its client,
     /// it does nothing. A single value alone always may.
     func mustKeep(_ reply: ReplyBuffer, count: Int = 1) throws(CommandError) {
-        guard count > 1 || self.long.transaction != nil, reply.bytes.count > Self.maxTransactionReplyBytes else {
+        try self.mustKeep(bytes: reply.bytes.count, count: count)
+    }
+
+    func mustKeep(bytes: Int, count: Int) throws(CommandError) {
+        guard count > 1 || self.long.transaction != nil, bytes > Self.maxTransactionReplyBytes else {
             return
         }
         throw CommandError("ERR nothing was done: the reply would have more than 16 MiB; ask for less at once")
@@ -179,11 +194,14 @@ extension CacheMachine {
 
     /// Answers with elements by chance: `count` different ones, or as many as there are; where it is negative, as often as
     /// that, and any may come again. False where it pauses, which only those do.
+    ///
+    /// - Parameter gaps: leave at least one element.
     func answer(
-        chosen count: Int, of tree: PackedTree, inPairs: Bool, _ reply: inout ReplyBuffer,
+        chosen count: Int, of tree: PackedTree, without gaps: Gaps = Gaps(), inPairs: Bool, _ reply: inout ReplyBuffer,
         write: (inout ReplyBuffer, TreeElement) -> Void
     ) -> Bool {
-        let number = count < 0 ? -count : min(count, tree.count)
+        let available = tree.count - gaps.count
+        let number = count < 0 ? -count : min(count, available)
         // An empty element has this many bytes: so many are known to be too many.
         guard number <= Self.maxReplyBytes / 6 else {
             self.refuseReply(&reply)
@@ -203,7 +221,7 @@ extension CacheMachine {
         if count < 0 {
             while self.long.step < number, isWhole {
                 guard self.mayGoOn else { return false }
-                isWhole = add(tree[self.random(below: tree.count)])
+                isWhole = add(tree[gaps.position(of: self.random(below: available))])
                 self.long.step += 1
             }
         } else if number == tree.count {
@@ -212,8 +230,8 @@ extension CacheMachine {
                 return isWhole
             }
         } else {
-            for position in self.randomPositions(number, below: tree.count) where isWhole {
-                isWhole = add(tree[position])
+            for position in self.randomPositions(number, below: available) where isWhole {
+                isWhole = add(tree[gaps.position(of: position)])
             }
         }
         if !isWhole { self.refuseReply(&reply) }
@@ -227,6 +245,7 @@ extension CacheMachine {
         var cursor: UInt64
         var count = 10
         var pattern: UnsafeRawBufferPointer?
+        var hasValues = true
     }
 
     func walk() throws(CommandError) -> Walk {
@@ -235,7 +254,7 @@ extension CacheMachine {
     }
 
     /// The options after key and cursor.
-    func readOptions(of walk: inout Walk) throws(CommandError) {
+    func readOptions(of walk: inout Walk, isOfHash: Bool = false) throws(CommandError) {
         var at = 2
         while at < self.arguments.count {
             if self.isWord(at: at, "count"), at + 1 < self.arguments.count {
@@ -244,6 +263,11 @@ extension CacheMachine {
                 walk.count = Int(min(count, 10_000))
             } else if self.isWord(at: at, "match"), at + 1 < self.arguments.count {
                 walk.pattern = self.arguments[at + 1]
+            } else if self.isWord(at: at, "novalues"), !self.isBeforeVersion8 {
+                guard isOfHash else { throw CommandError("ERR NOVALUES option can only be used in HSCAN") }
+                walk.hasValues = false
+                at += 1
+                continue
             } else {
                 throw .syntax
             }
@@ -285,6 +309,25 @@ extension CacheMachine {
         reply.bulk(Array(String(next).utf8))
         reply.array(written)
         reply.bytes += elements.bytes
+    }
+}
+
+/// Positions in a tree whose elements do not count.
+struct Gaps {
+    private var positions: [Int] = []
+
+    init(_ positions: [Int] = []) { self.positions = positions.sorted() }
+
+    var count: Int { self.positions.count }
+
+    /// Of the element that has this place among the others. O(log gaps).
+    func position(of place: Int) -> Int {
+        var (low, high) = (0, self.positions.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if self.positions[middle] - middle <= place { low = middle + 1 } else { high = middle }
+        }
+        return place + low
     }
 }
 

@@ -128,9 +128,11 @@ extension CacheMachine {
         }
         let count = (words.count - streams - 1) / 2
         let ids = words.count - count..<words.count
-        guard ids.contains(where: { words[$0] == [0x24] }) else { return nil }
+        // `+` waits only while the stream is empty, and then for whatever comes first.
+        let open = ids.filter { words[$0] == Array("$".utf8) || words[$0] == Array("+".utf8) }
+        guard !open.isEmpty else { return nil }
         self.select(reader.database)
-        for at in ids where words[at] == [0x24] {
+        for at in open {
             let stream = words[at - count].withUnsafeBytes { try? self.aggregate($0, .stream) }
             let last = stream.map { $0.head.last } ?? .zero
             words[at] = Array("\(last.milliseconds)-\(last.sequence)".utf8)

@@ -129,6 +129,7 @@ extension CacheMachine {
             self.databases.swapped[other] = self.appliedIndex
             self.change(to: self.database)
             self.noteExchange(of: [one, other])
+            self.tracking.noteAllChanged()
         }
         reply.ok()
     }

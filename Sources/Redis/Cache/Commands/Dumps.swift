@@ -7,25 +7,32 @@ extension CommandTable {
     ]
 }
 
-/// DUMP and RESTORE: what one writes the other, and Redis, reads. What Redis and Valkey write, from Redis 2.6 to 7.2, is read as well.
+/// DUMP and RESTORE: what one writes the other, and Redis, reads. What Redis 2.6 to 8.8 and Valkey write is read as well.
 extension CacheMachine {
     func dump(_ reply: inout ReplyBuffer) throws(CommandError) {
         guard let record = self.lookup(self.arguments[0], touches: false) else { return reply.null() }
         var dump = RedisDump()
-        dump.put(RedisKind(record.form.type).rawValue)
+        let kind = RedisKind(record.form)
+        dump.put(kind.rawValue)
         guard record.form.treeCount > 0 else {
             dump.put(string: record.value)
             return reply.bulk(dump.sealed())
         }
         let value = self.aggregate(record)
         self.budget -= value.count * 64
+        if value.form == .expiringHash { _ = self.fieldCount(value) }
         var writer = RedisValueWriter(record.form)
         for (at, tree) in [value.first, value.second].prefix(record.form.treeCount).enumerated() {
             writer.begin(tree: at, count: tree.count, into: &dump)
             tree.forEach { writer.put($0, ofTree: at, into: &dump) }
         }
-        writer.end(into: &dump)
-        reply.bulk(dump.sealed())
+        writer.end(at: self.nowMilliseconds, into: &dump)
+        reply.bulk(dump.sealed(version: kind.version))
+    }
+
+    /// Nil if its checksum is wrong, or the entry's version does not know the payload's.
+    func payload(_ bytes: UnsafeRawBufferPointer) -> RedisDump.Reader? {
+        RedisDump.Reader(bytes).flatMap { $0.origin != nil && self.isBeforeVersion8 ? nil : $0 }
     }
 
     func restore(_ reply: inout ReplyBuffer) throws(CommandError) {
@@ -55,19 +62,19 @@ extension CacheMachine {
         if !replaces, self.lookup(key) != nil { throw CommandError("BUSYKEY Target key name already exists.") }
         let time = try self.number(at: 1)
         guard time >= 0 else { throw CommandError("ERR Invalid TTL value, must be >= 0") }
-        guard var dump = RedisDump.Reader(self.arguments[2]) else {
+        guard var dump = self.payload(self.arguments[2]) else {
             throw CommandError("ERR DUMP payload version or checksum are wrong")
         }
         let now = Int64(self.nowMilliseconds)
         let expiry = time == 0 ? nil : isAbsolute ? time : time &+ now
-        guard let kind = dump.byte().flatMap(RedisKind.init(rawValue:)) else {
-            throw CommandError("ERR Bad data format")
-        }
+        guard let type = dump.byte() else { throw CommandError("ERR Bad data format") }
+        let kind = RedisKind(type, from: dump.origin)
         if kind == .string {
             guard let value = dump.string(), dump.isAtEnd else { throw CommandError("ERR Bad data format") }
             value.withUnsafeBytes { self.set(key, $0, expiry: expiry.map { UInt64(bitPattern: $0) }) }
         } else {
-            guard var value = self.value(kind, &dump) else { throw CommandError("ERR Bad data format") }
+            let found = if let kind { self.value(kind, &dump) } else { try self.newerValue(ofType: type, &dump) }
+            guard var value = found else { throw CommandError("ERR Bad data format") }
             guard dump.isAtEnd, !value.first.isEmpty || value.form == .stream else {
                 value.drop(self.nodes)
                 throw CommandError("ERR Bad data format")
@@ -83,6 +90,7 @@ extension CacheMachine {
     /// Nil where the bytes are no such value.
     private func value(_ kind: RedisKind, _ dump: inout RedisDump.Reader) -> Aggregate? {
         if kind.type == .stream { return self.stream(kind, &dump) }
+        if kind.hasExpiringFields { return self.expiringHash(kind, &dump) }
         var words: [[UInt8]] = []
         guard dump.words(of: kind, { words.append($0) }) else { return nil }
         var value: Aggregate
@@ -94,6 +102,36 @@ extension CacheMachine {
         }
         self.fill(&value, with: words)
         return value
+    }
+
+    /// Of a kind that is read as an older one, without its additions. Throws what it has that is lacking here.
+    private func newerValue(ofType type: UInt8, _ dump: inout RedisDump.Reader) throws(CommandError) -> Aggregate? {
+        guard let origin = dump.origin else { return nil }
+        let newer: RedisFile.Value
+        do {
+            newer = try RedisFile.value(ofType: type, from: origin, key: Array(self.arguments[0]), &dump)
+        } catch {
+            throw CommandError("ERR Bad data format: \(error.description)")
+        }
+        var value: Aggregate?
+        try? newer.withoutOmitted { plain in
+            var reader = RedisDump.Reader(value: plain.bytes)
+            value = self.value(plain.kind, &reader)
+        }
+        return value
+    }
+
+    private func expiringHash(_ kind: RedisKind, _ dump: inout RedisDump.Reader) -> Aggregate? {
+        var fields: [RedisField] = []
+        guard dump.fields(of: kind, { fields.append($0) }) else { return nil }
+        var hash = Aggregate(.packedHash)
+        for field in fields {
+            field.name.withUnsafeBytes { name in
+                field.value.withUnsafeBytes { _ = self.put(name, $0, into: &hash) }
+                self.setExpiry(of: name, to: field.expiry, in: &hash)
+            }
+        }
+        return hash
     }
 
     private func fill(_ value: inout Aggregate, with words: [[UInt8]]) {

@@ -24,6 +24,7 @@ extension CommandTable {
 /// Hashes: fields and their values. Texts and corner cases as in Redis 7.0.15.
 ///
 /// While they are few and short, fields stand in the order in which they came, as in Redis; then in that of their hashes.
+/// A field that has expired reads as absent at once, and stays in the tree until it is freed (`FieldExpiry.swift`).
 extension CacheMachine {
     /// Redis's `hash-max-listpack-entries` and `-value`.
     private static let maxPackedFields = 512
@@ -33,10 +34,11 @@ extension CacheMachine {
         form == .packedHash ? element.key : UnsafeRawBufferPointer(rebasing: element.key[Self.hashBytes...])
     }
 
-    private func find(_ field: UnsafeRawBufferPointer, in hash: Aggregate) -> Int? {
+    func find(_ field: UnsafeRawBufferPointer, in hash: Aggregate) -> Int? {
         guard hash.form == .packedHash else {
-            let (position, isFound) = hash.first.find(self.hashed(field))
-            return isFound ? position : nil
+            let key = self.hashed(field)
+            let (position, isFound) = hash.first.find(key)
+            return isFound && self.isAlive(key, in: hash) ? position : nil
         }
         var found: Int?
         hash.first.walk(0..<hash.count) { element, position in
@@ -52,10 +54,16 @@ extension CacheMachine {
     }
 
     /// Whether the field is new.
-    func put(_ field: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, into hash: inout Aggregate)
-        -> Bool
-    {
+    func put(
+        _ field: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, keepsExpiry: Bool = false,
+        into hash: inout Aggregate
+    ) -> Bool {
         self.budget -= Work.key + field.count + value.count
+        if let expiry = self.expiry(of: field, in: hash) {
+            let isOver = self.isOver(expiry)
+            if isOver || !keepsExpiry { self.setExpiry(of: field, to: nil, in: &hash) }
+            return hash.first.set(self.hashed(field), value, self.nodes) || isOver
+        }
         if hash.form == .packedHash, max(field.count, value.count) > Self.maxPackedBytes { self.unpack(&hash) }
         guard hash.form == .packedHash else { return hash.first.set(self.hashed(field), value, self.nodes) }
         if let position = self.find(field, in: hash) {
@@ -67,7 +75,16 @@ extension CacheMachine {
         return true
     }
 
-    private func unpack(_ hash: inout Aggregate) {
+    /// Whether it was there.
+    func remove(_ field: UnsafeRawBufferPointer, from hash: inout Aggregate) -> Bool {
+        self.budget -= Work.key
+        guard let position = self.find(field, in: hash) else { return false }
+        hash.first.remove(at: position, self.nodes)
+        self.setExpiry(of: field, to: nil, in: &hash)
+        return true
+    }
+
+    func unpack(_ hash: inout Aggregate) {
         var tree = PackedTree()
         hash.first.forEach { tree.set(self.hashed($0.key), $0.value, self.nodes) }
         hash.first.drop(self.nodes)
@@ -112,8 +129,7 @@ extension CacheMachine {
         }
         let before = hash.count
         let isDone = self.forEachArgument(from: 1) { at in
-            self.budget -= Work.key
-            if let position = self.find(self.arguments[at], in: hash) { hash.first.remove(at: position, self.nodes) }
+            _ = self.remove(self.arguments[at], from: &hash)
             return !hash.first.isEmpty
         }
         self.long.count += Int64(before - hash.count)
@@ -133,7 +149,7 @@ extension CacheMachine {
         let (sum, overflow) = value.addingReportingOverflow(delta)
         guard !overflow else { throw CommandError("ERR increment or decrement would overflow") }
         var digits = DecimalText(sum)
-        digits.withBytes { _ = self.put(self.arguments[1], $0, into: &hash) }
+        digits.withBytes { _ = self.put(self.arguments[1], $0, keepsExpiry: true, into: &hash) }
         self.store(hash, at: self.arguments[0])
         reply.integer(sum)
     }
@@ -156,7 +172,7 @@ extension CacheMachine {
         guard length >= 0 else { throw CommandError("ERR hash value is not a float") }
         guard length > 0 else { throw CommandError("ERR increment would produce NaN or Infinity") }
         text.removeSubrange(length...)
-        text.withUnsafeBytes { _ = self.put(self.arguments[1], $0, into: &hash) }
+        text.withUnsafeBytes { _ = self.put(self.arguments[1], $0, keepsExpiry: true, into: &hash) }
         self.store(hash, at: self.arguments[0])
         reply.bulk(text)
     }
@@ -191,7 +207,7 @@ extension CacheMachine {
     }
 
     func hlen(_ reply: inout ReplyBuffer) throws(CommandError) {
-        reply.integer(Int64(try self.aggregate(self.arguments[0], .hash)?.count ?? 0))
+        reply.integer(Int64(try self.aggregate(self.arguments[0], .hash).map(self.fieldCount) ?? 0))
     }
 
     func hexists(_ reply: inout ReplyBuffer) throws(CommandError) {
@@ -207,9 +223,11 @@ extension CacheMachine {
     /// HGETALL, HKEYS, HVALS.
     func hgetall(keys: Bool, values: Bool, _ reply: inout ReplyBuffer) throws(CommandError) -> Bool {
         let hash = try self.aggregate(self.arguments[0], .hash) ?? Aggregate(.packedHash)
+        let count = self.fieldCount(hash)
         return self.answer(hash.first, 0..<hash.count, &reply) { reply in
-            if keys, values { reply.map(hash.count) } else { reply.array(hash.count) }
+            if keys, values { reply.map(count) } else { reply.array(count) }
         } element: { reply, element in
+            guard count == hash.count || self.isAlive(element.key, in: hash) else { return }
             if keys { reply.bulk(self.field(of: element, in: hash.form)) }
             if values { reply.bulk(element.value) }
         }
@@ -218,7 +236,9 @@ extension CacheMachine {
     func hrandfield(_ reply: inout ReplyBuffer) throws(CommandError) -> Bool {
         guard self.arguments.count > 1 else {
             if let hash = try self.aggregate(self.arguments[0], .hash) {
-                reply.bulk(self.field(of: hash.first[self.random(below: hash.count)], in: hash.form))
+                let gaps = self.gaps(in: hash)
+                let position = gaps.position(of: self.random(below: hash.count - gaps.count))
+                reply.bulk(self.field(of: hash.first[position], in: hash.form))
             } else {
                 reply.null()
             }
@@ -233,7 +253,8 @@ extension CacheMachine {
             reply.array(0)
             return true
         }
-        return self.answer(chosen: count, of: hash.first, inPairs: isDoubled, &reply) { reply, element in
+        return self.answer(chosen: count, of: hash.first, without: self.gaps(in: hash), inPairs: isDoubled, &reply) {
+            reply, element in
             reply.bulk(self.field(of: element, in: hash.form))
             if isDoubled { reply.bulk(element.value) }
         }
@@ -242,11 +263,13 @@ extension CacheMachine {
     func hscan(_ reply: inout ReplyBuffer) throws(CommandError) {
         var walk = try self.walk()
         guard let hash = try self.aggregate(self.arguments[0], .hash) else { return reply.emptyWalk() }
-        try self.readOptions(of: &walk)
-        self.answer(walk, over: hash.first, isHashed: hash.form == .hash, &reply) {
+        try self.readOptions(of: &walk, isOfHash: true)
+        self.answer(walk, over: hash.first, isHashed: hash.form != .packedHash, &reply) {
             self.field(of: $0, in: hash.form)
         } write: { reply, element in
+            guard self.isAlive(element.key, in: hash) else { return 0 }
             reply.bulk(self.field(of: element, in: hash.form))
+            guard walk.hasValues else { return 1 }
             reply.bulk(element.value)
             return 2
         }

@@ -264,7 +264,7 @@ extension CacheMachine {
             case .automatic, .text: reply.bulk(record.valueLength <= 44 ? "embstr" : "raw")
             case .raw: reply.bulk("raw")
             case .packedHash, .packedSortedSet: reply.bulk("listpack")
-            case .hash, .set: reply.bulk("hashtable")
+            case .hash, .expiringHash, .set: reply.bulk("hashtable")
             case .list: reply.bulk("quicklist")
             case .integerSet: reply.bulk("intset")
             case .sortedSet: reply.bulk("skiplist")

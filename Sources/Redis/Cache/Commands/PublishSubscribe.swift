@@ -58,6 +58,10 @@ package enum Notice: Sendable {
     case vanished(DatabaseKey)
     /// The command of a client that waits, as it is to be asked again.
     case settled([UInt8])
+    /// What a command, an expiry or an eviction has changed. Only while clients track keys.
+    case invalidated(Invalidation)
+    /// The keys that a client's script has read. Likewise, and before its `invalidated`.
+    case scriptRead([[UInt8]])
 }
 
 /// Publish and subscribe. PUBLISH is a command of the log: each node hands the message to its own clients when it applies
@@ -255,7 +259,7 @@ extension CacheMachine {
 extension Notice {
     /// As it passes through the engine: u8 what it is; then u8 kind, u32 length of the channel, channel, message; or u32 node,
     /// u64 run; or u8 database, key; or u8 whether it is by key, u8 database, u32 length of the key, key, event; or
-    /// u64 microseconds, and for each word u32 length and its bytes; or a command.
+    /// u64 microseconds, and for each word u32 length and its bytes; or a command; or keys, as such words.
     var encoded: [UInt8] {
         var out: [UInt8] = []
         switch self {
@@ -282,12 +286,30 @@ extension Notice {
         case .slow(let microseconds, let words):
             out = [5]
             CommandCoding.put(microseconds, into: &out)
-            for word in words {
-                CommandCoding.put(UInt32(word.count), into: &out)
-                out += word
-            }
+            out += Self.encode(words)
+        case .invalidated(.keys(let keys)): out = [7] + Self.encode(keys)
+        case .invalidated(.everything): out = [8]
+        case .scriptRead(let keys): out = [9] + Self.encode(keys)
         }
         return out
+    }
+
+    private static func encode(_ words: [[UInt8]]) -> [UInt8] {
+        var out: [UInt8] = []
+        for word in words { word.withUnsafeBytes { CommandCoding.append($0, into: &out) } }
+        return out
+    }
+
+    private static func words(in bytes: UnsafeRawBufferPointer, from start: Int) -> [[UInt8]]? {
+        var words: [[UInt8]] = []
+        var at = start
+        while at + 4 <= bytes.count {
+            let length = Int(UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: at, as: UInt32.self)))
+            guard length <= bytes.count - at - 4 else { return nil }
+            words.append(Array(bytes[at + 4..<at + 4 + length]))
+            at += 4 + length
+        }
+        return words
     }
 
     package init?(_ bytes: UnsafeRawBufferPointer) {
@@ -313,16 +335,13 @@ extension Notice {
         case 5:
             guard bytes.count >= 9 else { return nil }
             let microseconds = UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: 1, as: UInt64.self))
-            var words: [[UInt8]] = []
-            var at = 9
-            while at + 4 <= bytes.count {
-                let length = Int(UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: at, as: UInt32.self)))
-                guard length <= bytes.count - at - 4 else { return nil }
-                words.append(Array(bytes[at + 4..<at + 4 + length]))
-                at += 4 + length
-            }
+            guard let words = Self.words(in: bytes, from: 9) else { return nil }
             self = .slow(microseconds: microseconds, words)
         case 6: self = .settled(Array(bytes[1...]))
+        case 7, 9:
+            guard let keys = Self.words(in: bytes, from: 1) else { return nil }
+            self = bytes[0] == 7 ? .invalidated(.keys(keys)) : .scriptRead(keys)
+        case 8: self = .invalidated(.everything)
         default: return nil
         }
     }

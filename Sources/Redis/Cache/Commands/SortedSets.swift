@@ -28,8 +28,8 @@ extension CommandTable {
         CommandSpec(.zcard, "zcard", 2, .read, keys: (1, 1, 1)),
         CommandSpec(.zscore, "zscore", 3, .read, keys: (1, 1, 1)),
         CommandSpec(.zmscore, "zmscore", -3, .read, keys: (1, 1, 1)),
-        CommandSpec(.zrank, "zrank", 3, .read, keys: (1, 1, 1)),
-        CommandSpec(.zrevrank, "zrevrank", 3, .read, keys: (1, 1, 1)),
+        CommandSpec(.zrank, "zrank", -3, .read, keys: (1, 1, 1)),
+        CommandSpec(.zrevrank, "zrevrank", -3, .read, keys: (1, 1, 1)),
         CommandSpec(.zscan, "zscan", -3, .read, keys: (1, 1, 1)),
         CommandSpec(.zpopmin, "zpopmin", -2, .write, keys: (1, 1, 1)),
         CommandSpec(.zpopmax, "zpopmax", -2, .write, keys: (1, 1, 1)),
@@ -335,11 +335,18 @@ extension CacheMachine {
     }
 
     func zrank(isReversed: Bool, _ reply: inout ReplyBuffer) throws(CommandError) {
+        guard self.arguments.count <= 3 else {
+            throw CommandError("ERR wrong number of arguments for '\(isReversed ? "zrevrank" : "zrank")' command")
+        }
+        let hasScore = self.arguments.count == 3
+        guard !hasScore || self.isWord(at: 2, "withscore") else { throw .syntax }
         guard let set = try self.aggregate(self.arguments[0], .sortedSet),
             let score = self.score(of: self.arguments[1], in: set)
-        else { return reply.null() }
+        else { return hasScore ? reply.nullArray() : reply.null() }
         let position = set.first.find(self.key(score, self.arguments[1])).position
+        if hasScore { reply.array(2) }
         reply.integer(Int64(isReversed ? set.count - 1 - position : position))
+        if hasScore { reply.double(score) }
     }
 
     func zrandmember(_ reply: inout ReplyBuffer) throws(CommandError) -> Bool {

@@ -160,7 +160,7 @@ extension CacheMachine {
     }
 
     /// Removes the oldest entries; how many. Where "about" is enough, whole hundreds go, counted from the first that there ever
-    /// was, as Redis removes whole nodes of its tree.
+    /// was, as Redis removes whole nodes of its tree. The last node need not be full.
     private func trim(_ stream: inout Aggregate, _ options: TrimOptions) -> Int {
         var number: Int
         switch options.trimming {
@@ -175,7 +175,7 @@ extension CacheMachine {
             // XSETID may have set any number.
             let gone = Int(
                 truncatingIfNeeded: UInt64(bitPattern: stream.head.added &- Int64(stream.count)) % UInt64(node))
-            number = max(0, (gone + number) / node * node - gone)
+            if number < stream.count || self.isBeforeVersion8 { number = max(0, (gone + number) / node * node - gone) }
         }
         stream.first.remove(0..<number, self.nodes)
         return number
@@ -402,6 +402,10 @@ extension CacheMachine {
                 )
             }
             if word.elementsEqual([0x24]) { continue }
+            if word.elementsEqual("+".utf8), !self.isBeforeVersion8 {
+                if let stream, stream.count > 0 { found.append((key, stream, stream.count - 1..<stream.count)) }
+                continue
+            }
             let after = try self.parseID(word).0.next
             guard let stream, let after else { continue }
             let first = stream.position(from: after)

@@ -119,7 +119,8 @@ extension CacheMachine {
         var check = walker
         var count = 0
         while let command = check.next() {
-            guard let id = CommandReader(command)?.id, CommandTable.spec(id).kind != .local, id != .exec, id != .watch
+            guard let id = CommandReader(command)?.id, CommandTable.spec(id).kind != .local, id != .exec, id != .watch,
+                self.knows(id)
             else {
                 reply.error("ERR malformed command")
                 return nil
@@ -141,6 +142,6 @@ extension CacheMachine {
         guard let slot = self.shards[shard].find(key, hash: hash) else { return self.mayHaveRemoved(hash, since: mark) }
         // What is over and not yet freed was there when it was looked at, or went just before.
         let record = self.shards[shard].record(at: slot)!
-        return !self.isAlive(record) || record.modified > mark.index
+        return (record.firstExpiry.map(self.isOver) ?? false) || record.modified > mark.index
     }
 }

@@ -96,6 +96,7 @@ extension CacheMachine: EvictingState {
             }
         }
         self.publishEvicted()
+        self.noticeTrackedKeys()
     }
 
     private func evict(_ slot: Int, in shard: Int) {

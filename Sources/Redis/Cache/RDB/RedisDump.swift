@@ -2,8 +2,10 @@
 struct RedisDump {
     /// Of RDB files, as in Redis 7.0.
     static let version: UInt16 = 10
-    /// The newest that RESTORE takes: Redis 7.2's, and Valkey 8's.
-    static let newestVersion: UInt16 = 11
+    /// Redis 7.2's and Valkey 8's, the last that they share. Entries before version 8 restore no later one.
+    static let lastCommonVersion: UInt16 = 11
+    /// Redis 7.4's, the first in which fields expire.
+    static let versionOfExpiringFields: UInt16 = 12
     /// What stands before a library.
     static let function: UInt8 = 245
 
@@ -51,9 +53,9 @@ struct RedisDump {
     var count: Int { self.bytes.count }
 
     /// With version and checksum.
-    func sealed() -> [UInt8] {
+    func sealed(version: UInt16 = RedisDump.version) -> [UInt8] {
         var out = self.bytes
-        withUnsafeBytes(of: Self.version.littleEndian) { out += $0 }
+        withUnsafeBytes(of: version.littleEndian) { out += $0 }
         let checksum = out.withUnsafeBytes { Self.checksum($0) }
         withUnsafeBytes(of: checksum.littleEndian) { out += $0 }
         return out
@@ -91,21 +93,30 @@ struct RedisDump {
     struct Reader {
         private let bytes: UnsafeRawBufferPointer
         private(set) var offset = 0
+        /// Who has written a dump; nil if its version is one that both have.
+        private(set) var origin: RedisFile.Origin?
 
         init?(_ dump: UnsafeRawBufferPointer) {
             guard dump.count >= 10 else { return nil }
             let end = dump.count - 10
             let version = UInt16(littleEndian: dump.loadUnaligned(fromByteOffset: end, as: UInt16.self))
             let checksum = UInt64(littleEndian: dump.loadUnaligned(fromByteOffset: end + 2, as: UInt64.self))
-            guard version <= RedisDump.newestVersion,
+            let origin = RedisFile.Origin.allCases.first { $0.ownVersions.contains(Int64(version)) }
+            guard version <= RedisDump.lastCommonVersion || origin != nil,
                 checksum == 0
                     || checksum == RedisDump.checksum(UnsafeRawBufferPointer(rebasing: dump.dropLast(8)))
             else { return nil }
             self.bytes = UnsafeRawBufferPointer(rebasing: dump[..<end])
+            self.origin = origin
         }
 
         /// Of bytes that neither version nor checksum follow.
         init(value: UnsafeRawBufferPointer) { self.bytes = value }
+
+        /// What has been read from `start` on.
+        func bytes(from start: Int) -> UnsafeRawBufferPointer {
+            UnsafeRawBufferPointer(rebasing: self.bytes[start..<self.offset])
+        }
 
         var isAtEnd: Bool { self.offset == self.bytes.count }
 

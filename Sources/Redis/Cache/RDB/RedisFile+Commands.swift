@@ -42,7 +42,8 @@ extension RedisFile.Value {
             dump.put(self.kind.rawValue)
             dump.put(self.bytes)
             return try body([
-                Self.word("RESTORE"), self.key, Self.word("\(self.expiry ?? 0)"), dump.sealed(), Self.word("REPLACE"),
+                Self.word("RESTORE"), self.key, Self.word("\(self.expiry ?? 0)"),
+                dump.sealed(version: self.kind.version), Self.word("REPLACE"),
                 Self.word("ABSTTL"),
             ])
         }
@@ -54,6 +55,13 @@ extension RedisFile.Value {
                 try body([Self.word("SETRANGE"), self.key, Self.word("\(start)"), Array(part)])
             }
         case .stream: try self.forEachStreamCommand(&reader, body)
+        case .hash where self.kind.hasExpiringFields:
+            try self.forEachFieldPage { fields, expiry in
+                let time = expiry.map { [Self.word("PXAT"), Self.word("\($0)")] } ?? []
+                let head =
+                    [Self.word("HSETEX"), self.key] + time + [Self.word("FIELDS"), Self.word("\(fields.count)")]
+                try body(head + fields.flatMap { [$0.name, $0.value] })
+            }
         case .list, .set, .hash, .sortedSet: try self.forEachPart(body)
         }
         if let expiry { try body([Self.word("PEXPIREAT"), self.key, Self.word("\(expiry)")]) }

@@ -8,7 +8,7 @@ extension RedisFile {
             let alphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_")
             let id = reader.number() ?? 0
             return "of a module's type (\(String((0..<9).map { alphabet[Int(id >> UInt64(58 - 6 * $0) & 63)] })))"
-        case (22, _), (23...25, .redis): return "a hash whose fields expire (HEXPIRE)"
+        case (22...23, .redis): return "a hash of a release candidate of Redis 7.4"
         case (28, .redis): return "an array (ARSET)"
         default: return "of an unknown type (\(type))"
         }

@@ -8,6 +8,7 @@ extension RedisFile.Value {
         case .string: try self.forEachStringProbe(body)
         case .list: try self.forEachListProbe(body)
         case .set: try self.forEachSetProbe(body)
+        case .hash where self.kind.hasExpiringFields: return try self.forEachFieldProbe(body)
         case .hash: try self.forEachPairProbe(reading: "HMGET", counting: "HLEN", body) { .words($0) }
         case .sortedSet: try self.forEachPairProbe(reading: "ZMSCORE", counting: "ZCARD", body) { .scores($0) }
         case .stream: try self.forEachStreamProbe(body)
@@ -68,6 +69,27 @@ extension RedisFile.Value {
             count += words.count / 2
         }
         try body(self.probe(size, is: "\(count)"))
+    }
+
+    private func forEachFieldProbe(_ body: (RedisProbe) throws -> Void) throws {
+        func ask(_ probe: RedisProbe, until expiry: UInt64) throws {
+            var probe = probe
+            probe.expiry = expiry
+            try body(probe)
+        }
+        var count = 0
+        var span = FieldExpiries.Span(first: .max, last: 0)
+        try self.forEachFieldPage { fields, expiry in
+            let (names, end) = (fields.map(\.name), expiry ?? .max)
+            let time = Self.word(expiry.map { "\($0)" } ?? "-1")
+            let named = [Self.word("FIELDS"), Self.word("\(names.count)")] + names
+            try ask(self.probe("HMGET", names, .words(fields.map(\.value))), until: end)
+            try ask(self.probe("HPEXPIRETIME", named, .words(names.map { _ in time })), until: end)
+            count += fields.count
+            span = FieldExpiries.Span(first: min(span.first, end), last: max(span.last, end))
+        }
+        try ask(self.probe("HLEN", is: "\(count)"), until: span.first)
+        try ask(self.probe("PEXPIRETIME", is: self.expiry.map { "\($0)" } ?? "-1"), until: span.last)
     }
 
     private func forEachStreamProbe(_ body: (RedisProbe) throws -> Void) throws {

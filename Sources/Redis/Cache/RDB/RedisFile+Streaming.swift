@@ -4,7 +4,7 @@ extension RedisFile {
     ///
     /// - Parameter next: returns nil at the end.
     package static func forEach(reading next: () throws -> [UInt8]?, _ body: (Part) throws -> Void) throws {
-        let header = RedisFileWriter.magic.count
+        let header = RedisFileWriter.headerBytes
         var (window, position, isAtEnd) = ([UInt8](), Position(), false)
         while true {
             // Doubling keeps the work on a long value linear.

@@ -37,7 +37,8 @@ package struct RedisFile {
         case redis = "REDIS"
         case valkey = "VALKEY"
 
-        var newestVersion: Int64 { self == .redis ? 14 : 80 }
+        var ownVersions: ClosedRange<Int64> { self == .redis ? 12...14 : 80...80 }
+        var newestVersion: Int64 { self.ownVersions.upperBound }
     }
 
     private var origin: Origin? { Origin.allCases.first { self.bytes.starts(with: $0.rawValue.utf8) } }
@@ -130,7 +131,7 @@ package struct RedisFile {
                 throw Malformed(description: "it has \(Self.lackingSection(mark, self.origin)), which Kintsugi lacks")
             default:
                 guard let key = reader.string() else { throw damaged }
-                var value = try self.value(ofType: mark, key: key, &reader)
+                var value = try Self.value(ofType: mark, from: self.origin, key: key, &reader)
                 value.database = database
                 value.expiry = expiry
                 try body(.value(value))
@@ -139,7 +140,10 @@ package struct RedisFile {
         }
     }
 
-    private func value(ofType type: UInt8, key: [UInt8], _ reader: inout RedisDump.Reader) throws(Malformed) -> Value {
+    /// Goes past a value, and checks it.
+    static func value(
+        ofType type: UInt8, from origin: Origin?, key: [UInt8], _ reader: inout RedisDump.Reader
+    ) throws(Malformed) -> Value {
         let name = String(decoding: key.prefix(100), as: UTF8.self)
         let damaged = Malformed(description: "the value of '\(name)' is damaged")
         func lacking(_ what: String) -> Malformed {
@@ -147,9 +151,9 @@ package struct RedisFile {
         }
         let start = reader.offset
         func bytes(to end: Int) -> UnsafeRawBufferPointer {
-            UnsafeRawBufferPointer(rebasing: self.bytes[9 + start..<9 + end])
+            UnsafeRawBufferPointer(rebasing: reader.bytes(from: start).prefix(end - start))
         }
-        if self.origin == .redis, type == 26 || type == 27 {
+        if origin == .redis, type == 26 || type == 27 {
             switch reader.streamOfRedis8(hasReleasedEntries: type == 27) {
             case .damaged: throw damaged
             case .lacking(let what): throw lacking(what)
@@ -159,7 +163,7 @@ package struct RedisFile {
                     omitted: omitted.map { $0 - start })
             }
         }
-        guard let kind = RedisKind(rawValue: type) else { throw lacking(Self.lackingType(type, self.origin, &reader)) }
+        guard let kind = RedisKind(type, from: origin) else { throw lacking(Self.lackingType(type, origin, &reader)) }
         guard let length = kind == .string ? reader.skipString() : reader.skip(kind) ? 0 : nil else { throw damaged }
         guard length <= Text.maxStringBytes else {
             throw Malformed(description: "'\(name)' is longer than a value may be here: 32 MiB")

@@ -14,7 +14,7 @@ package struct RedisFileJoiner {
     package mutating func take(_ piece: ArraySlice<UInt8>) -> [UInt8] {
         let bytes = self.held + piece
         let body = bytes.dropLast(Self.trailerBytes)
-        let out = Array(body.dropFirst(self.isFirst ? 0 : max(0, RedisFileWriter.magic.count - self.passed.count)))
+        let out = Array(body.dropFirst(self.isFirst ? 0 : max(0, RedisFileWriter.headerBytes - self.passed.count)))
         self.held = Array(bytes[body.endIndex...])
         self.passed = (self.passed.count + body.count, Self.checksum(body, after: self.passed.checksum))
         self.checksum = Self.checksum(out[...], after: self.checksum)

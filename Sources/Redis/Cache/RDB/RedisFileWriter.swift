@@ -3,10 +3,11 @@ import Replication
 /// Makes of a cache's checkpoint what Redis has as `dump.rdb`, without a state: its bytes come in blocks, and out comes what
 /// follows from each. Memory: one value, or one of its elements.
 ///
-/// The file is of version 10, which Redis 7.0 and all after it read. What had expired by then is left out, as are scripts that
+/// The file is of version 10, which Redis 7.0 and all after it read; or, if a field expires, of Redis 7.4's version 12. What had expired by then is left out, as are scripts that
 /// EVALSHA knows, subscriptions and settings.
 package struct RedisFileWriter {
-    package static let magic = Array("REDIS00\(RedisDump.version)".utf8)
+    /// Of the magic and the version, with which a file begins.
+    static let headerBytes = 9
 
     /// Followed by the name of the space.
     static let numberField = "kintsugi-number-of-"
@@ -57,6 +58,8 @@ package struct RedisFileWriter {
     private let space: (name: String, number: Int)?
     /// For the later shards of a cache: Redis refuses a file that has a library twice.
     package var omitsFunctions = false
+    /// For the first shard of a cache: a later one's file, which is joined to this one, has fields that expire.
+    package var expectsExpiringFields = false
 
     /// - Parameter space: is noted in the file, so that an import can give the cache its number again.
     package init(space: (name: String, number: Int)? = nil) { self.space = space }
@@ -137,9 +140,12 @@ package struct RedisFileWriter {
             self.areas.append(
                 database.map { .database($0) } ?? (area == Databases.definitions ? .definitions : .other))
         }
-        for byte in Self.magic { self.dump.put(byte) }
+        let isNewer = header.hasExpiringFields || self.expectsExpiringFields
+        for byte in "REDIS00\(isNewer ? RedisDump.versionOfExpiringFields : RedisDump.version)".utf8 {
+            self.dump.put(byte)
+        }
         var fields = [
-            ("redis-ver", "7.0.15"), ("redis-bits", "64"), ("ctime", "\(self.now / 1000)"),
+            ("redis-ver", isNewer ? "7.4.0" : "7.0.15"), ("redis-bits", "64"), ("ctime", "\(self.now / 1000)"),
             ("kintsugi-index", "\(header.index)"),
         ]
         if let space { fields.append((Self.numberField + space.name, "\(space.number)")) }
@@ -198,7 +204,7 @@ package struct RedisFileWriter {
                 self.dump.put(Mark.expiry)
                 self.dump.put(word: record.expiry)
             }
-            self.dump.put(RedisKind(record.form.type).rawValue)
+            self.dump.put(RedisKind(record.form).rawValue)
             self.dump.put(string: key)
             return false
         }
@@ -209,7 +215,7 @@ package struct RedisFileWriter {
         _ bytes: UnsafeRawBufferPointer, _ offset: inout Int
     ) throws(CheckpointMalformed) -> Bool {
         guard self.value!.tree < self.value!.treeCount else {
-            if !self.value!.isSkipped { self.value!.writer.end(into: &self.dump) }
+            if !self.value!.isSkipped { self.value!.writer.end(at: self.now, into: &self.dump) }
             self.value = nil
             return true
         }

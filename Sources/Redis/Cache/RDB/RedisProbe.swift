@@ -10,6 +10,8 @@ package struct RedisProbe {
 
     package let command: [[UInt8]]
     let expectation: Expectation
+    /// Milliseconds since 1970 from which on the answer may be another, because a field has expired.
+    package internal(set) var expiry: UInt64?
 
     /// Whether a library of functions is loaded.
     package static func library(_ code: [UInt8]) -> RedisProbe {

@@ -1,5 +1,5 @@
-/// Redis's numbers for kinds of values, in its files and dumps. What nobody has written since Redis 2.6, what modules write and
-/// hashes whose fields expire (Redis 7.4) are not among them.
+/// Redis's numbers for kinds of values, in its files and dumps. What nobody has written since Redis 2.6, and what modules
+/// write, is not among them.
 enum RedisKind: UInt8 {
     case string = 0
     case list = 1
@@ -21,25 +21,45 @@ enum RedisKind: UInt8 {
     case stream = 19
     case packedSet = 20
     case newestStream = 21
+    /// Hashes whose fields expire: Valkey's, and Redis's two.
+    case valkeyExpiringHash = 22
+    case expiringHash = 24
+    case packedExpiringHash = 25
+
+    /// Nil if that project has no such kind, or means another by the number.
+    init?(_ number: UInt8, from origin: RedisFile.Origin?) {
+        guard let kind = RedisKind(rawValue: number), kind.origin ?? origin == origin else { return nil }
+        self = kind
+    }
+
+    /// Nil if both have it.
+    private var origin: RedisFile.Origin? {
+        self == .valkeyExpiringHash ? .valkey : self == .expiringHash || self == .packedExpiringHash ? .redis : nil
+    }
+
+    var hasExpiringFields: Bool { self.origin != nil }
+
+    /// That a dump of this kind is marked with.
+    var version: UInt16 { self.origin.map { UInt16($0.ownVersions.lowerBound) } ?? RedisDump.version }
 
     var type: ValueType {
         switch self {
         case .string: .string
         case .list, .ziplistList, .ziplists, .packedList: .list
         case .set, .integerSet, .packedSet: .set
-        case .hash, .ziplistHash, .packedHash: .hash
+        case .hash, .ziplistHash, .packedHash, .valkeyExpiringHash, .expiringHash, .packedExpiringHash: .hash
         case .oldSortedSet, .sortedSet, .ziplistSortedSet, .packedSortedSet: .sortedSet
         case .oldestStream, .stream, .newestStream: .stream
         }
     }
 
-    /// That values of this type are written as.
-    init(_ type: ValueType) {
-        switch type {
+    /// That values of this form are written as.
+    init(_ form: Record.Form) {
+        switch form.type {
         case .string: self = .string
         case .list: self = .list
         case .set: self = .set
-        case .hash: self = .hash
+        case .hash: self = form == .expiringHash ? .expiringHash : .hash
         case .sortedSet: self = .sortedSet
         case .stream: self = .stream
         }
@@ -50,12 +70,13 @@ enum RedisKind: UInt8 {
 struct RedisValueWriter {
     let form: Record.Form
     private var stream = RedisStreamWriter()
+    private var expiringHash = ExpiringHashWriter()
 
     init(_ form: Record.Form) { self.form = form }
 
     mutating func begin(tree: Int, count: Int, into dump: inout RedisDump) {
         guard self.form != .stream else { return self.stream.begin(tree: tree, count: count, into: &dump) }
-        if tree == 0 { dump.put(length: count) }
+        if tree == 0, self.form != .expiringHash { dump.put(length: count) }
     }
 
     mutating func put(_ element: TreeElement, ofTree tree: Int, into dump: inout RedisDump) {
@@ -69,6 +90,7 @@ struct RedisValueWriter {
         case .hash:
             dump.put(string: key.dropFirst(CacheMachine.hashBytes))
             dump.put(string: value)
+        case .expiringHash: self.expiringHash.put(element, ofTree: tree)
         case .set: dump.put(string: key.dropFirst(CacheMachine.hashBytes))
         case .integerSet:
             var digits = DecimalText(CacheMachine.integerMember(ofKey: key))
@@ -83,7 +105,10 @@ struct RedisValueWriter {
     }
 
     /// All trees are written.
-    func end(into dump: inout RedisDump) {
+    ///
+    /// - Parameter now: the state's time, in milliseconds.
+    func end(at now: UInt64, into dump: inout RedisDump) {
+        if self.form == .expiringHash { self.expiringHash.end(at: now, into: &dump) }
         if self.form == .stream { self.stream.end(into: &dump) }
     }
 }
@@ -116,6 +141,11 @@ extension RedisDump.Reader {
                 body(DoubleText.bytes(score))
             }
             return true
+        case .valkeyExpiringHash, .expiringHash, .packedExpiringHash:
+            return self.fields(of: kind) { field in
+                body(field.name)
+                body(field.value)
+            }
         case .integerSet: return all(self.string().flatMap(RedisDump.elements(ofIntset:)))
         case .packedHash, .packedSortedSet, .packedSet:
             return self.isPaired(kind, self.string().flatMap(RedisDump.elements(ofListpack:)), all)

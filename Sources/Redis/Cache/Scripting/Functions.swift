@@ -56,6 +56,8 @@ extension CacheMachine {
                 for record in self.shards[shard].sortedRecords() {
                     if record.key.first == Self.libraryMark {
                         self.add(Self.library(record.key.dropFirst(), record.value).library)
+                    } else if record.key.elementsEqual(Self.versionKey) {
+                        self.definitionsVersion = UInt64(littleEndianBytes: record.value) ?? 0
                     } else {
                         let name = String(decoding: record.key.dropFirst(), as: UTF8.self)
                         _ = self.follow(CacheSetting(rawValue: name), record.value)
@@ -163,10 +165,9 @@ extension CacheMachine {
     func function(_ reply: inout ReplyBuffer) throws(CommandError) -> Bool {
         if self.isWord(at: 0, "load") { return self.loadFunctions(&reply) }
         if self.isWord(at: 0, "delete"), self.arguments.count == 2 {
-            guard let library = self.libraries.first(where: { $0.name.elementsEqual(self.arguments[1]) }) else {
-                throw CommandError("ERR Library not found")
-            }
-            self.remove(library)
+            let library = self.libraries.first { $0.name.elementsEqual(self.arguments[1]) }
+            guard library != nil || self.isRepeatable else { throw CommandError("ERR Library not found") }
+            if let library { self.remove(library) }
             reply.ok()
         } else if self.isWord(at: 0, "flush") {
             guard self.arguments.count <= 2 else { throw self.wrongSubcommand() }
@@ -287,7 +288,7 @@ extension CacheMachine {
         let header: LibraryHeader
         do throws(CommandError) {
             header = try LibraryHeader(text)
-            guard replaces || !self.libraries.contains(where: { $0.name == header.name }) else {
+            guard replaces || self.isFree(header.name, for: text, among: self.libraries) else {
                 throw CommandError("ERR Library '\(String(decoding: header.name, as: UTF8.self))' already exists")
             }
         } catch {
@@ -307,6 +308,12 @@ extension CacheMachine {
             reply.error(error.text)
         }
         return true
+    }
+
+    /// Whether a library may be loaded without REPLACE.
+    private func isFree(_ name: [UInt8], for text: [UInt8], among libraries: [FunctionLibrary]) -> Bool {
+        guard let known = libraries.first(where: { $0.name == name }) else { return true }
+        return self.isRepeatable && self.code(of: known) == text
     }
 
     private func beginLoading(_ text: [UInt8]) -> ScriptRun {
@@ -353,7 +360,7 @@ extension CacheMachine {
         guard self.arguments.count == 2 || flushes || replaces || self.isWord(at: 2, "append") else {
             throw CommandError("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")
         }
-        guard var dump = RedisDump.Reader(self.arguments[1]) else {
+        guard var dump = self.payload(self.arguments[1]) else {
             throw CommandError("ERR DUMP payload version or checksum are wrong")
         }
         // All or nothing: each is run before the first is kept.
@@ -365,7 +372,7 @@ extension CacheMachine {
                 throw CommandError("ERR failed loading the given functions payload")
             }
             let header = try LibraryHeader(text)
-            guard replaces || !known.contains(where: { $0.name == header.name }) else {
+            guard replaces || self.isFree(header.name, for: text, among: known) else {
                 throw CommandError("ERR Library \(String(decoding: header.name, as: UTF8.self)) already exists")
             }
             known.removeAll { $0.name == header.name }

@@ -56,8 +56,13 @@ final class ScriptRun {
         self.slot = machine.declaredSlot
         self.start = machine.long.start
         self.database = machine.database
-        let rules = machine.isBeforeVersion7 ? KINTSUGI_SCRIPT_SEALED : KINTSUGI_SCRIPT_PORTABLE
-        kintsugi_script_follow(pointer, machine.isBeforeVersion5 ? KINTSUGI_SCRIPT_OPEN : rules)
+        kintsugi_script_follow(pointer, Self.rules(of: machine))
+    }
+
+    private static func rules(of machine: CacheMachine) -> kintsugi_script_rules {
+        if machine.isBeforeVersion5 { return KINTSUGI_SCRIPT_OPEN }
+        if machine.isBeforeVersion7 { return KINTSUGI_SCRIPT_SEALED }
+        return machine.isBeforeVersion8 ? KINTSUGI_SCRIPT_PORTABLE : KINTSUGI_SCRIPT_REDIS_7_4
     }
 
     deinit { kintsugi_script_free(self.pointer) }
@@ -241,13 +246,13 @@ extension CacheMachine {
         let nameLength = Int(words.loadUnaligned(as: UInt32.self))
         let name = UnsafeRawBufferPointer(rebasing: words[4..<4 + nameLength])
         let rest = UnsafeRawBufferPointer(rebasing: words[(4 + nameLength)...])
-        guard let spec = CommandTable.spec(named: name),
+        guard let spec = CommandTable.spec(named: name), self.knows(spec.id),
             !(self.isBeforeVersion5 && [.cluster, .shutdown].contains(spec.id))
         else {
             run.reply.error("ERR Unknown Redis command called from script")
             return nil
         }
-        guard spec.accepts(argumentCount: count - 1) else {
+        guard self.accepts(spec, argumentCount: count - 1) else {
             run.reply.error("ERR Wrong number of args calling Redis command from script")
             return nil
         }
@@ -267,6 +272,7 @@ extension CacheMachine {
             run.reply.error(Self.outsideSlot)
             return nil
         }
+        if spec.kind == .read { self.tracking.noteRead(command) }
         return command
     }
 
@@ -292,11 +298,16 @@ extension CacheMachine {
         guard self.load(&reader, CommandTable.spec(id), reply: &run.reply) else { return true }
         let isRead = id == .xread || id == .xreadgroup
         switch id {
-        case _ where isRead && CommandTable.patience(of: command) != nil:
+        case _ where self.isBeforeVersion8 && isRead && CommandTable.patience(of: command) != nil:
             run.reply.error("ERR \(CommandTable.spec(id).name) command is not allowed with BLOCK option from scripts")
-        case _ where id.blocks && !isRead,
+        case _ where self.isBeforeVersion8 && id.blocks && !isRead,
             .eval, .evalsha, .evalRO, .evalshaRO, .script, .fcall, .fcallRO, .function, .exec, .watch:
             run.reply.error("ERR This Redis command is not allowed from script")
+        // A script waits for nothing, and how many nodes have a write is not the same on all of them.
+        case .wait where !self.isBeforeVersion8: run.reply.integer(0)
+        case .waitaof:
+            run.reply.array(2)
+            for _ in 0..<2 { run.reply.integer(0) }
         case .ping: if let text = self.arguments.first { run.reply.bulk(text) } else { run.reply.simple("PONG") }
         case .echo: run.reply.bulk(self.arguments[0])
         case .time:

@@ -163,7 +163,8 @@ package struct CheckpointMalformed: Error, CustomStringConvertible {
 /// of 16 databases u8 area, u64 last exchange.
 ///
 /// From the first command of version 7 on, the number of shards has its top bit set, the 12 bytes begin with the u64 number of
-/// evicted keys, and each shard's `Tombstones` follow its number of records.
+/// evicted keys, and each shard's `Tombstones` follow its number of records. The last four of those bytes are u32 1 if any
+/// field of a hash expires.
 ///
 /// The world does not stop: shards are written one after the other, a block at a time between other work. Of one that
 /// is about to change before its turn the list of records is copied, 8 bytes for each; and records of the checkpoint that
@@ -200,7 +201,7 @@ extension CacheMachine {
         CommandCoding.put(self.appliedIndex, into: &state.head)
         CommandCoding.put(self.time.nanoseconds, into: &state.head)
         CommandCoding.put(self.evictedKeys, into: &state.head)
-        CommandCoding.put(UInt32(0), into: &state.head)
+        CommandCoding.put(self.hasExpiringFields ? CheckpointHeader.expiringFieldsFlag : 0, into: &state.head)
         if !isPlain {
             CommandCoding.put(areas, into: &state.head)
             for database in 0..<Databases.count {

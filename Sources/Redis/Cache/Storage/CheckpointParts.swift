@@ -6,6 +6,7 @@ struct CheckpointHeader {
     static let magicOfMany: UInt32 = 0x3241_434b
     /// Added to the number of shards.
     static let version7Flag: UInt32 = 1 << 31
+    static let expiringFieldsFlag: UInt32 = 1
 
     var shardCount: Int
     var index: LogIndex
@@ -15,6 +16,7 @@ struct CheckpointHeader {
     var databases = Databases()
     var hasVersion7State: Bool
     var evictedKeys: UInt64
+    var hasExpiringFields: Bool
 
     /// Nil where it is not whole yet.
     init?(_ bytes: UnsafeRawBufferPointer, _ offset: inout Int) throws(CheckpointMalformed) {
@@ -37,7 +39,8 @@ struct CheckpointHeader {
         guard self.shardCount > 0 else { throw CheckpointMalformed(description: "a checkpoint without shards") }
         let evictedKeys = take(UInt64.self)
         self.evictedKeys = self.hasVersion7State ? evictedKeys : 0
-        at += 4
+        let flags = take(UInt32.self)
+        self.hasExpiringFields = self.hasVersion7State && flags & Self.expiringFieldsFlag != 0
         if magic == Self.magicOfMany {
             self.areas = take(UInt32.self)
             var found: Set<UInt8> = []

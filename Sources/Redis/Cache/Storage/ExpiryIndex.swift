@@ -94,16 +94,34 @@ extension CacheMachine {
         let second = min(UInt32(clamping: self.nowMilliseconds >> 10), .max - 1)
         guard self.expiries.next <= second else { return }
         let before = self.count
-        while before - self.count < Self.freedAtOnce, let shard = self.expiries.shardDue(at: second) {
-            while let hash = self.expiries.removeDue(at: second, in: shard) { self.free(second, near: hash, in: shard) }
+        var fields = 0
+        while before - self.count + fields < Self.freedAtOnce, let shard = self.expiries.shardDue(at: second) {
+            var hashes: Set<[UInt8]> = []
+            while let hash = self.expiries.removeDue(at: second, in: shard) {
+                self.free(second, near: hash, in: shard, hashes: &hashes)
+            }
+            fields += self.freeFields(of: hashes, in: shard)
             self.shrink(shard)
         }
         self.statistics?.expired(before - self.count)
         if !self.changes.isEmpty { self.publishExpired() }
+        self.noticeTrackedKeys()
+    }
+
+    /// A hash that has too many is due again when it is stored.
+    private func freeFields(of hashes: Set<[UInt8]>, in shard: Int) -> Int {
+        guard !hashes.isEmpty else { return 0 }
+        self.enter(area: self.area(of: shard))
+        defer { self.enter(area: Int(self.databases.area[self.database])) }
+        return hashes.sorted { $0.lexicographicallyPrecedes($1) }.reduce(0) { count, key in
+            count + key.withUnsafeBytes { self.freeFields(of: $0, atMost: Self.freedAtOnce) }
+        }
     }
 
     /// Frees what is over of the records that lie together in a shard's table from this hash's place on.
-    private func free(_ second: UInt32, near hash: UInt64, in shard: Int) {
+    ///
+    /// - Parameter hashes: gets the keys that stay, and have fields to be freed.
+    private func free(_ second: UInt32, near hash: UInt64, in shard: Int, hashes: inout Set<[UInt8]>) {
         guard var slot = self.shards[shard].home(hash) else { return }
         while let record = self.shards[shard].record(at: slot) {
             if let expiry = record.expiry, ExpiryIndex.second(expiry) <= second {
@@ -111,18 +129,21 @@ extension CacheMachine {
                 // Another record may move into the slot.
                 self.remove(slot, in: shard)
             } else {
+                if let span = record.fieldSpan, ExpiryIndex.second(span.first) <= second {
+                    hashes.insert(Array(record.key))
+                }
                 slot = (slot + 1) & (self.shards[shard].capacity - 1)
             }
         }
     }
 
     func noteExpiry(of record: Record, hash: UInt64, in shard: Int) {
-        guard let expiry = record.expiry else { return }
+        guard let expiry = record.firstExpiry else { return }
         self.expiries.reserve(self.shards.count)
         if self.expiries.count(in: shard) > 2 * self.shards[shard].expiring + 32 {
             self.expiries.removeAll(in: shard)
             for slot in 0..<self.shards[shard].capacity {
-                guard let other = self.shards[shard].record(at: slot), let expiry = other.expiry else { continue }
+                guard let other = self.shards[shard].record(at: slot), let expiry = other.firstExpiry else { continue }
                 self.expiries.add(ExpiryIndex.second(expiry), hash: self.hash(other.key), in: shard)
             }
         } else {

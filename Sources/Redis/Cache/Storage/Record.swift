@@ -28,11 +28,13 @@ struct Record {
         case sortedSet = 9
         /// Entries; and its groups, with what is known of the stream as a whole.
         case stream = 10
+        /// As `hash`, and a second tree with the times at which fields expire (`FieldExpiries`). From version 8 on.
+        case expiringHash = 11
 
         var type: ValueType {
             switch self {
             case .automatic, .raw, .text: .string
-            case .packedHash, .hash: .hash
+            case .packedHash, .hash, .expiringHash: .hash
             case .list: .list
             case .integerSet, .set: .set
             case .packedSortedSet, .sortedSet: .sortedSet
@@ -45,7 +47,7 @@ struct Record {
             switch self {
             case .automatic, .raw, .text: 0
             case .packedHash, .hash, .list, .integerSet, .set, .packedSortedSet: 1
-            case .sortedSet, .stream: 2
+            case .sortedSet, .stream, .expiringHash: 2
             }
         }
 
@@ -56,6 +58,7 @@ struct Record {
             case .list: key.isEmpty
             case .packedHash: true
             case .hash, .set: key.count >= CacheMachine.hashBytes
+            case .expiringHash: tree == 0 ? key.count >= CacheMachine.hashBytes : FieldExpiries.mayHave(key, value)
             case .integerSet: key.count == 8
             case .packedSortedSet: key.count >= Score.bytes
             case .sortedSet:
@@ -96,6 +99,16 @@ struct Record {
     }
     /// Milliseconds since 1970; nil: for ever.
     var expiry: UInt64? { self.hasExpiry ? self.base.load(fromByteOffset: 24, as: UInt64.self) : nil }
+
+    var hasExpiringFields: Bool { self.base.load(fromByteOffset: 21, as: UInt8.self) == Form.expiringHash.rawValue }
+    /// Of a hash with such fields. They follow its trees' roots, so they can be read while a command changes the trees.
+    var fieldSpan: FieldExpiries.Span? {
+        self.hasExpiringFields ? self.value.loadUnaligned(fromByteOffset: 16, as: FieldExpiries.Span.self) : nil
+    }
+    /// When the key, or else the first of its fields, is over.
+    var firstExpiry: UInt64? { self.fieldSpan.map { min($0.first, self.expiry ?? .max) } ?? self.expiry }
+    /// When the key, or else the last of its fields, is over.
+    var lastExpiry: UInt64? { self.fieldSpan.map { min($0.last, self.expiry ?? .max) } ?? self.expiry }
 
     var size: Int { Self.size(key: self.keyLength, value: self.valueLength, hasExpiry: self.hasExpiry) }
     private var keyOffset: Int { Self.headerBytes + (self.hasExpiry ? 8 : 0) }

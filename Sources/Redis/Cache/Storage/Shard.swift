@@ -8,7 +8,7 @@ struct Shard {
     private(set) var slots: UnsafeMutablePointer<UInt64>?
     private(set) var capacity = 0
     private(set) var count = 0
-    /// Records with an expiry.
+    /// Records with an expiry, or with fields that have one.
     var expiring = 0
     /// Index of the last entry that removed a key here: what WATCH of an absent key is checked against.
     var lastRemoval: LogIndex = 0

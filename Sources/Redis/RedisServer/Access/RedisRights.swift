@@ -33,6 +33,7 @@ private enum CommandRequirement {
 
     private static let subcommandsForAll: Set = [
         "client|id", "client|info", "client|getname", "client|setname", "client|setinfo", "client|reply", "client|help",
+        "client|tracking", "client|trackinginfo", "client|caching", "client|getredir", "client|no-touch",
         "config|get", "config|help", "acl|whoami", "acl|cat", "acl|help",
     ]
     private static let readingSubcommands: Set = ["script|exists", "function|list", "function|dump"]
@@ -49,7 +50,8 @@ private enum CommandRequirement {
         case (.local, .config) where name == "config|set": self = .right(.admin)
         case (.local, let id):
             let harmless: [CommandID] = [
-                .ping, .echo, .select, .info, .role, .wait, .command, .time, .lastsave, .multi, .discard, .unwatch,
+                .ping, .echo, .select, .info, .role, .wait, .waitaof, .command, .time, .lastsave, .multi, .discard,
+                .unwatch,
                 .unsubscribe, .punsubscribe, .sunsubscribe, .replconf, .cluster,
             ]
             // `AdminService` checks each request of KINTSUGI.
@@ -70,11 +72,9 @@ extension RedisRules {
         return rule?.hasPrefix("+") ?? false
     }
 
-    /// By full name. Redis 7.0 has neither KINTSUGI nor CLIENT SETINFO.
+    /// By full name. Redis has no KINTSUGI.
     private static let categories: [String: Set<String>] = {
-        var all: [String: Set<String>] = [
-            "kintsugi": ["@admin", "@slow", "@dangerous"], "client|setinfo": ["@slow", "@connection"],
-        ]
+        var all: [String: Set<String>] = ["kintsugi": ["@admin", "@slow", "@dangerous"]]
         for (name, text) in CommandTexts.all.information {
             all[String(decoding: name, as: UTF8.self)] = Set(
                 text.elements[6].elements.map { String(decoding: $0.bytes, as: UTF8.self) })

@@ -59,6 +59,7 @@ final class Discovery {
     var role = RedisRole.auto
     var sentinelClients: [ConnectionID: RedisConnection] = [:]
     var held: [HeldRequest] = []
+    var coverage = ScanCoverage()
     private var sentinelChoice = SentinelChoice()
     private var published: Endpoint?
     private var shards: [GroupID: (choice: ShardChoice, usedAt: NIODeadline)] = [:]
@@ -88,7 +89,8 @@ final class Discovery {
     /// Looks again each time, because a client may notice a failure before the next tick.
     func sentinelMaster() -> Endpoint? {
         guard let source = self.source else { return nil }
-        self.sentinelChoice.observe(source.topology(of: .default), now: Self.now) {
+        self.sentinelChoice.observe(source.topology(of: .default), orElse: source.topology(of: .system), now: Self.now)
+        {
             self.sentinel?.master == .sticky && source.address(of: $0, .sentinel) != nil
         }
         return self.endpoint(of: self.sentinelChoice.master, .plain)
@@ -120,6 +122,21 @@ final class Discovery {
         self.shards[space]?.choice.observe(source.topology(of: space), now: Self.now) {
             source.address(of: $0, .cluster) != nil
         }
+    }
+
+    /// At each tick, also while no client asks: the other nodes name this one all the same.
+    func observeLeaders(of shards: some Sequence<GroupID>) {
+        guard let source = self.source else { return }
+        for shard in shards where !self.coverage.covers(shard) {
+            self.coverage.observe(shard, source.topology(of: shard))
+        }
+    }
+
+    /// By the leader, on which the nodes agree sooner than on the master. In doubt, an event is told twice.
+    func announcesEvents(of shard: GroupID) -> Bool {
+        guard let source = self.source, case let topology = source.topology(of: shard), let leader = topology.leader
+        else { return true }
+        return leader == topology.me || source.address(of: leader, .cluster) == nil
     }
 
     /// As of now.

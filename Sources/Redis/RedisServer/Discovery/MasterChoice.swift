@@ -5,7 +5,7 @@ import Replication
 package enum SentinelMaster: String, CaseIterable, Sendable {
     /// The name outlasts a change of leader, so every serving node says that it is a master.
     case sticky
-    /// The name follows the leader, and only the leader says that it is a master.
+    /// The name follows the leader, and only the node that is named says that it is a master.
     case leader
 }
 
@@ -28,12 +28,23 @@ extension Topology {
 struct SentinelChoice {
     static let patienceForLeader = Nanoseconds.seconds(3)
 
+    /// Longer than an election, so that an ordinary failover moves the clients once.
+    private static let patienceForDefault = Nanoseconds.seconds(1)
+
     private(set) var master: NodeID?
     private var leaderlessSince: Instant?
+    private var defaultDownSince: Instant?
 
-    /// - Parameter staysMaster: whether a node calls itself master when it does not lead. Clients check that.
-    mutating func observe(_ topology: Topology, now: Instant, staysMaster: (NodeID) -> Bool) {
-        let leader = topology.availableLeader
+    /// - Parameters:
+    ///   - topology: of `default`.
+    ///   - cluster: of the system group. Its leader is named while `default` has none, since the other caches may serve.
+    ///   - staysMaster: whether a node calls itself master when it does not lead. Clients check that.
+    mutating func observe(
+        _ topology: Topology, orElse cluster: Topology? = nil, now: Instant, staysMaster: (NodeID) -> Bool
+    ) {
+        self.defaultDownSince = topology.availableLeader == nil ? self.defaultDownSince ?? now : nil
+        let isDefaultDown = now - (self.defaultDownSince ?? now) >= Self.patienceForDefault
+        let leader = isDefaultDown ? cluster?.availableLeader : topology.availableLeader
         self.leaderlessSince = leader == nil ? self.leaderlessSince ?? now : nil
         if topology.isCutOff || now - (self.leaderlessSince ?? now) >= Self.patienceForLeader {
             self.master = nil

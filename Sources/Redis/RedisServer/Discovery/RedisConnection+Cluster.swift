@@ -106,6 +106,7 @@ extension RedisConnection {
         guard space.id == self.space || self.watched.isEmpty && self.executing == nil else { return false }
         self.space = space.id
         self.selected = Int(space.number)
+        self.trackSelectedSpace()
         return true
     }
 
@@ -127,6 +128,7 @@ extension RedisConnection {
                 let master = discovery.endpoint(of: discovery.choice(for: shard.group).master, .cluster),
                 master.node != topology.me || self.server.backend?.hasServed == true
             else { return nil }
+            if master.node == topology.me, self.shards != nil { discovery.coverage.cover(shard.group) }
             shards.append(SlotMap.Shard(slots: shard.slots, master: master, topology: topology))
         }
         return SlotMap(shards) { discovery.endpoint(of: $0, .cluster) }

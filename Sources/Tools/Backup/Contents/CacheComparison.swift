@@ -58,7 +58,8 @@ struct CacheComparison {
         let replies = try self.connection.replies(to: commands, in: self.database)
         let now = try Self.milliseconds(in: replies[replies.count - 1])
         for (question, reply) in zip(self.questions, replies) where !question.probe.accepts(reply.words) {
-            if question.expiry.map({ $0 <= now + Self.clockMarginMilliseconds }) ?? false { continue }
+            let end = min(question.expiry ?? .max, question.probe.expiry ?? .max)
+            if end <= now + Self.clockMarginMilliseconds { continue }
             if reply == Self.noSuchKey, try self.mayEvict(hasExpiry: question.expiry != nil) {
                 self.differences.remove(question.subject)
                 self.evicted += 1

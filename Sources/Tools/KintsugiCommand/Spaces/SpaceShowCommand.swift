@@ -40,6 +40,9 @@ extension SpaceCommand {
             }
             if let copies = space.postgres?.copies { print(Self.table(copies)) }
             if let lost = space.postgres?.lost_slots { print("lost slots: " + lost.joined(separator: ", ")) }
+            if let behind = space.shards_behind {
+                print("behind with functions and settings: \(behind.joined(separator: ", "))")
+            }
             let leaderless = space.leaderless.joined(separator: ", ")
             print(leaderless.isEmpty ? space.survival : "unavailable: no leader for \(leaderless)")
         }
