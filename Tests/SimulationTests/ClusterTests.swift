@@ -184,6 +184,7 @@ import Testing
         case .balancesForEver: [.balanced]
         case .countsPlacedCopies: [.majorityHasIt]
         case .servesByCatalog: [.oneShardASlot]
+        case .keepsTrackedValues: [.noStaleValues]
         case .readsWithoutCopy: [.linearizability]
         case .dropsUnknownShards:
             [.leaderCompleteness, .committedEntriesStay, .noAcknowledgedWriteLost, .oneLeaderATerm, .liveness]

@@ -91,6 +91,8 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case balanced
     /// No shard serves a slot of another.
     case oneShardASlot
+    /// No client keeps a stale value once its invalidations have been delivered.
+    case noStaleValues
     /// After a change of users has returned, no node accepts the old right.
     case revocationsHold
     /// Any two running nodes accept each other's key.
@@ -228,6 +230,8 @@ package struct SimulationReport: Sendable {
     package var relocations = 0
     package var evictedKeys = 0
     package var answeredWithoutCopy = 0
+    /// That tracking clients had values of, and were told to forget one by one.
+    package var invalidatedKeys = 0
     /// Changes of users that returned, and rotations of the key that ended.
     package var revocations = 0
     package var keyRotations = 0

@@ -365,6 +365,7 @@ extension World {
         self.noteSkips(core.effects.events, node)
         for reply in core.effects.replies where reply.client < NodeChanges.firstClient {
             let bytes = core.effects.replyBytes[reply.offset..<reply.offset + reply.count]
+            if self.takeForTracking(reply, bytes, node) { continue }
             if try self.takeForShards(reply, bytes, node) || reply.outcome == .admitted { continue }
             if try self.takePlaced(reply, bytes, node) || self.takeForDatabase(reply, bytes, node) { continue }
             if try self.takeForFiles(reply, bytes, node) || self.takeForEvicting(reply, bytes, node) { continue }
@@ -384,6 +385,7 @@ extension World {
             try self.clientAnswered(reply.client, bytes, reply.outcome)
             if self.options.bug == .repliesTwice { try self.clientAnswered(reply.client, bytes, reply.outcome) }
         }
+        try self.endTrackingTurn(core.effects.events, node)
         for action in core.effects.snapshots {
             if case .setAside(let group, let index) = action { self.noteSetAside(node, group, index) }
             if self.options.bug == .losesTails, case .keepTail(let group, let index, _, _) = action {
@@ -535,7 +537,7 @@ extension World {
         case .catalogChanged: self.followStrategy(at: node)
         case .contentsDue: self.files?.processes[node.index]?.wake()
         case .groupOpened(let group): try self.checkOpened(group, node)
-        case .groupClosed, .contentsApplied: break
+        case .groupClosed, .contentsApplied, .copySetAside: break
         case .movingCopy: if self.phase == .faults { self.counts.copiesBalanced += 1 }
         case .movingLeader: if self.phase == .faults { self.counts.leadersBalanced += 1 }
         case .copyDeleted: self.counts.copiesDeleted += 1

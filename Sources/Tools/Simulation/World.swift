@@ -77,6 +77,7 @@ package final class World {
     var spaces: SpaceLoad?
     var applications: ApplicationLoad?
     var placed: PlacedLoad?
+    var tracking: TrackingLoad?
     let database: DatabaseLoad?
     var ballast: Ballast?
     let files: FilesLoad?
@@ -206,6 +207,7 @@ package final class World {
         self.beginSpaces()
         self.beginApplications()
         self.beginPlacement()
+        self.beginTracking()
         self.beginEvicting()
         self.beginDatabase()
         defer { for node in self.nodes { self.endDatabase(at: node) } }
@@ -274,6 +276,7 @@ package final class World {
         report.copiesDeleted = self.counts.copiesDeleted
         report.copiesBalanced = self.counts.copiesBalanced
         report.leadersBalanced = self.counts.leadersBalanced
+        report.invalidatedKeys = self.tracking?.invalidatedKeys ?? 0
         report.answeredWithoutCopy = self.counts.answeredWithoutCopy
         for operation in self.clients.operations {
             report.operations += 1

@@ -148,6 +148,7 @@ extension World {
     func checkEnd() throws {
         try self.checkSpaces()
         try self.checkPlacedSpaces()
+        try self.checkTrackedValues()
         try self.checkApplications()
         try self.checkDatabase()
         try self.checkFiles()

@@ -47,6 +47,7 @@ extension PlantedBug {
         case .balancesForEver: ["workload=zoned"]
         case .servesByCatalog: ["workload=sharded"]
         case .dropsUnknownShards: ["workload=sharded", "faults=death-at-election=600", "ticks=50"]
+        case .keepsTrackedValues: ["workload=tracking", "nodes=5"]
         case .readsWithoutCopy: ["workload=moving", "nodes=5", "faults=none", "ticks=400"]
 
         // Access.

@@ -3,7 +3,7 @@ import Replication
 /// What clients ask, and how often.
 package enum Workload: String, Sendable, CaseIterable {
     case mixed, reads, writes, hot, pipelined, quiet, locks, applications, placed, database, files, evicting, zoned
-    case sharded, moving, access, filling
+    case sharded, moving, access, filling, tracking
 
     package var explanation: String {
         switch self {
@@ -18,6 +18,7 @@ package enum Workload: String, Sendable, CaseIterable {
         case .zoned: "like `placed`, on nodes in zones that fail together, while leaders and copies are balanced"
         case .sharded:
             "like `zoned`, with the shards of one cache behind each connection; `default` is placed in half of the runs"
+        case .tracking: "beside `placed`: a client at every node keeps a cache of its own, until it is told of changes"
         case .moving: "like `database`, while the database leaves nodes and returns to them"
         case .database: "beside `quiet`: transactions of SQL at every node, on threads whose order is drawn"
         case .filling: "like `database`, on small disks that the database fills until its rows are deleted"
@@ -28,7 +29,7 @@ package enum Workload: String, Sendable, CaseIterable {
         }
     }
 
-    var placesSpaces: Bool { [.placed, .zoned, .sharded, .moving].contains(self) }
+    var placesSpaces: Bool { [.placed, .zoned, .sharded, .moving, .tracking].contains(self) }
 
     /// Writes among a hundred requests.
     var writes: UInt64 {
@@ -36,7 +37,7 @@ package enum Workload: String, Sendable, CaseIterable {
         case .reads: 10
         case .writes: 90
         case .mixed, .hot, .pipelined, .quiet, .locks, .applications, .placed, .zoned, .sharded, .moving, .database,
-            .files, .evicting, .access, .filling:
+            .files, .evicting, .access, .filling, .tracking:
             60
         }
     }
@@ -47,7 +48,7 @@ package enum Workload: String, Sendable, CaseIterable {
         case .hot: 2...3
         case .locks: 5...5
         case .mixed, .reads, .writes, .pipelined, .quiet, .applications, .placed, .zoned, .sharded, .moving, .database,
-            .files, .evicting, .access, .filling:
+            .files, .evicting, .access, .filling, .tracking:
             0...Clients.keys.count - 1
         }
     }
@@ -62,7 +63,8 @@ package enum Workload: String, Sendable, CaseIterable {
     /// what they ask together stays the same.
     func meanPause(nodes: Int) -> Nanoseconds {
         let pause: Nanoseconds =
-            [.quiet, .placed, .zoned, .sharded, .moving, .database, .files, .evicting, .access, .filling].contains(self)
+            [.quiet, .placed, .zoned, .sharded, .moving, .database, .files, .evicting, .access, .filling, .tracking]
+                .contains(self)
             ? .milliseconds(600) : .milliseconds(60)
         return nodes > 3 ? pause * 2 : pause
     }
