@@ -89,7 +89,8 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         guard self.timeout == nil else { return }
         let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
         self.timeout = context.eventLoop.scheduleTask(in: Self.patience) {
-            bound.value.fail("the TLS handshake timed out")
+            // A check of the port, which sends nothing, has begun no handshake.
+            if case .undecided = bound.value.state {} else { bound.value.fail("the TLS handshake timed out") }
             bound.value.context?.close(promise: nil)
         }
     }

@@ -1,13 +1,15 @@
 import Glibc
 import Synchronization
 
-/// A server's certificate as it stands in its files: looked at again and again, and taken up when they change.
+/// A server's certificate, which is replaced while the server runs: when its files change, or when its issuer renews it.
 package final class ServerTLS: Sendable {
     package struct Files: Sendable, Equatable {
         package var certificate: String
         package var key: String
         /// Of whose authorities clients need a certificate; nil: they need none.
         package var clientAuthority: String?
+        /// The authority that has issued the certificates of all nodes, if the operator has named it.
+        package var authority: String?
 
         package init(certificate: String, key: String, clientAuthority: String? = nil) {
             self.certificate = certificate
@@ -19,7 +21,9 @@ package final class ServerTLS: Sendable {
     /// Of each handshake record, and of no client's plain text here: so both may use one port.
     package static let firstByte: UInt8 = 0x16
 
-    package let files: Files
+    /// Exactly one of the two is set.
+    package let files: Files?
+    package let issuer: CertificateIssuer?
     /// Clients that speak plain text are refused.
     package let isRequired: Bool
     private let state: Mutex<State>
@@ -54,6 +58,7 @@ package final class ServerTLS: Sendable {
     /// - Throws: a sentence that says what is wrong with which file.
     package init(_ files: Files, isRequired: Bool, mayLack: Bool = false) throws(TLSFailure) {
         self.files = files
+        self.issuer = nil
         self.isRequired = isRequired
         let stamps = Self.stamps(files)
         do {
@@ -62,6 +67,14 @@ package final class ServerTLS: Sendable {
             guard mayLack else { throw error }
             self.state = Mutex(State(context: .serverWithoutCertificate(), stamps: stamps, lack: error))
         }
+    }
+
+    package init(_ issuer: CertificateIssuer, isRequired: Bool) throws(TLSFailure) {
+        let context = try issuer.renewed(now: time(nil)) ?? .serverWithoutCertificate()
+        self.files = nil
+        self.issuer = issuer
+        self.isRequired = isRequired
+        self.state = Mutex(State(context: context, stamps: []))
     }
 
     private static func context(_ files: Files) throws(TLSFailure) -> TLSContext {
@@ -81,22 +94,26 @@ package final class ServerTLS: Sendable {
     /// Of the chain in service.
     package var expiry: Expiry? { self.context.validity.map(Expiry.init) }
 
-    /// To be called every few seconds: takes up new files.
-    /// - Returns: whether there were any.
-    /// - Throws: what is wrong with them, once; the old ones stay in service.
+    /// To be called every few seconds, by one thread at a time: takes up new files, or renews the certificate.
+    /// - Returns: whether another certificate is in service now.
+    /// - Throws: what is wrong with the files, once; the old certificate stays in service.
     package func refresh() throws(TLSFailure) -> Bool {
-        let stamps = Self.stamps(self.files)
-        let isNew = self.state.withLock { state in
-            defer { state.stamps = stamps }
-            return state.stamps != stamps
-        }
-        guard isNew else { return false }
-        let context = try Self.context(self.files)
+        guard let context = try self.nextContext() else { return false }
         self.state.withLock { state in
             state.context = context
             state.lack = nil
         }
         return true
+    }
+
+    private func nextContext() throws(TLSFailure) -> TLSContext? {
+        guard let files = self.files else { return try self.issuer?.renewed(now: time(nil)) }
+        let stamps = Self.stamps(files)
+        let isNew = self.state.withLock { state in
+            defer { state.stamps = stamps }
+            return state.stamps != stamps
+        }
+        return isNew ? try Self.context(files) : nil
     }
 
     /// When a certificate is good no more.
@@ -116,8 +133,10 @@ package final class ServerTLS: Sendable {
         package func isDue(at now: Int) -> Bool { now >= self.seconds - self.notice }
 
         /// ISO 8601.
-        package var text: String {
-            var (time, parts) = (time_t(self.seconds), tm())
+        package var text: String { Self.text(of: self.seconds) }
+
+        package static func text(of seconds: Int) -> String {
+            var (time, parts) = (time_t(seconds), tm())
             gmtime_r(&time, &parts)
             return withUnsafeTemporaryAllocation(of: CChar.self, capacity: 32) { text in
                 strftime(text.baseAddress!, text.count, "%Y-%m-%dT%H:%M:%SZ", &parts)

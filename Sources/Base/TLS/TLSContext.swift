@@ -43,11 +43,33 @@ package final class TLSContext: @unchecked Sendable {
             SSL_CTX_set_client_CA_list(context.pointer, SSL_load_client_CA_file(clientAuthority))
             SSL_CTX_set_verify(context.pointer, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nil)
         }
+        context.offerSessionsAndProtocols()
+        return context
+    }
+
+    /// The same, with a certificate that is in no file.
+    static func server(
+        certificate: Certificate, key: PrivateKey, chain: [Certificate]
+    ) throws(TLSFailure) -> TLSContext {
+        let context = TLSContext(isServer: true, lowest: TLS1_2_VERSION)
+        let keepsReference = 1
+        guard SSL_CTX_use_certificate(context.pointer, certificate.pointer) == 1,
+            SSL_CTX_use_PrivateKey(context.pointer, key.pointer) == 1,
+            chain.allSatisfy({
+                SSL_CTX_ctrl(context.pointer, SSL_CTRL_CHAIN_CERT, keepsReference, UnsafeMutableRawPointer($0.pointer))
+                    == 1
+            })
+        else { throw TLSFailure.last() }
+        context.offerSessionsAndProtocols()
+        return context
+    }
+
+    private func offerSessionsAndProtocols() {
         let name = Array("kintsugi".utf8)
-        SSL_CTX_set_session_id_context(context.pointer, name, UInt32(name.count))
-        SSL_CTX_set_num_tickets(context.pointer, 1)
+        SSL_CTX_set_session_id_context(self.pointer, name, UInt32(name.count))
+        SSL_CTX_set_num_tickets(self.pointer, 1)
         SSL_CTX_set_alpn_select_cb(
-            context.pointer,
+            self.pointer,
             { _, chosen, length, offered, count, _ in
                 guard let chosen, let length, let offered else { return SSL_TLSEXT_ERR_NOACK }
                 let bytes = UnsafeBufferPointer(start: offered, count: Int(count))
@@ -63,7 +85,6 @@ package final class TLSContext: @unchecked Sendable {
                 }
                 return SSL_TLSEXT_ERR_NOACK
             }, nil)
-        return context
     }
 
     /// Refuses every client by an alert of TLS.
@@ -145,17 +166,6 @@ package final class TLSContext: @unchecked Sendable {
         var chain: OpaquePointer?
         SSL_CTX_ctrl(self.pointer, SSL_CTRL_GET_CHAIN_CERTS, 0, &chain)
         let authorities = (0..<max(0, OPENSSL_sk_num(chain))).compactMap { OpaquePointer(OPENSSL_sk_value(chain, $0)) }
-        return ([own] + authorities).compactMap(Self.validity).min { $0.upperBound < $1.upperBound }
-    }
-
-    private static func validity(of certificate: OpaquePointer) -> Range<Int>? {
-        func seconds(_ time: UnsafePointer<ASN1_TIME>?) -> Int? {
-            var parts = tm()
-            return ASN1_TIME_to_tm(time, &parts) == 1 ? timegm(&parts) : nil
-        }
-        guard let start = seconds(X509_get0_notBefore(certificate)), let end = seconds(X509_get0_notAfter(certificate)),
-            start <= end
-        else { return nil }
-        return start..<end
+        return ([own] + authorities).compactMap(Certificate.validity(of:)).min { $0.upperBound < $1.upperBound }
     }
 }
