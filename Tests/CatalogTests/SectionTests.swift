@@ -53,6 +53,18 @@ import Testing
         }
     }
 
+    @Test func ofTwoAuthoritiesWithOneVersionTheFirstStaysAndSurvivesASnapshot() throws {
+        self.apply(.raise(to: Feature.authority.version))
+        func set(_ version: UInt64, _ secret: UInt8) -> Bool {
+            self.apply(.accounts(.setAuthority(.init(version: version, secret: [secret]), audit: [Self.event]))) == [1]
+        }
+        #expect([set(2, 7), set(2, 8), set(1, 9), set(0, 9)] == [true, false, false, false])
+        let copy = Self.empty()
+        try self.machine.snapshot().withUnsafeBytes { try copy.restore($0) }
+        #expect(copy.accounts.authority == .init(version: 2, secret: [7]))
+        #expect(copy.accounts.audit.events.count == 1)
+    }
+
     @Test func nothingChangesBeforeVersion7() throws {
         self.apply(.raise(to: 6))
         let before = self.machine.snapshot()

@@ -340,6 +340,11 @@ struct PeerTransportTests {
         let withPorts = hello.encoded()
         #expect(try withPorts.withUnsafeBytes { try Hello($0) } == hello)
         #expect(withPorts.starts(with: bytes + [0]), "where release 5138d96 stops reading")
+        var released = hello
+        released.release = "0.8.0"
+        #expect(released.encoded().starts(with: withPorts), "where release 41717ba stops reading")
+        released.ports = []
+        #expect(try released.encoded().withUnsafeBytes { try Hello($0) } == released)
         for at in 0...1 { hello.ports[at].host = String(repeating: "h", count: 250) }
         #expect(hello.encoded() == bytes + [0], "ports that do not fit are left out")
         var random = Random(seed: 1)

@@ -14,6 +14,7 @@ extension AdminRequest {
             .files(.usage):
             .anyUser
         case .backup, .space(.swap), .space(.protect): .administrator
+        case .authority(let request): request == .show ? .anyUser : .administrator
         case .balance(let mode): mode == nil ? .anyUser : .administrator
         // A user gets the key of the password that it logged in with.
         case .files(.environment): .anyUser
@@ -44,6 +45,7 @@ extension AdminRequest {
             .backup(.note(.gap, _)):
             false
         case .backup(.schedule), .backup(.note(.restored, _)), .space(.swap), .space(.protect): true
+        case .authority(let request): request != .show
         case .balance(let mode): mode != nil
         case .scrub(now: true), .resume, .transfer, .rotateKey, .space(.create), .space(.alter), .space(.drop),
             .space(.forceDrop),

@@ -21,12 +21,13 @@ extension AdminRequest {
         case ("FILES", _): self = .files(try FilesRequest(words: rest))
         case ("USER", _): self = .user(try UserRequest(words: rest))
         case ("KEY", 1) where rest[0].uppercased() == "ROTATE": self = .rotateKey
+        case ("CA", _): self = .authority(try AuthorityRequest(words: rest))
         case ("BALANCE", 0...1): self = .balance(mode: rest.first?.lowercased())
         case ("AUDIT", 0): self = .audit
         case ("BACKUP", _): self = .backup(try BackupRequest(words: rest))
         default:
             throw .refused(
-                "usage: KINTSUGI STATUS | INCIDENTS [LATEST] | FILES … | NODE … | QUARANTINE … | REPORT [ALL] | RESUME | SCRUB [NOW] | SPACE … | TRANSFER group [node] | USER … | KEY ROTATE | AUDIT | BACKUP … | BALANCE [on|leaders|off]"
+                "usage: KINTSUGI STATUS | INCIDENTS [LATEST] | FILES … | NODE … | QUARANTINE … | REPORT [ALL] | RESUME | SCRUB [NOW] | SPACE … | TRANSFER group [node] | USER … | KEY ROTATE | CA … | AUDIT | BACKUP … | BALANCE [on|leaders|off]"
             )
         }
     }
@@ -48,6 +49,7 @@ extension AdminRequest {
         case .files(let request): ["FILES"] + request.words
         case .user(let request): ["USER"] + request.words
         case .rotateKey: ["KEY", "ROTATE"]
+        case .authority(let request): ["CA"] + request.words
         case .balance(nil): ["BALANCE"]
         case .balance(let mode?): ["BALANCE", mode]
         case .audit: ["AUDIT"]

@@ -23,6 +23,7 @@ package enum AdminRequest: Codable, Equatable, Sendable {
     case backup(BackupRequest)
     /// Replaces the key by which nodes know each other.
     case rotateKey
+    case authority(AuthorityRequest)
     case audit
 }
 

@@ -13,7 +13,7 @@ package enum AdminResponse: Equatable, Sendable {
     case spaceRecovered(SpaceRecovery)
     case nodes(NodeList)
     case nodePlan(NodePlan)
-    /// The file that a new node starts from. It is text, not JSON, and holds the cluster's key.
+    /// The file that a new node starts from. It is text, not JSON, and holds the cluster's secrets.
     case joinFile(String)
     /// An `IncidentList`, encoded by the catalog.
     case incidents(json: [UInt8])
@@ -33,6 +33,7 @@ package enum AdminResponse: Equatable, Sendable {
     case userSecrets(UserSecrets)
     case userExport(UserExport)
     case keyRotation(KeyRotation)
+    case authority(AuthorityInfo)
     case audit(AuditList)
     case definitions([SpaceDefinition])
     case backupStatus(BackupStatus)
@@ -72,6 +73,7 @@ package enum AdminResponse: Equatable, Sendable {
         case .userSecrets(let value): AdminJSON.encode(value)
         case .userExport(let value): AdminJSON.encode(value)
         case .keyRotation(let value): AdminJSON.encode(value)
+        case .authority(let value): AdminJSON.encode(value)
         case .audit(let value): AdminJSON.encode(value)
         case .definitions(let value): AdminJSON.encode(value)
         case .backupStatus(let value): AdminJSON.encode(value)
@@ -86,7 +88,7 @@ package enum AdminResponse: Equatable, Sendable {
         case .nodes(let list): list.nodes.count > Self.maxQuickRows
         case .users(let list): list.users.count > Self.maxQuickRows
         case .userExport, .audit, .definitions, .balance: true
-        case .userSecrets, .keyRotation, .backupStatus, .archive: false
+        case .userSecrets, .keyRotation, .authority, .backupStatus, .archive: false
         case .report, .reports, .quarantineContents, .filesUsage, .fileCopies, .accessKeys, .snapshots: true
         case .scrub, .resumed, .transfer, .spaceCopy, .spaceRecovered, .nodePlan, .joinFile, .incidents, .quarantine,
             .replayed, .quarantineDropped, .filesEnvironment, .accessKey, .snapshot:

@@ -123,7 +123,7 @@ package struct BackupStatus: Codable, Equatable, Sendable {
     package var last_written: String?
     /// Of a continuous schedule, once its uploader has reported.
     package var archive: ArchiveStatus?
-    /// The last `backup verify --replay` that the schedule has run.
+    /// The last test of the schedule's target: its own replay, or a `backup verify` that was given the cluster.
     package var last_verified: Attempt?
     /// Counts the recoveries from the archive that this cluster comes from.
     package var history: Int?

@@ -22,6 +22,8 @@ package struct NodeInfo: Codable, Equatable, Sendable {
     /// The highest that its binary knows; 0 if it has not connected yet. Missing from earlier releases.
     package var version: Int?
     package var zone: String?
+    /// Its binary's, such as 0.8.0; the commit for those before. Missing if it has not connected yet.
+    package var release: String?
 
     package init(
         id: Int, state: String, peer: String, redis: String, spaces: Int, leads: Int, version: Int? = nil,

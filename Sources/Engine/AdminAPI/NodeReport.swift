@@ -42,7 +42,38 @@ package struct NodeReport: Codable, Equatable, Sendable {
         package init(time: Int) { self.time = time }
     }
 
-    /// What is wrong with the schedule of backups. Any user may read this, so it names neither target nor error.
+    /// One user's open connections over one protocol.
+    package struct Clients: Codable, Equatable, Sendable {
+        package var user: String
+        package var `protocol`: String
+        package var connections: Int
+
+        package init(user: String, over name: String, connections: Int) {
+            self.user = user
+            self.protocol = name
+            self.connections = connections
+        }
+    }
+
+    package struct SlowRequest: Codable, Equatable, Sendable {
+        /// When it was answered, in seconds since 1970.
+        package var time: Int
+        package var `protocol`: String
+        package var space: String
+        /// Redis's command or S3's method, without any argument.
+        package var operation: String?
+        package var ms: Double
+
+        package init(time: Int, over name: String, space: String, operation: String?, ms: Double) {
+            self.time = time
+            self.protocol = name
+            self.space = space
+            self.operation = operation
+            self.ms = ms
+        }
+    }
+
+    /// The state of the backups. Times are seconds since 1970. Any user may read this, so it names neither target nor error.
     package struct Backups: Codable, Equatable, Sendable {
         package var is_failing: Bool
         /// The age of the last good backup, if a newer one is overdue.
@@ -51,12 +82,27 @@ package struct NodeReport: Codable, Equatable, Sendable {
         package var archive: Archive?
         /// Another site has recovered from the archive, so this cluster serves no client.
         package var is_fenced: Bool?
+        /// These two are absent without a schedule.
+        package var every_seconds: Int?
+        package var is_encrypted: Bool?
+        package var next_due: Int?
+        package var last_good: Int?
+        package var last_good_bytes: Int?
+        package var last_verified: Int?
+        package var has_failed_verification: Bool?
 
         /// - Parameter now: seconds since 1970.
         package init(_ status: BackupStatus, now: Int) {
             self.is_failing = status.last_failure != nil
             self.overdue_age_seconds = status.overdueAge(at: now)
             self.is_fenced = status.fenced == true ? true : nil
+            self.every_seconds = status.schedule.map { Int($0.every_seconds) }
+            self.is_encrypted = status.schedule?.encrypted
+            self.next_due = status.next_due.map { Int($0) }
+            self.last_good = status.last_good.map { Int($0.started) }
+            self.last_good_bytes = status.last_good?.bytes
+            self.last_verified = status.last_verified.map { Int($0.started) }
+            self.has_failed_verification = status.last_verified.map { $0.error != nil }
             let milliseconds = UInt64(clamping: now) * 1000
             self.archive = status.archiveLag(at: milliseconds).map {
                 Archive(
@@ -102,6 +148,10 @@ package struct NodeReport: Codable, Equatable, Sendable {
     package var load = Load(time: 0)
     /// One for each minute, oldest first.
     package var last_hour: [Load] = []
+    /// Only administrators see those of other users.
+    package var clients: [Clients]?
+    /// Of the last hour, the slowest first.
+    package var slowest: [SlowRequest]?
 
     package init(cluster: String, status: NodeStatus, nodes: [NodeInfo], spaces: [SpaceInfo], scrub: ScrubStatus) {
         self.cluster = cluster
@@ -109,6 +159,14 @@ package struct NodeReport: Codable, Equatable, Sendable {
         self.nodes = nodes
         self.spaces = spaces
         self.scrub = scrub
+    }
+
+    /// - Parameter user: nil for an administrator.
+    package func visible(to user: String?) -> NodeReport {
+        guard let user else { return self }
+        var report = self
+        report.clients = self.clients?.filter { $0.user == user }
+        return report
     }
 }
 

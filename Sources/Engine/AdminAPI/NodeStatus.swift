@@ -45,6 +45,13 @@ package struct NodeStatus: Codable, Equatable, Sendable {
         package var expires: String
         /// It needs to be renewed.
         package var is_due: Bool
+        /// Clients that speak plain text are refused.
+        package var is_required: Bool?
+        /// The next three are missing unless it comes from the cluster's own authority.
+        package var authority: AuthorityInfo?
+        package var names: [String]?
+        /// When the node issues the next one, in ISO 8601.
+        package var renews: String?
 
         package init(expires: String, is_due: Bool) {
             self.expires = expires

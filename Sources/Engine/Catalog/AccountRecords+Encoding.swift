@@ -10,6 +10,7 @@ extension AccountRecords {
         out.put(bytes: self.keys.otherKey)
         out.list(self.confirmations) { $0.put($1) }
         out.list(self.audit.events) { $0.put($1) }
+        if self.authority.version > 0 { out.put(self.authority) }
     }
 
     init?(_ reader: inout FieldReader) {
@@ -23,6 +24,9 @@ extension AccountRecords {
         self.keys = KeyRing(version: version, key: key, otherKey: otherKey)
         self.confirmations = confirmations
         self.audit = AuditLog(events: events)
+        guard !reader.isAtEnd else { return }
+        guard let authority = reader.authority() else { return nil }
+        self.authority = authority
     }
 }
 
@@ -46,6 +50,10 @@ extension AccountRecords.Command {
         case .record(let events):
             out.put(UInt8(4))
             out.list(events) { $0.put($1) }
+        case .setAuthority(let authority, let events):
+            out.put(UInt8(5))
+            out.put(authority)
+            out.list(events) { $0.put($1) }
         }
     }
 
@@ -67,6 +75,9 @@ extension AccountRecords.Command {
         case 4:
             guard let events = reader.list({ $0.auditEvent() }) else { return nil }
             self = .record(events)
+        case 5:
+            guard let authority = reader.authority(), let events = reader.list({ $0.auditEvent() }) else { return nil }
+            self = .setAuthority(authority, audit: events)
         default: return nil
         }
     }
@@ -140,6 +151,11 @@ extension FieldWriter {
         self.put(confirmation.keyVersion)
     }
 
+    fileprivate mutating func put(_ authority: AccountRecords.Authority) {
+        self.put(authority.version)
+        self.put(bytes: authority.secret)
+    }
+
     fileprivate mutating func put(_ event: AuditEvent) {
         self.record { record in
             record.put(event.time)
@@ -206,6 +222,11 @@ extension FieldReader {
             let keyVersion = self.take(UInt64.self)
         else { return nil }
         return AccountRecords.Confirmation(node: NodeID(node), generation: generation, keyVersion: keyVersion)
+    }
+
+    fileprivate mutating func authority() -> AccountRecords.Authority? {
+        guard let version = self.take(UInt64.self), version > 0, let secret = self.bytes() else { return nil }
+        return AccountRecords.Authority(version: version, secret: secret)
     }
 
     fileprivate mutating func auditEvent() -> AuditEvent? {

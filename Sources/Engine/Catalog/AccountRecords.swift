@@ -1,7 +1,7 @@
 package import Accounts
 package import Replication
 
-/// The catalog's part of access control: users, the cluster's key, the audit log, and how far each node has followed.
+/// The catalog's part of access control: users, the cluster's key and authority, the audit log, and how far each node has followed.
 package struct AccountRecords: Equatable, Sendable {
     package enum Command: Equatable, Sendable {
         /// Refused with `conflict` unless the table still has that generation.
@@ -10,6 +10,20 @@ package struct AccountRecords: Equatable, Sendable {
         case rotateKey(old: [UInt8], new: [UInt8], masterKey: S3Key, AuditEvent)
         case confirm(Confirmation)
         case record([AuditEvent])
+        /// Only after `Feature.authority`. Refused unless its version is higher, so of two rotations at once only one counts.
+        case setAuthority(Authority, audit: [AuditEvent])
+    }
+
+    /// The cluster's certificate authority. The catalog orders its versions, and does not interpret it.
+    package struct Authority: Equatable, Sendable {
+        /// 0 if there is none.
+        package var version: UInt64
+        package var secret: [UInt8]
+
+        package init(version: UInt64 = 0, secret: [UInt8] = []) {
+            self.version = version
+            self.secret = secret
+        }
     }
 
     /// A node enforces this generation of the table, and has saved this version of the keys.
@@ -32,6 +46,7 @@ package struct AccountRecords: Equatable, Sendable {
     package internal(set) var table = AccountTable()
     /// Empty until the first rotation.
     package internal(set) var keys = KeyRing()
+    package internal(set) var authority = Authority()
     package internal(set) var audit = AuditLog()
     /// Sorted by node.
     var confirmations: [Confirmation] = []
@@ -67,6 +82,12 @@ package struct AccountRecords: Equatable, Sendable {
             self.confirmations = (self.confirmations + [confirmation]).sorted { $0.node < $1.node }
             self.follow(nodes)
         case .record(let events):
+            for event in events { self.audit.append(event) }
+        case .setAuthority(let authority, let events):
+            guard authority.version > self.authority.version else {
+                throw CatalogRefusal("another command has just replaced the certificate authority: see `kintsugi ca`")
+            }
+            self.authority = authority
             for event in events { self.audit.append(event) }
         }
     }

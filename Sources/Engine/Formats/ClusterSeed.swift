@@ -26,6 +26,23 @@ public struct ClusterSeed: Sendable, Equatable {
         public var node: NodeID { self.member.node }
     }
 
+    /// The cluster's own certificate authority, with its key. Only `ClusterAuthority` reads the bytes.
+    package struct Authority: Sendable, Equatable {
+        /// Has its certificate, in a node's data directory.
+        package static let certificateFile = "cluster.ca.pem"
+
+        /// Counts the cluster's authorities; 0 if it has none.
+        package var version: UInt64
+        package var secret: [UInt8]
+
+        package init(version: UInt64 = 0, secret: [UInt8] = []) {
+            self.version = version
+            self.secret = secret
+        }
+
+        package static func certificatePath(in directory: String) -> String { directory + "/" + Self.certificateFile }
+    }
+
     public var cluster: ClusterID
     /// The nodes of its birth.
     public var peers: [Node]
@@ -38,6 +55,9 @@ public struct ClusterSeed: Sendable, Equatable {
     package var otherKey: [UInt8] = []
     /// Counts the steps of all rotations.
     package var keyVersion: UInt64 = 0
+    package var authority = Authority()
+    /// The clients', in a join file.
+    package var password: String?
     /// Of the default space.
     public var strategy = Strategy.consensus
 
@@ -67,6 +87,10 @@ public struct ClusterSeed: Sendable, Equatable {
         var body = "kintsugi-cluster-seed 1\ncluster \(self.cluster)\nkey \(Self.hexadecimal(self.key))\n"
         if self.keyVersion > 0 { body += "key-version \(self.keyVersion)\n" }
         if !self.otherKey.isEmpty { body += "other-key \(Self.hexadecimal(self.otherKey))\n" }
+        if self.authority.version > 0 {
+            body += "authority \(self.authority.version) \(Self.hexadecimal(self.authority.secret))\n"
+        }
+        if let password, !password.isEmpty { body += "password \(Self.hexadecimal(Array(password.utf8)))\n" }
         for peer in self.peers {
             body += "node \(peer.node) \(peer.member.incarnation) \(peer.host):\(peer.port)\n"
         }
@@ -94,6 +118,8 @@ public struct ClusterSeed: Sendable, Equatable {
         var members: [Node] = []
         var version: UInt64 = 0
         var strategy = Strategy.consensus
+        var authority = Authority()
+        var password: String?
         for line in lines {
             let words = line.fields(" ")
             switch (words.first, words.count) {
@@ -113,6 +139,16 @@ public struct ClusterSeed: Sendable, Equatable {
                     throw MalformedBytes("the cluster seed's line '\(line)' does not parse")
                 }
                 keyVersion = UInt64(steps)
+            case ("authority", 3):
+                guard let count = UInt32(words[1]), count > 0, let secret = Self.bytes(words[2]),
+                    secret.count <= Self.maxAuthorityBytes
+                else { throw MalformedBytes("the cluster seed's authority does not parse") }
+                authority = Authority(version: UInt64(count), secret: secret)
+            case ("password", 2):
+                guard let bytes = Self.bytes(words[1]) else {
+                    throw MalformedBytes("the cluster seed's password does not parse")
+                }
+                password = String(decoding: bytes, as: UTF8.self)
             case ("strategy", 2):
                 guard let named = Strategy(name: words[1]) else {
                     throw MalformedBytes("the cluster seed's strategy '\(words[1])' is not known")
@@ -131,7 +167,8 @@ public struct ClusterSeed: Sendable, Equatable {
                 members.append(try Self.node(words, beside: members))
                 members[members.count - 1].part = words[4]
             default:
-                throw MalformedBytes("the cluster seed's line '\(line)' is not known")
+                // The rest of the line may be a secret.
+                throw MalformedBytes("the cluster seed's line '\(words[0].prefix(20))' is not known")
             }
         }
         guard let cluster, key.count == 32, !peers.isEmpty, members.isEmpty == (version == 0) else {
@@ -141,10 +178,20 @@ public struct ClusterSeed: Sendable, Equatable {
         self.key = key
         self.otherKey = otherKey
         self.keyVersion = keyVersion
+        self.authority = authority
+        self.password = password
         self.peers = peers
         self.strategy = strategy
         self.members = members
         self.version = version
+    }
+
+    private static let maxAuthorityBytes = 8 << 10
+
+    private static func bytes(_ hexadecimal: String) -> [UInt8]? {
+        let digits = hexadecimal.utf8.compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
+        guard digits.count == hexadecimal.utf8.count, digits.count.isMultiple(of: 2) else { return nil }
+        return stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] << 4 | digits[$0 + 1]) }
     }
 
     private static func key(_ text: String) throws(MalformedBytes) -> [UInt8] {

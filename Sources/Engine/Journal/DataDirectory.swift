@@ -208,7 +208,7 @@ package final class DataDirectory: Sendable {
     /// Of the machine, not of the disk's content: a new file system has `lost+found`, and the node's settings stay.
     static func isBystander(_ name: String) -> Bool {
         ["lost+found", "LOCK", "chunks.list", SpareRoom.name].contains(name) || name.hasPrefix("serve.settings")
-            || Self.nodeFiles.contains { name.hasPrefix($0) }
+            || (Self.nodeFiles + [ClusterSeed.Authority.certificateFile]).contains { name.hasPrefix($0) }
     }
 
     /// All that a node makes in its directory, beside what it has set aside.

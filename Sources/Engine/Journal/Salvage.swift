@@ -16,6 +16,8 @@ package struct Survivor: Sendable {
     package let strategy: Strategy
     /// Of the seed that it was formatted from; nil if that cannot be read.
     package let clusterKey: [UInt8]?
+    /// The cluster's certificate authority, as it last knew it.
+    package let authority: ClusterSeed.Authority
     /// What it knew of all nodes' starts, its own too; of some no more than that there were any.
     fileprivate let runs: PeerRuns
 
@@ -31,6 +33,7 @@ package struct Survivor: Sendable {
             self.identity = identity
             self.strategy = seed?.strategy ?? .consensus
             self.clusterKey = seed?.key
+            self.authority = seed.map { DataDirectory.present($0, path: path).authority } ?? .init()
             self.address = (own?.host ?? "127.0.0.1", own?.port ?? 7100 + Int(identity.node.rawValue))
             self.groups = try Journal.recover(directory: path + "/journal", identity: identity.journal).0.groups
                 .filter { !$0.isDropped }
@@ -84,6 +87,19 @@ package enum Salvage {
         package let groups: [RecoveredGroup]
         /// Commands for a group's state machine, which go behind its log.
         package var decisions: [GroupID: [[UInt8]]] = [:]
+        /// The new cluster keeps the old one's certificate authority, so that its clients trust it.
+        package private(set) var authority = ClusterSeed.Authority()
+
+        init(path: String, identity: NodeIdentity, groups: [RecoveredGroup]) {
+            self.path = path
+            self.identity = identity
+            self.groups = groups
+        }
+
+        /// The newest of those that are offered counts.
+        package mutating func offer(_ authority: ClusterSeed.Authority) {
+            if authority.version > self.authority.version { self.authority = authority }
+        }
 
         /// Its blocks; empty if the group has no snapshot.
         package func snapshot(of group: RecoveredGroup) throws -> [[UInt8]] {
@@ -190,6 +206,7 @@ package enum Salvage {
         else { throw DirectoryRefused("The disk under \(path) did not take the whole journal: is it full?") }
         var seed = ClusterSeed(cluster: old.cluster, alone: identity.member, at: old.address, key: key)
         seed.strategy = old.strategy
+        seed.authority = draft.authority
         for name in DataDirectory.seeds {
             try Files.replace(path + "/" + name, with: Array(seed.text.utf8), directory: path)
         }

@@ -44,7 +44,7 @@ package struct CatalogSalvage {
         }
     }
 
-    /// Keeps the S3 master key, removes the other nodes, and enters the loss in the ledger.
+    /// Keeps the S3 master key and the certificate authority, removes the other nodes, and enters the loss in the ledger.
     ///
     /// - Parameters:
     ///   - loss: what the ledger says of it.
@@ -52,6 +52,7 @@ package struct CatalogSalvage {
     package func complete(_ draft: inout Salvage.Draft, loss: String, then others: [CatalogCommand] = []) {
         let node = draft.identity.node
         let now = Clock.wall
+        draft.offer(ClusterSeed.Authority(self.catalog.accounts.authority))
         // The other commands need this version. No older node is left that could hold it back.
         var commands: [CatalogCommand] = [.raise(to: Feature.recovery.version)]
         let table = self.catalog.accounts.table

@@ -10,7 +10,6 @@ final class CertificateWatch {
     private var warnedAt: Int?
     private var toldAt: Int?
 
-    static let pause = TimeAmount.seconds(5)
     /// Between two warnings of the same certificate; and between two words of clients that do not get in.
     private static let warningSeconds = 86_400
     private static let wordSeconds = 60
@@ -20,15 +19,22 @@ final class CertificateWatch {
         self.logger = logger
     }
 
+    /// Between two looks. An issued certificate may live for only seconds.
+    static func pause(for tls: ServerTLS) -> TimeAmount { .seconds(tls.issuer == nil ? 5 : 1) }
+
+    private var source: Logger.MetadataValue {
+        "\(self.tls.files?.certificate ?? "none, from the cluster's authority")"
+    }
+
     /// - Parameter now: seconds since 1970.
     func look(now: Int) {
         do throws(TLSFailure) {
             if try self.tls.refresh() {
                 self.warnedAt = nil
                 self.logger.notice(
-                    "certificate reloaded",
+                    self.tls.issuer == nil ? "certificate reloaded" : "certificate renewed",
                     metadata: [
-                        "file": "\(self.tls.files.certificate)", "until": "\(self.tls.expiry?.text ?? "unknown")",
+                        "file": self.source, "until": "\(self.tls.expiry?.text ?? "unknown")",
                     ])
             }
         } catch {
@@ -50,7 +56,7 @@ final class CertificateWatch {
                 expiry.seconds <= now
                     ? "the certificate has expired: clients that verify it cannot connect"
                     : "the certificate expires soon",
-                metadata: ["file": "\(self.tls.files.certificate)", "until": "\(expiry.text)"])
+                metadata: ["file": self.source, "until": "\(expiry.text)"])
         }
         guard now - (self.toldAt ?? 0) >= Self.wordSeconds else { return }
         let failures = self.tls.takeFailures()

@@ -23,6 +23,8 @@ struct Monitoring {
     fileprivate var incidents: (json: [UInt8], version: LogIndex?) = ([], nil)
     fileprivate var firstProgress: (progress: NodeReport.Progress, at: Instant)?
     fileprivate var backups = BackupStatus()
+    fileprivate var clients: [NodeReport.Clients] = []
+    fileprivate var slowest: [NodeReport.SlowRequest] = []
     fileprivate var syncs = DurationHistogram()
     /// One batch at a time is timed, which leaves out most of the wait behind other batches.
     private var timedBatch: (ticket: UInt64, since: Instant)?
@@ -72,6 +74,8 @@ extension Runtime {
         let requests = monitor.takeRecentRequests(keeping: Set(self.core.spaces.map(\.name)))
         self.monitoring.load.add(
             requests, seconds: Double(elapsed) / 1e9, endingAt: Int(Clock.wall.nanoseconds / 1_000_000_000))
+        self.monitoring.clients = ClientCensus.take(of: self.servers.compactMap { $0 as? any CountingServer })
+        self.monitoring.slowest = monitor.slowest
         // Behind a stuck disk these jobs would pile up.
         guard self.core.disk.fault != .stuck else { return }
         self.snapshots.perform { [path = self.directory.path] in monitor.disk = Files.space(around: path) }
@@ -118,6 +122,8 @@ extension Runtime {
             clamping: self.core.listedTails.filter { !$0.isReplayed }.reduce(0) { $0 &+ $1.writes })
         report.load = self.monitoring.load.latest
         report.last_hour = self.monitoring.load.minutes
+        report.clients = self.monitoring.clients
+        report.slowest = self.monitoring.slowest
         return report
     }
 

@@ -13,6 +13,7 @@ extension Runtime: PeerTransportDelegate {
         self.begin()
         self.redisAddresses[hello.member.node] = (hello.redisHost, Int(hello.redisPort))
         self.announcedPorts[hello.member.node] = hello.ports
+        self.releases[hello.member.node] = hello.releaseName
         self.core.peerConnected(hello.member, history: hello.history, version: hello.highestVersion)
         self.scheduleTurn()
     }

@@ -47,6 +47,8 @@ final class Runtime {
     var redisAddresses: [NodeID: (host: String, port: Int)] = [:]
     /// Of the peers, and of this node.
     var announcedPorts: [NodeID: [AnnouncedPort]]
+    /// Of the binaries of the peers that have connected, and of this node's.
+    var releases: [NodeID: String] = [:]
     /// When each peer's last heartbeat came, of whatever process.
     var heardAt: [NodeID: Instant] = [:]
     var rivalWarnedAt: Instant?
@@ -70,6 +72,8 @@ final class Runtime {
     var access: AccessFollower
     var audit = AuditBacklog()
     let peerKeys: PeerKeys
+    let authorityFiles: AuthorityFiles
+    var isRecordingAuthority = false
 
     private var waiters = Waiters()
     private var isTurnScheduled = false
@@ -104,6 +108,7 @@ final class Runtime {
         self.nodes = parts.nodes
         self.peerKeys = parts.local.keys
         self.access = AccessFollower(node: parts.identity.node, keys: parts.nodes.keyRing)
+        self.authorityFiles = AuthorityFiles(in: parts.directory, logger: parts.logger)
         self.journal = parts.journal
         self.snapshots = parts.snapshots
         self.heartbeats = parts.heartbeats
@@ -152,6 +157,7 @@ final class Runtime {
         detector.sickAfter = .milliseconds(UInt64(parts.configuration.sickAfterMilliseconds))
         self.core = NodeCore(core, recovered: parts.groups, detector: FailureDetector(detector), now: Clock.now)
         self.transport = PeerTransport(loop: loop, local: parts.local, peers: parts.peers, logger: parts.logger)
+        self.releases[parts.identity.node] = parts.configuration.release
         self.transport.setDelegate(self)
         self.attach(parts.services)
     }
@@ -293,11 +299,13 @@ final class Runtime {
             self.considerTrimming()
             self.checkDirectory()
             self.flushAudit()
+            self.preserveAuthority()
             self.tellServices(.second)
         }
         self.logIncidents()
         self.considerAddress()
         self.followAccounts()
+        self.followAuthority()
         self.followArchive()
         self.tellServices(.tick)
         self.publishIfDue()

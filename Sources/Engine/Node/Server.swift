@@ -171,6 +171,7 @@ package final class Server: Sendable {
         local.address = configuration.peerAdvertised ?? ""
         local.encryption = configuration.peerEncryption
         local.ports = configuration.announcedPorts
+        local.release = configuration.release ?? ""
         local.keys.replace(with: nodes.keyRing.accepted)
         let peers = nodes.nodes.filter { $0.node != identity.node }.map {
             PeerAddress(member: $0.member, host: $0.host, port: $0.port)
@@ -270,7 +271,8 @@ package final class Server: Sendable {
         let certificates = configuration.tls.map { tls in
             // Its files are read beside the core.
             let watch = servers.submit { NIOLoopBound(CertificateWatch(tls, logger: logger), eventLoop: servers) }
-            return servers.scheduleRepeatedAsyncTask(initialDelay: .zero, delay: CertificateWatch.pause) { _ in
+            return servers.scheduleRepeatedAsyncTask(initialDelay: .zero, delay: CertificateWatch.pause(for: tls)) {
+                _ in
                 watch.map { $0.value.look(now: time(nil)) }
             }
         }

@@ -69,6 +69,8 @@ package struct ServerConfiguration: Sendable {
     package var onOpen: (@Sendable (Logger) async throws -> Void)?
     /// Of the program, for the log.
     package var version: String
+    /// Such as 0.8.0, for the other nodes; nil in a program that embeds the node.
+    package var release: String?
 
     /// What the log and its checkpoints can take of the disk. See `DiskRoom`.
     package var wantedDiskMargin: Int { 4 * self.segmentBytes + min(self.maxMemory, .max / 2) }

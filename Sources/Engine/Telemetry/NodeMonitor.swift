@@ -49,6 +49,7 @@ package final class NodeMonitor: Sendable {
     private struct Requests {
         var totals: [RequestSource: RequestCounts] = [:]
         var recent = RequestCounts()
+        var slow = SlowRequests()
     }
 
     private let published = Mutex(Published())
@@ -116,13 +117,23 @@ package final class NodeMonitor: Sendable {
         self.counted.withLock { requests in
             requests.totals[source, default: RequestCounts()].add(counts)
             requests.recent.add(counts)
+            guard let (nanoseconds, operation) = counts.slowest else { return }
+            requests.slow.add(
+                NodeReport.SlowRequest(
+                    time: Self.secondsSince1970, over: source.clientProtocol.rawValue, space: source.space,
+                    operation: operation, ms: Double(nanoseconds / 100_000) / 10))
         }
     }
 
+    /// Of the last hour, the slowest first.
+    package var slowest: [NodeReport.SlowRequest] { self.counted.withLock { $0.slow }.list(now: Self.secondsSince1970) }
+
+    private static var secondsSince1970: Int { Int(realTime() / 1_000_000_000) }
+
     /// - Parameter start: when the request arrived, by `monotonicNow`.
-    package func record(_ source: RequestSource, since start: UInt64, hasFailed: Bool) {
+    package func record(_ source: RequestSource, since start: UInt64, hasFailed: Bool, operation: String? = nil) {
         var counts = RequestCounts()
-        counts.record(nanoseconds: monotonicNow() - start, hasFailed: hasFailed)
+        counts.record(nanoseconds: monotonicNow() - start, hasFailed: hasFailed, operation: operation)
         self.add(counts, from: source)
     }
 

@@ -19,14 +19,22 @@ package struct RequestCounts: Sendable {
     package private(set) var total: UInt64 = 0
     package private(set) var errors: UInt64 = 0
     package private(set) var latency = DurationHistogram()
+    /// The slowest of those recorded here, if it reached `SlowRequests.thresholdNanoseconds`. `add` does not carry it over.
+    private(set) var slowest: (nanoseconds: UInt64, operation: String?)?
 
     package init() {}
 
-    /// - Parameter nanoseconds: nil if the client asked to wait, as with `BLPOP`.
-    package mutating func record(nanoseconds: UInt64?, hasFailed: Bool) {
+    /// - Parameters:
+    ///   - nanoseconds: nil if the client asked to wait, as with `BLPOP`.
+    ///   - operation: its name, which is asked only of a slow request.
+    package mutating func record(nanoseconds: UInt64?, hasFailed: Bool, operation: @autoclosure () -> String? = nil) {
         self.total += 1
         if hasFailed { self.errors += 1 }
-        if let nanoseconds { self.latency.record(nanoseconds: nanoseconds) }
+        guard let nanoseconds else { return }
+        self.latency.record(nanoseconds: nanoseconds)
+        if nanoseconds >= self.slowest?.nanoseconds ?? SlowRequests.thresholdNanoseconds {
+            self.slowest = (nanoseconds, operation())
+        }
     }
 
     package mutating func add(_ other: RequestCounts) {

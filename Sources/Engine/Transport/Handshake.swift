@@ -28,9 +28,17 @@ package struct Hello: Sendable, Equatable {
     /// HOST:PORT, where the node says that the others reach it; empty: where they know it to be.
     package var peerAddress = ""
     package var ports: [AnnouncedPort] = []
+    /// Of the node's binary, such as 0.8.0. Empty for those before, and for programs that embed a node.
+    package var release = ""
 
     static let magic: UInt32 = 0x314d_534b  // "KSM1"
     package var run: RunMark { self.history.last }
+
+    /// The releases before 0.8.0 do not tell their names, which are commits. Each had a protocol version of its own.
+    package var releaseName: String? {
+        let unnumbered: [UInt16: String] = [1: "b23c1a7", 6: "5138d96", 7: "41717ba"]
+        return self.release.isEmpty ? unnumbered[self.highestVersion] : self.release
+    }
 
     static let maxBytes = 1024
 
@@ -51,15 +59,19 @@ package struct Hello: Sendable, Equatable {
         out.append(UInt8(host.count))
         out.append(contentsOf: host)
         // What came later stands at the end, where programs that do not know it stop reading.
-        if !self.peerAddress.isEmpty || self.wantsEncryption || !self.ports.isEmpty {
+        let hasLists = !self.ports.isEmpty || !self.release.isEmpty
+        if !self.peerAddress.isEmpty || self.wantsEncryption || hasLists {
             let address = Array(self.peerAddress.utf8.prefix(255))
             out.append(UInt8(address.count))
             out.append(contentsOf: address)
         }
-        if self.wantsEncryption || !self.ports.isEmpty { out.append(self.wantsEncryption ? 1 : 0) }
-        // Peers refuse a longer hello, and can do without the ports.
-        let ports = self.ports.flatMap { $0.encoded(usualHost: self.redisHost) }
-        if !ports.isEmpty, out.count + 1 + ports.count <= Self.maxBytes { out += [UInt8(self.ports.count)] + ports }
+        if self.wantsEncryption || hasLists { out.append(self.wantsEncryption ? 1 : 0) }
+        // Peers refuse a longer hello, and can do without the ports and the release.
+        let ports = [UInt8(self.ports.count)] + self.ports.flatMap { $0.encoded(usualHost: self.redisHost) }
+        guard hasLists, out.count + ports.count <= Self.maxBytes else { return out }
+        out += ports
+        let release = Array(self.release.utf8.prefix(255))
+        if !release.isEmpty, out.count + 1 + release.count <= Self.maxBytes { out += [UInt8(release.count)] + release }
         return out
     }
 
@@ -92,6 +104,9 @@ package struct Hello: Sendable, Equatable {
         for _ in 0..<(try reader.read(UInt8.self)) {
             self.ports.append(try AnnouncedPort(&reader, usualHost: self.redisHost))
         }
+        guard reader.remaining > 0 else { return }
+        let releaseBytes = Int(try reader.read(UInt8.self))
+        self.release = String(decoding: try reader.take(releaseBytes), as: UTF8.self)
     }
 
     package init(

@@ -20,6 +20,7 @@ package struct LocalPeer: Sendable {
     package var address = ""
     package var encryption = PeerEncryption.auto
     package var ports: [AnnouncedPort] = []
+    package var release = ""
 
     package init(
         cluster: ClusterID, member: MemberID, history: RunHistory, key: [UInt8], listenHost: String, listenPort: Int,
@@ -375,6 +376,7 @@ package final class PeerTransport {
             redisPort: UInt16(self.local.redisPort))
         hello.peerAddress = self.local.address
         hello.ports = self.local.ports
+        hello.release = self.local.release
         return hello
     }
 

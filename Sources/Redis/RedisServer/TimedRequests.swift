@@ -94,7 +94,8 @@ extension RedisConnection {
         guard let id = request.id else { return nil }
         let waited =
             id.blocks ? nil : UInt64(clamping: ((self.server.repliesAt ?? .now()) - request.arrival).nanoseconds)
-        self.server.answered[request.space, default: RequestCounts()].record(nanoseconds: waited, hasFailed: hasFailed)
+        self.server.answered[request.space, default: RequestCounts()].record(
+            nanoseconds: waited, hasFailed: hasFailed, operation: "\(CommandTable.spec(id).name)")
         return waited
     }
 }

@@ -6,6 +6,7 @@ package import Logging
 package import NIOCore
 import NIOHTTP1
 import NIOPosix
+import Node
 import Platform
 package import Replication
 import Synchronization
@@ -120,6 +121,11 @@ package final class S3Server: SpaceServer {
     }
 }
 
+extension S3Server: CountingServer {
+    package var clientProtocol: ClientProtocol { .s3 }
+    package var clientsByUser: [String: Int] { self.listener?.clientsByUser ?? [:] }
+}
+
 /// The port and its connections, each with a task. Called on the servers' loop.
 final class S3Listener: Sendable {
     private typealias Connection = NIOAsyncChannel<HTTPServerRequestPart, HTTPServerResponsePart>
@@ -131,6 +137,8 @@ final class S3Listener: Sendable {
 
     /// The users whose requests are under way, by connection.
     private let logins = Mutex<[ObjectIdentifier: Login]>([:])
+    /// Who has last signed a request on each connection. The master key and the keys of buckets count as `default`.
+    private let signers = Mutex<[ObjectIdentifier: String]>([:])
 
     /// The node has lost its majority: each request is answered with 503, and ends its connection.
     let isCutOff = Atomic(false)
@@ -199,24 +207,34 @@ final class S3Listener: Sendable {
         }
     }
 
+    /// On any thread.
+    var clientsByUser: [String: Int] {
+        self.signers.withLock { $0 }.values.reduce(into: [:]) { $0[$1, default: 0] += 1 }
+    }
+
     /// Whatever ends a connection ends it alone.
     private func serve(_ connection: Connection, _ watch: ClientWatch) async {
+        let id = ObjectIdentifier(connection.channel)
+        defer { self.signers.withLock { $0[id] = nil } }
         do {
             try await connection.executeThenClose { inbound, outbound in
                 let parts = RequestParts(inbound, watch)
                 while let head = try await parts.head() {
                     let answer = AnswerParts(outbound, connection.channel, watch)
                     let exchange = Exchange(self.service, head, parts, answer)
-                    let id = ObjectIdentifier(connection.channel)
                     exchange.client = connection.channel.remoteAddress
-                    exchange.onLogin = { login in self.logins.withLock { $0[id] = login } }
+                    exchange.onLogin = { login in
+                        self.logins.withLock { $0[id] = login }
+                        self.signers.withLock { $0[id] = login?.account.name ?? Account.defaultName }
+                    }
                     defer { self.logins.withLock { $0[id] = nil } }
                     if let monitor = self.options.monitor, try await exchange.answerProbe(monitor) { break }
                     let arrival = monotonicNow()
                     defer {
                         self.options.monitor?.record(
-                            RequestSource(.s3, space: exchange.space), since: arrival, hasFailed: !exchange.hasSucceeded
-                        )
+                            RequestSource(.s3, space: exchange.space), since: arrival,
+                            hasFailed: !exchange.hasSucceeded,
+                            operation: head.method.rawValue)
                     }
                     if self.isCutOff.load(ordering: .relaxed) {
                         return try await exchange.turnAway(isFenced: self.isFenced.load(ordering: .relaxed))

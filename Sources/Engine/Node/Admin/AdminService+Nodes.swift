@@ -22,7 +22,7 @@ extension AdminService {
         let up = peers.filter(\.isUp).map(\.node)
         let spaces = self.core.spaces.count { $0.placement == nil }
         let voters = self.core.nodes.map(\.node)
-        let rows = self.core.roles.map { node, votes, follows, leads in
+        let rows = self.core.roles.map { node, votes, follows, leads -> NodeInfo in
             let isUp = node.node == self.node.identity.node || up.contains(node.node)
             let state =
                 switch node.part {
@@ -42,9 +42,11 @@ extension AdminService {
                 node.node == self.node.identity.node
                 ? WireCodec.highestVersion : peers.first { $0.node == node.node }?.version ?? 0
             let zone = self.core.layout.zone(of: node.node)
-            return NodeInfo(
+            var info = NodeInfo(
                 id: node.node.number, state: state, peer: peer, redis: self.redisAddress(of: node.node), spaces: votes,
                 leads: leads, version: Int(version), zone: zone == .unnamed ? nil : zone.description)
+            info.release = self.node.releases[node.node]
+            return info
         }
         var list = NodeList(nodes: rows, version: Int(self.core.agreedVersion))
         list.voters = voters.count
@@ -83,7 +85,12 @@ extension AdminService {
     }
 
     private func joinFile() -> AdminResponse {
+        self.node.followAuthority()
         var file = self.node.nodes
+        // Earlier releases refuse a file with a line that they do not know.
+        file.password = self.core.supports(.authority) ? self.node.configuration.password : nil
+        // A node with an authority in its join file requires TLS. Without one it still gets it from the catalog.
+        if self.node.configuration.tls == nil { file.authority = ClusterSeed.Authority() }
         if self.core.register.version > 0 { file.follow(self.core.register) }
         return .joinFile(file.text)
     }

@@ -28,10 +28,7 @@ extension AdminService {
             status.refusal = node.transport.lastingRefusal(of: peer.node)?.description
             return status
         }
-        let certificate = node.configuration.tls?.expiry.map { expiry in
-            NodeStatus.Certificate(
-                expires: expiry.text, is_due: expiry.isDue(at: Int(Clock.wall.nanoseconds / 1_000_000_000)))
-        }
+        let certificate = node.configuration.tls.flatMap { NodeStatus.Certificate(of: $0) }
         var listeners: [String: String] = [:]
         for port in node.ports where port.audience != .clientsAndOperators {
             listeners[port.name] = "\(port.host):\(port.port)"
@@ -110,5 +107,20 @@ extension GroupStatus {
         case (.inSync, .follower): "in-sync"
         case (.primaryBackup, .follower): "backup"
         }
+    }
+}
+
+extension NodeStatus.Certificate {
+    /// Nil if none is in service.
+    fileprivate init?(of tls: ServerTLS) {
+        guard let expiry = tls.expiry else { return nil }
+        self.init(expires: expiry.text, is_due: expiry.isDue(at: Int(Clock.wall.nanoseconds / 1_000_000_000)))
+        self.is_required = tls.isRequired
+        guard let issue = tls.issuer?.issue else { return }
+        self.names = issue.hosts
+        self.renews = ServerTLS.Expiry.text(of: issue.renewal)
+        self.authority = AuthorityInfo(
+            fingerprint: issue.fingerprint, expires: issue.authorityExpiry.map(ServerTLS.Expiry.text(of:)),
+            overlap_until: issue.overlapEnd.map(ServerTLS.Expiry.text(of:)))
     }
 }

@@ -1,3 +1,4 @@
+import Accounts
 import AdminAPI
 import Catalog
 import Formats
@@ -22,11 +23,8 @@ package struct AdminService {
         self.node.scheduleTurn()
         switch request {
         case .status: completion(.success(.status(self.status())))
-        case .report: completion(.success(.report(self.node.report())))
-        case .reports:
-            self.node.fetchPeerReports(within: Self.patienceForReports) { [node] in
-                completion(.success(.reports(own: node.report(), peers: $0)))
-            }
+        case .report: completion(.success(.report(self.node.report().visible(to: caller.restrictedName))))
+        case .reports: self.fetchReports(for: caller.restrictedName, completion)
         case .incidents: completion(.success(.incidents(json: self.core.incidentsJSON(withOwn: true))))
         case .latestIncidents: completion(.success(.incidents(json: self.node.latestIncidents())))
         case .scrub(let now): completion(.success(.scrub(self.scrub(now: now))))
@@ -38,9 +36,22 @@ package struct AdminService {
         case .files(let request): self.handle(request, as: caller, audit, completion)
         case .user(let request): self.handle(request, audit, completion)
         case .rotateKey: self.rotateKey(audit, completion)
+        case .authority(let request): self.handle(request, audit, completion)
         case .balance(let mode): self.balance(mode, completion)
         case .audit: self.listAudit(completion)
         case .backup(let request): self.handle(request, completion)
+        }
+    }
+
+    /// - Parameter user: nil for an administrator, who gets the peers' reports as they came.
+    private func fetchReports(for user: String?, _ completion: @escaping AdminCompletion) {
+        self.node.fetchPeerReports(within: Self.patienceForReports) { [node] peers in
+            let visible = peers.compactMap { json -> [UInt8]? in
+                guard user != nil else { return json }
+                let report = AdminJSON.decode(NodeReport.self, from: String(decoding: json, as: UTF8.self))
+                return report.map { AdminJSON.encode($0.visible(to: user)) }
+            }
+            completion(.success(.reports(own: node.report().visible(to: user), peers: visible)))
         }
     }
 
@@ -78,6 +89,11 @@ package struct AdminService {
         }
         return .success(.transfer(TransferOutcome(group: name, from: leader.number, to: number)))
     }
+}
+
+extension AdminCaller {
+    /// Nil for an administrator.
+    fileprivate var restrictedName: String? { self.login?.account.isAdministrator == false ? self.name : nil }
 }
 
 extension AdminError {

@@ -29,8 +29,8 @@ final class Exchange {
     /// About the request's object, for the headers of a successful answer.
     var notes = ObjectNotes()
     var client: SocketAddress?
-    /// Called when a user's signature has been verified.
-    var onLogin: (Login) -> Void = { _ in }
+    /// Called when a signature has been verified, with nil if its key is no user's.
+    var onLogin: (Login?) -> Void = { _ in }
     /// Of any answer, whatever comes of the request.
     private var commonHeaders: [(String, String)] = []
     var node: FilesClient { self.server.node }
@@ -116,9 +116,9 @@ final class Exchange {
         }
         self.key = key
         self.parts.logIn()
+        // In this order, so that a revocation either finds this request or has come before the check.
+        self.onLogin(key.login)
         if let login = key.login {
-            // In this order, so that a revocation either finds this request or has come before the check.
-            self.onLogin(login)
             guard self.server.keys.authenticator.renewed(login) != nil else { throw AccessKeys.undecided }
             guard bucket.map(self.mayRead) ?? true else { throw S3Error.accessDenied }
         }
