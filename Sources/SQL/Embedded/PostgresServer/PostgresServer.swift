@@ -186,6 +186,14 @@ package final class PostgresServer: Sendable {
         return "[" + clients.sorted { $0.key < $1.key }.map { $1.activity.json($0) }.joined(separator: ",") + "]"
     }
 
+    /// A relayed session counts at its client's node.
+    var clientsByUser: [String: Int] {
+        let clients = self.state.withLock { Array($0.clients.values) }
+        return clients.filter { $0.login.isAccepted && $0.stream.relayed == nil }.reduce(into: [:]) {
+            $0[$1.login.value?.account.name ?? Account.defaultName, default: 0] += 1
+        }
+    }
+
     /// Ends all connections and closes the listener.
     package func stop() {
         let (listener, clients) = self.state.withLock { state in

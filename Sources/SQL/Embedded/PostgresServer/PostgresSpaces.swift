@@ -146,3 +146,8 @@ package final class PostgresSpaces: SpaceServer {
 
 @available(*, unavailable)
 extension PostgresSpaces: Sendable {}
+
+extension PostgresSpaces: CountingServer {
+    package var clientProtocol: ClientProtocol { .postgres }
+    package var clientsByUser: [String: Int] { self.running?.server.clientsByUser ?? [:] }
+}

@@ -6,6 +6,11 @@ import Synchronization
 /// The user of a session, as other threads see it. Nil for the user `default`, and before the login.
 final class SessionLogin: Sendable {
     private let login = Mutex<Login?>(nil)
+    private let accepted = Atomic(false)
+
+    var isAccepted: Bool { self.accepted.load(ordering: .relaxed) }
+
+    func accept() { self.accepted.store(true, ordering: .relaxed) }
 
     var value: Login? {
         get { self.login.withLock { $0 } }

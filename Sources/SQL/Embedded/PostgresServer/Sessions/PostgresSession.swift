@@ -413,6 +413,7 @@ final class PostgresSession {
             }
         }
         if let relayed { try self.logIn(relayed) } else { try self.authenticate() }
+        self.login.accept()
         self.stream.allowance = nil
         let name = parameters["database"] ?? user
         if try self.route(to: name, parameters) { return }
