@@ -22,6 +22,8 @@ package struct ConsoleOptions: Sendable {
     package var password: String?
     package var authenticator = Authenticator()
     package var tls: ServerTLS?
+    /// Has the cluster's own certificate authority, if there is one.
+    package var authorityFile = ""
 
     package init(host: String, port: Int, advertisedHost: String, version: String) {
         self.host = host

@@ -26,7 +26,7 @@ extension ConsoleServer {
         func proceed() {
             if let refusal = admission.refusal { return send(refusal) }
             if let login = admission.login { self.close(channel, whenRevoked: login) }
-            self.serve(path, send)
+            self.serve(path, to: admission.login?.account, send)
         }
         guard admission.delay > 0 else { return proceed() }
         channel.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(Int64(admission.delay))) { proceed() }
@@ -41,7 +41,8 @@ extension ConsoleServer {
         }
     }
 
-    private func serve(_ path: String, _ send: @escaping (Response) -> Void) {
+    /// - Parameter account: nil for the administrator `default`, and on loopback.
+    private func serve(_ path: String, to account: Account?, _ send: @escaping (Response) -> Void) {
         if path == "/metrics" {
             return self.withPeerReports {
                 send(Response(type: "text/plain; version=0.0.4; charset=utf-8", self.metrics()))
@@ -50,6 +51,10 @@ extension ConsoleServer {
         let file = ["/": "index.html", "/api/v1/openapi.yaml": "openapi.yaml"][path] ?? path.removing(prefix: "/")
         if let asset = file.flatMap(Assets.response) { return send(asset) }
         guard let resource = path.removing(prefix: "/api/v1/") else { return send(Self.notFound) }
+        if resource == "daily" {
+            let user = account?.isAdministrator == false ? account?.name : nil
+            return self.withPeerReports { send(self.daily(for: user).map { .json($0) } ?? Self.starting) }
+        }
         self.withPeerReports { send(self.overview().map { self.response(resource, of: $0) } ?? Self.starting) }
     }
 

@@ -105,6 +105,12 @@ package final class ConsoleServer {
             incidents: self.ledger.entries, time: Int(realTime() / 1_000_000_000))
     }
 
+    func daily(for user: String?) -> Daily? {
+        self.follow().map {
+            Daily($0, peers: self.peers.reports(current: true), for: user, time: Int(realTime() / 1_000_000_000))
+        }
+    }
+
     func metrics() -> String {
         let overview = self.overview()
         let uptime = (monotonicNow() - self.started) / 1_000_000_000

@@ -109,11 +109,17 @@ final class PeerReports {
         return promise.futureResult
     }
 
-    /// With TLS, the password goes only to a peer that this node's own certificate file or client authority vouches for.
+    /// With TLS, the password goes only to a peer that this node's own certificate file or authorities vouch for.
     private static func access(_ options: ConsoleOptions) throws -> Access {
-        guard let files = options.tls?.files else { return Access(password: options.password) }
+        guard let tls = options.tls else { return Access(password: options.password) }
+        guard let files = tls.files else {
+            let context = try TLSContext.client(trusting: [options.authorityFile])
+            return Access(
+                password: options.password,
+                tls: ClientTLS(context: context, checksHost: true, authority: options.authorityFile))
+        }
         let context = try TLSContext.client(
-            trusting: [files.certificate, files.clientAuthority].compactMap { $0 },
+            trusting: [files.certificate, files.authority, files.clientAuthority].compactMap { $0 },
             identity: files.clientAuthority == nil ? nil : (files.certificate, files.key))
         return Access(
             password: options.password, tls: ClientTLS(context: context, checksHost: true, authority: files.certificate)

@@ -35,6 +35,16 @@ extension Situation {
                 title: "Start node \(node.id)", detail: "If it is running, check the network to \(node.address).\(risk)"
             )
         }
+        if self.isUnfounded, !steps.isEmpty {
+            let absent = self.nodes(in: "down").filter { !lockedOut.contains($0.id) }
+            return absent.map {
+                Answer(
+                    title: "Start node \($0.id)",
+                    detail:
+                        "A new cluster waits for all of its nodes. If that one is running, check the network to \($0.address)."
+                )
+            }
+        }
         if steps.isEmpty, running.isEmpty, !self.lostDisks.isEmpty {
             return [
                 Answer(
@@ -55,6 +65,13 @@ extension Situation {
             ]
         }
         return (running.isEmpty ? [] : [Self.checkNetwork(of: running)]) + steps
+    }
+
+    /// No node that is known of has ever seen an election, so there is no data to recover.
+    private var isUnfounded: Bool {
+        let groups = self.witnesses.flatMap(\.status.groups)
+        return self.own.status.state == "starting" && self.lostDisks.isEmpty && !groups.isEmpty
+            && groups.allSatisfy { $0.term == 0 && $0.commit == 0 }
     }
 
     private static func checkNetwork(of nodes: [Int]) -> Answer {

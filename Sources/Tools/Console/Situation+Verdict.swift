@@ -36,7 +36,17 @@ extension Situation {
     }
 
     private static func finding(_ lockout: Lockout) -> Finding {
-        Finding(
+        // The words of `HandshakeRefusal.otherCluster`, which reach the reports as text.
+        guard !lockout.reason.hasSuffix("another cluster") else {
+            return Finding(
+                "node \(lockout.node) cannot join: \(lockout.reason), as its seed is from another `kintsugi init`",
+                remedy: Answer(
+                    title: "Give all nodes the same seed",
+                    detail:
+                        "Run `kintsugi init` only once. On a machine with another seed, stop the node, move /etc/kintsugi and the contents of its data directory away, and set it up again.",
+                    command: "kintsugi setup --seed cluster.seed"))
+        }
+        return Finding(
             "node \(lockout.node) cannot join: \(lockout.reason)",
             remedy: Answer(
                 title: "Check the release and the join file of node \(lockout.node)",

@@ -16,6 +16,9 @@ static const unsigned char seam_js[] = {
 static const unsigned char views_js[] = {
 #embed "web/views.js" suffix(,)
   0};
+static const unsigned char daily_js[] = {
+#embed "web/daily.js" suffix(,)
+  0};
 static const unsigned char live_js[] = {
 #embed "web/live.js" suffix(,)
   0};
@@ -31,6 +34,7 @@ const char *kintsugi_console_asset(const char *name) {
   if (strcmp(name, "style.css") == 0) return (const char *)style_css;
   if (strcmp(name, "seam.js") == 0) return (const char *)seam_js;
   if (strcmp(name, "views.js") == 0) return (const char *)views_js;
+  if (strcmp(name, "daily.js") == 0) return (const char *)daily_js;
   if (strcmp(name, "live.js") == 0) return (const char *)live_js;
   if (strcmp(name, "report.js") == 0) return (const char *)report_js;
   if (strcmp(name, "openapi.yaml") == 0) return (const char *)openapi_yaml;

@@ -2,9 +2,9 @@
 
 /** A node sends an event every second. */
 const silenceLimit = 3000;
-const pages = new Map([["now", nowPage], ["spaces", spacesPage], ["incidents", incidentsPage], ["data", dataPage]]);
+const pages = new Map([["now", nowPage], ["daily", dailyPage], ["spaces", spacesPage], ["incidents", incidentsPage], ["data", dataPage]]);
 const element = (id) => document.getElementById(id);
-let overview, events, watchdog, isLive = false;
+let overview, events, watchdog, isLive = false, isAskingDaily = false;
 
 function render() {
   if (!overview) return;
@@ -17,6 +17,17 @@ function render() {
   show(element("cluster"), html`${counted(overview.nodes.length, "node")}`);
   show(element("live"), isLive ? html`live from node ${overview.node}`
     : html`node ${overview.node} has not answered since ${date(new Date(overview.time * 1000).toISOString())}`);
+}
+
+/** It is not among the events, which all viewers share: what it shows depends on the user. */
+async function askDaily() {
+  if (location.hash !== "#daily" || !overview || isAskingDaily) return;
+  isAskingDaily = true;
+  const daily = await fetch(`${location.origin}${location.pathname}api/v1/daily`, { signal: AbortSignal.timeout(2 * silenceLimit) })
+    .then((response) => response.ok ? response.json() : null).catch(() => null);
+  isAskingDaily = false;
+  overview.daily = daily ?? overview.daily;
+  render();
 }
 
 function expectEventWithin(milliseconds) {
@@ -33,6 +44,7 @@ function connect() {
     isLive = true;
     expectEventWithin(silenceLimit);
     render();
+    askDaily();
   };
   expectEventWithin(silenceLimit);
 }
@@ -66,6 +78,6 @@ addEventListener("click", async ({ target }) => {
   await copy(target.dataset.copy);
   target.textContent = "Copied";
 });
-addEventListener("hashchange", () => { render(); scrollTo(0, 0); });
+addEventListener("hashchange", () => { render(); askDaily(); scrollTo(0, 0); });
 addEventListener("resize", render);
 connect();

@@ -40,11 +40,21 @@ paths:
         "403": {$ref: "#/components/responses/Error"}
   /api/v1/overview:
     get:
-      summary: Everything that the console shows
+      summary: Everything that the console shows, but for the page Daily
       responses:
         "200":
           description: OK
           content: {application/json: {schema: {$ref: "#/components/schemas/Overview"}}}
+        "401": {$ref: "#/components/responses/Error"}
+        "403": {$ref: "#/components/responses/Error"}
+        "503": {$ref: "#/components/responses/Error"}
+  /api/v1/daily:
+    get:
+      summary: Backups, certificates, connected clients and the slowest requests
+      responses:
+        "200":
+          description: OK
+          content: {application/json: {schema: {$ref: "#/components/schemas/Daily"}}}
         "401": {$ref: "#/components/responses/Error"}
         "403": {$ref: "#/components/responses/Error"}
         "503": {$ref: "#/components/responses/Error"}
@@ -177,6 +187,82 @@ components:
         last_hour: {type: array, items: {$ref: "#/components/schemas/Load"}, description: By minute}
         archive: {$ref: "#/components/schemas/Archive"}
         incidents: {type: array, items: {$ref: "#/components/schemas/Incident"}}
+    Daily:
+      type: object
+      required: [time, certificates, clients, slowest, unreported]
+      properties:
+        time: {type: integer, description: Seconds since 1970}
+        backups: {$ref: "#/components/schemas/Backups"}
+        certificates:
+          type: array
+          items:
+            type: object
+            required: [node, is_lacking]
+            properties:
+              node: {type: integer}
+              certificate: {$ref: "#/components/schemas/Certificate"}
+              is_lacking: {type: boolean, description: It refuses TLS clients because it cannot load a certificate}
+        clients:
+          type: array
+          items:
+            type: object
+            required: [user, connections, nodes]
+            properties:
+              user: {type: string}
+              connections: {type: object, additionalProperties: {type: integer}, description: By protocol}
+              nodes: {type: array, items: {type: integer}}
+        only_user: {type: string, description: The viewer is no administrator and sees only its own connections}
+        slowest:
+          type: array
+          description: Up to 10 of the last hour that took 10 ms or more
+          items:
+            type: object
+            required: [node, request]
+            properties:
+              node: {type: integer}
+              request:
+                type: object
+                required: [time, protocol, space, ms]
+                properties:
+                  time: {type: integer}
+                  protocol: {type: string, enum: [redis, postgres, s3]}
+                  space: {type: string}
+                  operation: {type: string, description: The Redis command or the S3 method}
+                  ms: {type: number}
+        unreported: {type: array, items: {type: integer}, description: The nodes whose details are not known}
+    Backups:
+      type: object
+      description: Times are seconds since 1970
+      required: [is_failing]
+      properties:
+        is_failing: {type: boolean}
+        is_fenced: {type: boolean}
+        overdue_age_seconds: {type: integer}
+        every_seconds: {type: integer, description: Absent without a schedule}
+        is_encrypted: {type: boolean}
+        next_due: {type: integer}
+        last_good: {type: integer}
+        last_good_bytes: {type: integer}
+        last_verified: {type: integer}
+        has_failed_verification: {type: boolean}
+        archive: {$ref: "#/components/schemas/Archive"}
+    Certificate:
+      type: object
+      required: [expires, is_due]
+      properties:
+        expires: {type: string, format: date-time}
+        is_due: {type: boolean, description: It expires soon}
+        is_required: {type: boolean, description: Plain text is refused}
+        names: {type: array, items: {type: string}}
+        renews: {type: string, format: date-time}
+        authority:
+          type: object
+          description: Absent unless the certificate is from the cluster's own authority
+          required: [fingerprint]
+          properties:
+            fingerprint: {type: string, description: SHA-256}
+            expires: {type: string, format: date-time}
+            overlap_until: {type: string, format: date-time, description: Until then the previous authority works}
     Summary:
       type: object
       required: [level, headline, clients, lost, repair, action, steps]

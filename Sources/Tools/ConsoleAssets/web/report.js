@@ -10,8 +10,9 @@ function reportPage(result) {
     ${!result.passed && html`<section class="card"><h2>Failures</h2>
       <ol class="steps">${result.failures.map((failure) => html`<li>${failure}</li>`)}</ol></section>`}
     <section class="card"><h2>Acknowledged writes per second</h2>
-      <p class="note">The peak is ${number(Math.max(...writes))}. Each gold line is a fault.</p>
-      ${drawing((width) => course(writes, faults.map((fault) => fault.second), width, "Writes per second", 140) + axis(writes.length, width))}
+      <p class="note">The peak is ${number(Math.max(...writes))}. Each dashed line is a fault.</p>
+      ${drawing((width) => course(writes, faults.map((fault) => fault.second),
+        ticks(writes.length * 0.95, width < 420 ? 4 : 9).map((at) => [at, `${+at.toFixed(1)}${at ? "" : " s"}`]), width, "Writes per second", 140))}
       ${figures([["Acknowledged", total("acknowledged")], ["Lost", total("lost")], ["Doubled", total("doubled")],
         ["Stale", total("stale")], ["Faults recorded", `${recorded.length} of ${faults.length}`]])}</section>
     ${table(spaces, [
@@ -30,6 +31,7 @@ function reportPage(result) {
       ["D", "r wide", (f) => duration(f.incident && longestDelay(f.incident))],
       ["R", "r", (f) => duration(f.incident?.recovery_ms?.[1])],
     ])}
+    ${legend}
     ${recorded.map(({ description, incident, nodes }) => html`<section class="card"><h2>Incident ${incident.id}: ${description}</h2>
       ${seam(incident, nodes, Date.parse(incident.detected))}${figures(subscripted(measures(incident)))}</section>`)}`;
 }

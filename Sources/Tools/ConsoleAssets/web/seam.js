@@ -185,14 +185,24 @@ function bowl(incidents, width = 420, plain = false) {
   return svg(width, height, out, `${incidents.length} incidents, ${incidents.filter((i) => i.state === "closed").length} of them closed.`, true);
 }
 
-/** Values over equal periods, with a gold line at each of `marks`, which are counted in periods. */
-function course(values, marks, width, title, height = 64) {
-  const top = Math.max(...values) * 1.15 || 1, step = width / Math.max(1, values.length);
-  const line = values.map((value, at) => `V${round(height - (value / top) * (height - 6))}H${round((at + 1) * step)}`).join("");
-  return svg(width, height + 1, [
-    `<path class="ratefill" d="M0 ${height}${line}V${height}Z"/>`,
-    ...marks.map((at) => `<path class="goldline thin" d="M${round(at * step)} 2V${height}"/>`),
-    `<path class="course" d="M0 ${height}${line}"/>`,
+/**
+ * Values over equal periods, with a line at each of `marks`. `labels` are pairs of a place and a text, for the time axis.
+ * Places and marks are counted in periods.
+ */
+function course(values, marks, labels, width, title, height = 84) {
+  const most = Math.max(...values, 0) || 1, unit = ticks(most, 2)[1] ?? 10 ** Math.ceil(Math.log10(most));
+  const levels = Array.from({ length: Math.ceil(most / unit - 1e-9) + 1 }, (_, at) => at * unit);
+  const left = 40, step = (width - left) / Math.max(1, values.length);
+  const x = (at) => round(left + at * step), y = (value) => round(height - (value / levels.at(-1)) * (height - 8));
+  const line = values.map((value, at) => `V${y(value)}H${x(at + 1)}`).join("");
+  const anchor = (at) => at === 0 ? "start" : at === values.length ? "end" : "middle";
+  return svg(width, height + 20, [
+    ...levels.map((level) => `<path class="axis" d="M${left} ${y(level)}H${x(values.length)}"/>
+      <text class="level" x="${left - 6}" y="${y(level) + 4}" text-anchor="end">${level.toLocaleString("en", { notation: "compact", maximumSignificantDigits: 3 })}</text>`),
+    `<path class="ratefill" d="M${left} ${height}${line}V${height}Z"/>`,
+    ...marks.map((at) => `<path class="mark" d="M${x(at)} 2V${height}"/>`),
+    `<path class="course" d="M${left} ${height}${line}"/>`,
+    ...labels.map(([at, text]) => `<text x="${x(at)}" y="${height + 17}" text-anchor="${anchor(at)}">${text}</text>`),
   ], title);
 }
 
@@ -205,13 +215,6 @@ function cells(scrub, width) {
     return `<rect class="${kind}" x="${Math.floor(i / 3) * step}" y="${(i % 3) * step}" width="${size}" height="${size}" rx="2"/>`;
   });
   return svg(columns * step, 3 * step, out, `${Math.round(fraction * 100)}% checked`);
-}
-
-/** The time axis under a drill's `course`. */
-function axis(seconds, width) {
-  const labels = ticks(seconds * 0.95, width < 420 ? 4 : 9).map((at) =>
-    `<text x="${round((at / seconds) * width)}" y="15" text-anchor="${at ? "middle" : "start"}">${+at.toFixed(1)}${at ? "" : " s"}</text>`);
-  return svg(width, 20, labels, `${seconds} seconds`);
 }
 
 function svg(width, height, parts, title, scales = false) {

@@ -56,8 +56,8 @@ function size(bytes) {
 const facts = (pairs) => html`<dl class="facts">${pairs.map(([name, value]) =>
   value != null && html`<dt>${name}</dt><dd>${value}</dd>`)}</dl>`;
 
-const figures = (pairs) => html`<dl class="figures">${pairs.map(([name, value], at) =>
-  html`<div class="${at ? "" : "r"}"><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`;
+const figures = (pairs) => html`<dl class="figures">${pairs.map(([name, value]) =>
+  html`<div><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`;
 
 /** Each column is its heading, its classes, and a function from an item to its cell. */
 const table = (items, columns) => html`<section class="card"><table>
@@ -113,6 +113,13 @@ const evidence = (incident) => [
 const subscripted = (pairs) => pairs.map(([name, value]) =>
   [name.split(/_(.)/).map((part, at) => at % 2 ? html`<sub>${part}</sub>` : part), value]);
 
+const legend = html`<dl class="legend" aria-label="Legend">${subscripted([
+  ["R", "Recovery time: from the fault until the spaces took writes again."],
+  ["T_r, T_c", "Its two parts: detecting the fault, and changing over."],
+  ["D", "Client delay: the longest that a request waited."],
+  ["P_r", "Recovery rate: the fraction of the nodes in full service. 1.00 is all."],
+]).map(([name, meaning]) => html`<div><dt>${name}</dt><dd>${meaning}</dd></div>`)}</dl>`;
+
 /** Times and sentences. */
 function timeline(incident) {
   const { occurred, recovery_ms: recovery, closed } = incident, after = (ms) => `+${duration(ms)}`;
@@ -139,7 +146,7 @@ function incidentPage(overview, id) {
   return html`<h1>${describe(incident)}. ${delay != null && `Clients waited ${duration(delay)}.`}</h1>
     <p class="lead">Incident ${id}, ${date(incident.detected)}, ${incident.state}.</p>
     <section class="card">${seam(incident, overview.nodes.map((node) => node.id), overview.time * 1000)}
-      ${figures(subscripted(measures(incident)))}</section>
+      ${figures(subscripted(measures(incident)))}${legend}</section>
     <div class="actions"><button type="button" data-copy="${incidentText(incident)}">Copy as text</button>
       <a class="button" href="api/v1/incidents/${id}">JSON</a></div>
     <div class="two">
@@ -161,7 +168,7 @@ function incidentsPage({ incidents }) {
       ["D", "r wide", (i) => duration(longestDelay(i))],
       ["Back after", "r wide", (i) => duration(returnTime(i))],
       ["Lost", "r", writesLost],
-    ])}`;
+    ])}${legend}`;
 }
 
 // Now
@@ -193,11 +200,11 @@ function lastHour({ time, load, last_hour: minutes, incidents }) {
   const chart = (name, key, unit) => {
     const values = Array.from({ length: 60 }, (_, at) => minutes.find((minute) => minute.time === start + at * 60)?.[key] ?? 0);
     return html`<div><dt>${name}</dt><dd><strong>${number(load[key])}</strong> ${unit}
-      ${drawing((width) => course(values, marks, width, `${name} in the last hour`))}</dd></div>`;
+      ${drawing((width) => course(values, marks, [[0, "1 h ago"], [30, "30 min"], [60, "now"]], width, `${name} in the last hour`))}</dd></div>`;
   };
   return html`<section class="card"><h2>The last hour</h2><dl class="courses">
     ${chart("Requests", "requests_per_second", "per second")}${chart("Errors", "errors_per_second", "per second")}
-    ${chart("Latency, p99", "p99_ms", "ms")}</dl>${marks.length ? html`<p>Vertical marks are incidents.</p>` : ""}</section>`;
+    ${chart("Latency, p99", "p99_ms", "ms")}</dl>${marks.length ? html`<p class="note">Dashed lines are incidents.</p>` : ""}</section>`;
 }
 
 function nowPage(overview) {
@@ -208,11 +215,11 @@ function nowPage(overview) {
   return html`
     ${summary.level === "healthy" ? html`<div class="calm"><div>${head}</div>${drawing(() => bowl(incidents.slice(-12)))}</div>` : head}
     <dl class="answers card">${answerCell("Clients", summary.clients)}${answerCell("Lost data", summary.lost)}
-      ${answerCell("Repair", summary.repair)}${answerCell("Action", summary.action, isOut ? "act" : "you")}</dl>
+      ${answerCell("Repair", summary.repair)}${answerCell("Action", summary.action, isOut ? "act" : summary.steps.length ? "you" : "")}</dl>
     ${summary.steps.length > 1 && html`<section class="card"><h2>What to do</h2><ol class="steps">${summary.steps.map((step) =>
       html`<li><b>${step.title}:</b> ${step.detail}${command(step)}</li>`)}</ol></section>`}
     ${open && !isOut && html`<section class="card"><h2>${incidentLink(open, describe(open))}</h2>
-      ${seam(open, nodes.map((node) => node.id), overview.time * 1000)}</section>`}
+      ${seam(open, nodes.map((node) => node.id), overview.time * 1000)}${legend}</section>`}
     <ul class="nodes" aria-label="Nodes">${nodes.map(nodeCard)}</ul>${lastHour(overview)}`;
 }
 
