@@ -37,7 +37,9 @@ private let sampleFile = """
         ]
         for text in Self.savedByEditors(sampleFile) { #expect(try values(text) == expected) }
         for text in Self.savedByEditors("pass word\nother") { #expect(Access.password(inFile: text) == "pass word") }
-        let seed = try ClusterSeed.founding(peers: ["1=a:1", "2=[::1]:2"], strategy: .consensus)
+        var seed = try ClusterSeed.founding(peers: ["1=a:1", "2=[::1]:2"], strategy: .consensus)
+        seed.authority = .init(version: 2, secret: [0, 15, 255])
+        seed.password = "pass wörd"
         for text in Self.savedByEditors(seed.text) { #expect(try ClusterSeed(text: text) == seed) }
     }
 

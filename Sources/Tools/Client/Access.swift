@@ -30,6 +30,10 @@ package struct ClientTLS: Sendable {
     package var checksHost: Bool
     /// For programs of others: a PEM file.
     package var authority: String
+    /// The host at which a node is reached on its own machine. No certificate has to name it: it may be 127.0.0.1.
+    package var localHost: String?
+
+    package func checks(_ host: String) -> Bool { self.checksHost && host != self.localHost }
 
     package init(context: TLSContext, checksHost: Bool, authority: String) {
         self.context = context

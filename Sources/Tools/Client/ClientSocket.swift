@@ -89,7 +89,7 @@ package final class ClientSocket {
 
     /// Has the server prove who it is; from here on both speak TLS.
     package func encrypt(_ tls: ClientTLS, host: String) throws(ClientError) {
-        let connection = TLSConnection(tls.context, host: tls.checksHost ? host : nil)
+        let connection = TLSConnection(tls.context, host: tls.checks(host) ? host : nil)
         self.tls = connection
         do throws(TLSFailure) { try connection.begin() } catch { throw Self.failure(error) }
         try self.sendSealed()

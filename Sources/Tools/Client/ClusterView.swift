@@ -28,9 +28,11 @@ package struct ClusterView: Sendable {
         do {
             let client = try RedisClient(
                 host: address.host, port: address.port, tls: access.tls, timeoutMilliseconds: patience)
-            // A node without a password would otherwise serve a user's refused login as the administrator.
-            if let login = access.login, case .error(let text) = try client.command(login), access.user != nil {
-                return .error(text.hasPrefix("WRONGPASS") ? "NOAUTH \(text)" : text)
+            if let login = access.login, case .error(let text) = try client.command(login) {
+                // It has closed the connection.
+                if text.hasPrefix(Self.wantsTLS) { return .error(text) }
+                // A node without a password would otherwise serve a user's refused login as the administrator.
+                if access.user != nil { return .error(text.hasPrefix("WRONGPASS") ? "NOAUTH \(text)" : text) }
             }
             return try client.command(words)
         } catch {
@@ -65,6 +67,8 @@ package struct ClusterView: Sendable {
     }
 
     private static let distrustful = "TLS "
+    /// How a node's refusal of plain text begins.
+    package static let wantsTLS = "ERR this node wants TLS"
 
     /// The same question to all, side by side.
     private static func sendToAll(
@@ -196,7 +200,7 @@ package struct ClusterView: Sendable {
         guard case .error(let text)? = reply else { return nil }
         if text.hasPrefix("NOAUTH") { return .password }
         if text.hasPrefix(Self.distrustful) { return .distrust(String(text.dropFirst(Self.distrustful.count))) }
-        return text.hasPrefix("ERR this node wants TLS") ? .distrust("they want TLS, so give --tls-ca FILE") : nil
+        return text.hasPrefix(Self.wantsTLS) ? .distrust("they want TLS, so give --tls-ca FILE") : nil
     }
 
     /// Of two that claim to lead, the one with the lower (era, term) has only not heard yet.

@@ -43,6 +43,13 @@ enum Quantity {
         return "\(what) has no unit, and is taken as \(number) milliseconds: write \(number)ms, \(number)s or the like."
     }
 
+    /// If a size has no unit, and is so small that its writer has probably meant another one.
+    static func warning(aboutSize text: String, _ what: String) -> String? {
+        guard let number = Int(text.trimmed), (1..<1 << 20).contains(number) else { return nil }
+        return
+            "Warning: \(what) has no unit, and is taken as \(number) bytes: write \(number)mb, \(number)gb or the like."
+    }
+
     /// Numbers, each with the letters after it in lower case.
     private static func terms(_ text: String) -> [(number: String, unit: String)]? {
         var rest = Array((text.trimmed.removing(prefix: "+") ?? text.trimmed).utf8)[...]

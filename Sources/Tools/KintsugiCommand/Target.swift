@@ -28,8 +28,20 @@ struct Target: ParsableArguments {
         }
         guard self.user == nil || named != nil else { throw CommandFailure.usage("--user needs --password-file.") }
         view.access.user = self.user
-        if let tls = try self.trust.chosen() { view.access.tls = tls }
+        if var tls = try self.trust.chosen() {
+            if self.dir != nil { tls.localHost = view.addresses.first?.address.host }
+            view.access.tls = tls
+        }
         return view
+    }
+
+    /// With which another command reaches the same cluster, quoted for a shell.
+    var flags: String {
+        let options = [
+            ("dir", self.dir), ("connect", self.connect), ("user", self.user), ("password-file", self.passwordFile),
+            ("tls-ca", self.trust.authority), ("tls-certificate", self.trust.certificate), ("tls-key", self.trust.key),
+        ]
+        return options.compactMap { name, value in value.map { "--\(name) \($0.shellQuoted)" } }.joined(separator: " ")
     }
 
     /// See `ClusterView.askOne`.
@@ -49,13 +61,22 @@ extension ClusterView {
     init(dir: String?, connect: String?) throws {
         switch (dir, connect) {
         case (let dir?, nil) where LocalCluster.isNodeDirectory(dir):
-            self.init(addresses: [(0, try Self.address(ofNodeIn: dir))], access: Access(nodeDirectory: dir))
+            let address = try Self.address(ofNodeIn: dir)
+            self.init(addresses: [(0, address)], access: Access(nodeDirectory: dir))
+            self.access.tls?.localHost = address.host
         case (let dir?, nil):
             self.init(try withLocalCluster { try LocalCluster.load(dir) })
         case (nil, let connect?):
             let addresses = connect.fields(",").compactMap { HostPort($0.trimmed) }
-            guard !addresses.isEmpty, addresses.count == connect.fields(",").count else {
-                throw CommandFailure.usage("--connect takes HOST:PORT, or several separated by commas.")
+            let isWellFormed = !addresses.isEmpty && addresses.count == connect.fields(",").count
+            if let advice = Self.advice(aboutURL: connect) {
+                // Scripts know these codes: with a port, a URL used to pass for a host that does not answer.
+                throw CommandFailure(code: isWellFormed ? 69 : 64, message: advice)
+            }
+            guard isWellFormed else {
+                throw CommandFailure.usage(
+                    "--connect takes HOST:PORT, or several separated by commas. A node's Redis port is 7001 by default."
+                )
             }
             // Whoever answers tells of the others.
             let answering = addresses.count == 1 ? nil : Self.firstAnswering(of: addresses)
@@ -74,7 +95,7 @@ extension ClusterView {
             throw CommandFailure(
                 code: 69,
                 message:
-                    "The node of \(directory) has saved no address, which it does when it first serves: use --connect HOST:PORT."
+                    "The node of \(directory) has saved no address, which it does when it starts: use --connect HOST:PORT."
             )
         }
         address.host = ["0.0.0.0": "127.0.0.1", "::": "::1"][address.host] ?? address.host
@@ -87,7 +108,7 @@ extension ClusterView {
     mutating func askOne(_ request: AdminRequest, not excluded: Int? = nil) throws -> (text: String, node: HostPort) {
         let isListing = request == .space(.list) || request == .node(.list) || request == .balance(mode: nil)
         var asked: Set<Int> = []
-        var failure = nobodyAnswers
+        var failure: CommandFailure?
         for isComplete in [false, true] {
             // All nodes of a directory may have been replaced by such that are elsewhere.
             let gone = isComplete ? self.statuses().filter { $0.state == "down" }.map(\.id) : []
@@ -104,9 +125,10 @@ extension ClusterView {
                     throw self.silence
                 }
                 if case .error(let text)? = reply {
-                    failure = CommandFailure(refusal: text)
-                    if failure.code == 75, isListing { continue }
-                    throw failure
+                    let refusal = Self.stranger(at: address, saying: text) ?? CommandFailure(refusal: text)
+                    guard refusal.code == 75, isListing else { throw refusal }
+                    failure = refusal
+                    continue
                 }
                 if let text = reply?.text { return (text, address) }
                 // It ended just now. What changes nothing another node can be asked; the rest may have taken effect.
@@ -119,24 +141,9 @@ extension ClusterView {
                 }
             }
         }
-        throw failure
-    }
-
-    /// Why nothing was learnt.
-    var silence: CommandFailure {
-        if let distrust { return CommandFailure(code: 69, message: "Cannot connect to the nodes: \(distrust).") }
-        return self.wantsPassword
-            ? CommandFailure(
-                code: 69, message: "The password is missing or wrong: give it with --password-file FILE.")
-            : nobodyAnswers
+        throw failure ?? self.silence
     }
 }
-
-let nobodyAnswers = CommandFailure(
-    code: 69,
-    message:
-        "No node answers. Check the address, or ask another node with --connect HOST:PORT. A local cluster starts with: kintsugi cluster start --dir DIR"
-)
 
 func decoded<Value: Decodable>(_ type: Value.Type, _ text: String) throws -> Value {
     guard let value = AdminJSON.decode(type, from: text) else {

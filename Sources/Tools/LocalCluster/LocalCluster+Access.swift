@@ -1,5 +1,6 @@
 import ByteText
 package import Client
+import Formats
 import Glibc
 import TLS
 
@@ -21,21 +22,34 @@ extension LocalCluster {
     package var clientAccess: Access { Self.clientAccess(to: self.nodes) }
 
     static func clientAccess(to nodes: [LocalNode]) -> Access {
-        let settings = nodes.map { LocalNode.settings(in: $0.dir) }.filter { $0["tls-certificate"] != nil }
-        let certificates = settings.compactMap { $0["tls-certificate"] }
-        var access = Access(password: nodes.lazy.compactMap(\.password).first)
-        guard let first = settings.first, let certificate = certificates.first, let key = first["tls-key"] else {
-            return access
-        }
-        let wantsClients = first["tls-client-ca"].map { $0 != "none" } ?? false
-        guard
-            let context = try? TLSContext.client(
-                trusting: certificates, identity: wantsClients ? (certificate, key) : nil)
-        else { return access }
-        let authority = Self.tlsFiles(beside: certificate).authority
-        access.tls = ClientTLS(
-            context: context, checksHost: false, authority: Self.read(authority) == nil ? certificate : authority)
+        var access = Access(password: nodes.lazy.compactMap(\.password).first, tls: Self.trust(in: nodes))
+        access.tls?.localHost = "127.0.0.1"
         return access
+    }
+
+    /// Trusts the nodes' own certificates, the cluster's authority, and the one that their settings name.
+    private static func trust(in nodes: [LocalNode]) -> ClientTLS? {
+        let all = nodes.map { LocalNode.settings(in: $0.dir) }
+        func files(_ setting: String) -> [String] { all.compactMap { $0[setting] }.filter { $0 != "none" } }
+        let (certificates, named) = (files("tls-certificate"), files("tls-ca"))
+        let own = nodes.map { ClusterSeed.Authority.certificatePath(in: Self.absolute($0.dir)) }.filter {
+            access($0, R_OK) == 0
+        }
+        guard let certificate = certificates.first, let key = files("tls-key").first else {
+            guard files("tls").contains(where: { $0 != "off" }), let authority = own.first,
+                let context = try? TLSContext.client(trusting: own + named)
+            else { return nil }
+            // The cluster's authority vouches for nothing but its nodes.
+            return ClientTLS(context: context, checksHost: !named.isEmpty, authority: authority)
+        }
+        let identity = files("tls-client-ca").isEmpty ? nil : (certificate: certificate, key: key)
+        guard let context = try? TLSContext.client(trusting: certificates + named + own, identity: identity) else {
+            return nil
+        }
+        let beside = Self.tlsFiles(beside: certificate).authority
+        return ClientTLS(
+            context: context, checksHost: !named.isEmpty,
+            authority: named.first ?? (Self.read(beside) == nil ? certificate : beside))
     }
 
     // MARK: Certificates of its own

@@ -89,7 +89,7 @@ package struct LocalCluster: Codable, Sendable {
             throw LocalClusterError(
                 code: 69,
                 message:
-                    "There is no local cluster in \(directory): start one with `kintsugi cluster start --dir \(directory.shellQuoted)`."
+                    "There is no local cluster in \(directory): start one with `kintsugi cluster start --dir \(directory.shellQuoted)`. If it is meant for a node's data, that node has never started: see `systemctl status kintsugi`."
             )
         }
         do { return try JSONDecoder().decode(LocalCluster.self, from: Data(text.utf8)) } catch {

@@ -2,6 +2,7 @@ import Archiving
 import ArgumentParser
 import Backup
 import BackupFormat
+import Formats
 import Glibc
 import Journal
 import Platform
@@ -137,6 +138,9 @@ struct ArchiveRecovery: ParsableArguments {
         if !receipt.missing.isEmpty {
             print("The archive has no copy of: \(receipt.missing.joined(separator: ", ")).")
             print("The new cluster lacks these spaces. Restore them from a backup, if you have one.")
+        }
+        if DataDirectory.seed(path: receipt.dir)?.seed.authority.version ?? 0 > 0 {
+            print("It requires TLS, with the old cluster's certificate authority.")
         }
         print("Later writes are missing. If the old cluster reaches the target again, it turns its clients away.")
         print("Start it: kintsugi serve --dir \(receipt.dir) --node \(receipt.node)")

@@ -113,7 +113,9 @@ extension BackupCommand {
     struct Status: BackupSubcommand {
         static let configuration = CommandConfiguration(
             abstract: "Show the schedule, the backup in progress, and the last good one.",
-            discussion: "Exits 1 if the last scheduled backup failed, or the continuous archive or its test fails.")
+            discussion:
+                "Exits 1 if the last scheduled backup failed, the continuous archive fails, or the last verification did."
+        )
         @OptionGroup var target: Target
 
         func perform() throws {
@@ -169,12 +171,13 @@ extension BackupCommand {
             if status.fenced == true {
                 lines.append("FENCED     another site has recovered from the archive, so this cluster serves no client")
             }
-            guard let lag = status.archiveLag(at: Self.now) else { return lines }
             if let test = status.last_verified {
                 let outcome =
                     test.error.map { "FAILED: \($0)" } ?? "in \(Int(test.ended ?? test.started) - Int(test.started)) s"
-                lines.append("replayed   \(localDate(Int(test.started))), \(outcome)")
+                let label = status.isContinuous ? "replayed" : "verified"
+                lines.append("\(label)   \(localDate(Int(test.started))), \(outcome)")
             }
+            guard let lag = status.archiveLag(at: Self.now) else { return lines }
             guard let archive = status.archive else { return lines + ["archive    starting"] }
             let label = status.isArchiveFailing(at: Self.now) ? "FAILING" : "archive"
             lines.append(

@@ -1,3 +1,4 @@
+import AdminAPI
 import ArgumentParser
 import Backup
 import BackupFormat
@@ -12,7 +13,8 @@ extension BackupCommand {
             abstract: "Read and check every byte of a target's backups. Needs no cluster.",
             discussion: """
                 Exits 1 if one of them cannot be restored. --replay tests a continuous archive instead: it restores each \
-                space on this machine, compares it with the replicas' checkpoints, and reads all of it.
+                space on this machine, compares it with the replicas' checkpoints, and reads all of it. With --dir or \
+                --connect, the cluster records the outcome for its schedule's target, and `kintsugi doctor` shows it.
                 """)
         @OptionGroup var location: BackupLocation
         @Option(help: "Only this backup.") var id: String?
@@ -34,6 +36,7 @@ extension BackupCommand {
 
         private func replayArchive() throws {
             let began = monotonicNow()
+            let started = secondsSince1970()
             let source = try self.forSchedule == nil ? self.location.target() : Self.scheduledTarget()
             let archives = try StoredArchive.all(in: source.open(), upTo: self.id)
             guard let archive = archives.first(where: { $0.name.cluster == self.forSchedule ?? $0.name.cluster }) else {
@@ -48,11 +51,34 @@ extension BackupCommand {
             if !self.target.json { for end in replayed.spaces { print("replayed \(end.space) up to \(end.time)") } }
             fflush(nil)
             for name in outcome.untested { note("Warning: \(name) is new, and has no base to test yet.") }
+            self.record(outcome.failures, of: source, since: started)
             guard outcome.failures.isEmpty else { throw BackupError(outcome.failures.joined(separator: "; ")) }
             print(
                 self.target.json
                     ? encoded(replayed)
                     : "\(replayed.checkpoints) checkpoints match the replicas', in \(replayed.seconds) s")
+        }
+
+        /// Only a test of all that the schedule stores counts. The verdict on the backups does not depend on the cluster.
+        private func record(_ failures: [String], of source: BackupTarget, since started: UInt32) {
+            guard self.target.dir != nil || self.target.connect != nil, self.id == nil else { return }
+            var attempt = BackupStatus.Attempt(node: nil, target: source.location, started: started)
+            attempt.ended = secondsSince1970()
+            attempt.error = failures.first.map { String(decoding: $0.utf8.prefix(500), as: UTF8.self) }
+            do {
+                let stored = try self.target.backupClient().changeStatus { stored in
+                    var status = stored
+                    status.last_verified = attempt
+                    let isOfSchedule = stored.schedule?.target == source.location && stored.isContinuous == self.replay
+                    return isOfSchedule ? .report(status) : nil
+                }
+                guard stored == nil else { return }
+                note(
+                    "The outcome is not recorded: the schedule has another target, or is tested \(self.replay ? "without" : "with") --replay."
+                )
+            } catch {
+                note("Warning: the outcome is not recorded: \((error as? CommandFailure)?.message ?? "\(error)")")
+            }
         }
 
         /// The test shares its machine with a node, which comes first.
@@ -63,6 +89,7 @@ extension BackupCommand {
         }
 
         private func readBackups() throws {
+            let started = secondsSince1970()
             let source = try self.location.target()
             let repository = try source.open()
             let chosen = try repository.find(self.id)
@@ -87,6 +114,7 @@ extension BackupCommand {
                     }
                 }
             }
+            self.record(failures, of: source, since: started)
             guard failures.isEmpty else {
                 throw BackupError(
                     "\(failures.joined(separator: "; ")). `kintsugi backup create --full` makes one that shares nothing with it"

@@ -212,7 +212,7 @@ private struct DatabaseServer {
     func become(_ program: String, _ arguments: [String]) -> Never {
         if let password = self.access.password { setenv("PGPASSWORD", password, 1) }
         if let tls = self.access.tls {
-            setenv("PGSSLMODE", tls.checksHost ? "verify-full" : "verify-ca", 1)
+            setenv("PGSSLMODE", tls.checks(self.address.host) ? "verify-full" : "verify-ca", 1)
             setenv("PGSSLROOTCERT", tls.authority, 1)
         }
         let words =

@@ -19,7 +19,7 @@ struct RecoverCommand: ParsableCommand {
               kintsugi serve --dir /var/lib/new
 
             The most recent replica of each space is used; the survivors are not changed. The new cluster has one node and a new \
-            key: no node of the old one can rejoin. Users and S3 keys stay. Writes that only the lost nodes had are missing, \
+            key: no node of the old one can rejoin. Users, S3 keys and the certificate authority stay. Writes that only the lost nodes had are missing, \
             and the command names each space or shard that no survivor has.
             If no disk is left, use the archive. This fences the old cluster for good; rehearse with `backup open`:
               kintsugi recover --dir /var/lib/new --from /backups \\
@@ -80,6 +80,7 @@ struct RecoverCommand: ParsableCommand {
     {
         var findings = Findings()
         let masterKey = ([best] + all).compactMap(\.clusterKey).first.map(S3Key.init(clusterKey:))
+        for survivor in all { draft.offer(survivor.authority) }
         let catalog = try CatalogSalvage(draft, strategy: best.strategy, derivedMasterKey: masterKey)
         catalog.complete(
             &draft, loss: "recovered from the surviving disks: writes that only the lost nodes had are missing")

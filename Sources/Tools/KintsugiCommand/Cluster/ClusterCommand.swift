@@ -136,7 +136,12 @@ struct ClusterCommand: ParsableCommand {
             let sent = Sent(node: node.id, pid: node.pid, signal: name, at: timeNow())
             // Its directory is free only when its memory is: who looks into it next would be told that the node runs.
             if number == SIGKILL { try withLocalCluster { try cluster.awaitEnd(of: node) } }
-            print(encoded(sent))
+            // Scripts read the JSON without asking for it.
+            guard !self.directory.json, isatty(1) != 0 else { return print(encoded(sent)) }
+            let undo = number == SIGSTOP ? "kill --signal CONT" : "restart"
+            let next =
+                "To bring it back: kintsugi cluster \(undo) --node \(node.id) --dir \(self.directory.dir.shellQuoted)"
+            print("Sent SIG\(name) to node \(node.id), process \(node.pid)." + (number == SIGCONT ? "" : " \(next)"))
         }
     }
 

@@ -111,6 +111,6 @@ struct QuarantineCommand: ParsableCommand {
             }
         }
         if let missing { throw CommandFailure(code: 69, message: missing) }
-        throw nobodyAnswers
+        throw view.silence
     }
 }

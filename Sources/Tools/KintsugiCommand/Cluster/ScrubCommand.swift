@@ -36,7 +36,7 @@ struct ScrubCommand: ParsableCommand {
         _ = view.statuses()
         let nodes = try self.chosen(view)
         var found = Self.ask(nodes, now: self.now, view.access)
-        guard found.contains(where: { $0.state != "down" }) else { throw nobodyAnswers }
+        guard found.contains(where: { $0.state != "down" }) else { throw view.silence }
         if self.now { found = Self.follow(nodes, found, view.access, isSilent: self.target.json) }
         print(self.target.json ? encoded(Output(nodes: found)) : Self.table(found))
         let isGood = found.allSatisfy { ($0.open ?? 0) == 0 && (!self.now || $0.state != "down") }

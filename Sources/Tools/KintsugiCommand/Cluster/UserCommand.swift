@@ -36,6 +36,20 @@ struct UserCommand: ParsableCommand {
                 throw ValidationError("--can is connect, read, write, admin or none.")
             }
         }
+
+        /// A right belongs to a name, so it may be given before its space exists.
+        func warnOfMissingSpaces(in target: Target) {
+            guard self.can != "none", let list = try? decoded(SpaceList.self, target.ask(.space(.list)).text) else {
+                return
+            }
+            let names = list.spaces.map(\.name)
+            for name in self.space where name != "*" && !names.contains(name) {
+                let guess = Spelling.nearest(to: name, among: names, within: 2).map { " Did you mean '\($0)'?" } ?? ""
+                note(
+                    "Warning: there is no space '\(name)'.\(guess) The right applies once you run: kintsugi space create \(name.shellQuoted)"
+                )
+            }
+        }
     }
 
     struct NewPassword: ParsableArguments {
@@ -63,6 +77,7 @@ struct UserCommand: ParsableCommand {
             let request = UserRequest.add(
                 name: self.name, spaces: self.rights.space, can: self.rights.can, password: try self.password.read())
             try self.target.show(.user(request), UserCommand.secrets)
+            self.rights.warnOfMissingSpaces(in: self.target)
             if try self.target.view().access.password == nil {
                 note("The nodes have no password, so any local client is an administrator. Set one with password-file.")
             }
@@ -85,6 +100,7 @@ struct UserCommand: ParsableCommand {
         func run() throws {
             let request = UserRequest.grant(name: self.name, spaces: self.rights.space, can: self.rights.can)
             try self.target.show(.user(request), UserCommand.table)
+            self.rights.warnOfMissingSpaces(in: self.target)
         }
     }
 

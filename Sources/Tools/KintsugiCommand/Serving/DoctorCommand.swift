@@ -1,24 +1,61 @@
 import ArgumentParser
+import ByteText
 import Journal
+import Platform
+import Terminal
 
 struct DoctorCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor",
-        abstract:
-            "Diagnose a stopped node's data directory, and explain what its next start will do.",
+        abstract: "Check that a cluster is fit for production, or diagnose a stopped node's data directory.",
         discussion: """
-            Changes nothing. Exits 0 if the directory is healthy or the next start repairs it, 1 if you need to act, \
-            and 73 if a start would refuse it or a node is using it.
+            Changes nothing. With --dir or --connect it checks a running cluster: health, nodes, TLS, users, backups and \
+            their verification, zones, clocks, room on disk and ports. Each finding names the command that fixes it. \
+            Exits 1 if there is a problem; advice alone does not fail it.
+              kintsugi doctor --dir /var/lib/kintsugi
+
+            With a directory as its argument it explains what that stopped node's next start will do. Exits 0 if the \
+            directory is healthy or the next start repairs it, 1 if you need to act, and 73 if a start would refuse it or \
+            a node is using it.
               kintsugi doctor /var/lib/kintsugi
               kintsugi doctor /tmp/k/2 --json
             """)
 
-    @Argument(help: "A stopped node's data directory.") var dir: String
-    @Flag(help: "Print one JSON object.") var json = false
+    @Argument(help: "A stopped node's data directory.") var directory: String?
+    @OptionGroup var target: Target
+
+    private struct Output: Encodable {
+        var ok: Bool
+        var findings: [Checklist.Finding]
+    }
+
+    func validate() throws {
+        guard (self.directory == nil) == (self.target.dir != nil || self.target.connect != nil) else {
+            throw ValidationError(
+                "Give --dir DIR or --connect HOST:PORT for a running cluster, or else a stopped node's directory alone."
+            )
+        }
+    }
 
     func run() throws {
-        let report = DirectoryReport(directory: self.dir)
-        print(self.json ? report.json : report.text)
+        if let directory { return try self.inspect(directory) }
+        let findings = try Checklist(of: self.target).findings
+        let problems = findings.count { $0.level == .problem }
+        if self.target.json {
+            print(encoded(Output(ok: problems == 0, findings: findings)))
+        } else {
+            for line in findings.flatMap(\.lines) { print(line.escapedForTerminal()) }
+            print(problems == 0 ? "No problems." : "\(problems) \(problems == 1 ? "problem" : "problems").")
+        }
+        if problems > 0 { throw ExitCode(1) }
+    }
+
+    private func inspect(_ directory: String) throws {
+        let report = DirectoryReport(directory: directory)
+        print(self.target.json ? report.json : report.text)
+        if Files.isLocked(directory + "/LOCK"), !self.target.json {
+            note("To check the running cluster instead: kintsugi doctor --dir \(directory.shellQuoted)")
+        }
         if report.exitCode != 0 { throw ExitCode(report.exitCode) }
     }
 }

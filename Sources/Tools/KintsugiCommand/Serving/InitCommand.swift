@@ -5,6 +5,7 @@ import Formats
 import Glibc
 import LocalCluster
 import Replication
+import TLS
 import Terminal
 
 struct InitCommand: ParsableCommand {
@@ -12,10 +13,9 @@ struct InitCommand: ParsableCommand {
         commandName: "init",
         abstract: "Create a cluster's seed: the bootstrap file with its ID, first nodes and secret key.",
         discussion: """
-            Run it once, keep the file secret, and give a copy to every node:
-              kintsugi init --out cluster.seed --peers \\
-                1=10.0.0.1:7101,2=10.0.0.2:7102,3=10.0.0.3:7103
-              kintsugi serve --dir /var/lib/kintsugi --node 1 --seed cluster.seed
+            Run it once, keep the file secret, and give a copy to every machine:
+              kintsugi init --tls --out cluster.seed --peers 10.0.0.1,10.0.0.2,10.0.0.3
+              kintsugi setup --seed cluster.seed      # on each machine
             """)
 
     @Option(
@@ -29,26 +29,31 @@ struct InitCommand: ParsableCommand {
         help: ArgumentHelp("Write to this file, readable only by you, instead of standard output.", valueName: "file"))
     var out: String?
 
-    private static func inFull(_ peer: String, number: Int) -> String {
-        // What is no host name is left as it is, and refused.
-        func isOfAddress(_ byte: UInt8) -> Bool { isalnum(Int32(byte)) != 0 || "-._:[]".utf8.contains(byte) }
-        guard !peer.isEmpty, peer.utf8.allSatisfy(isOfAddress), Int(peer) == nil else { return peer }
-        let colons = peer.utf8.count { $0 == UInt8(ascii: ":") }
-        if colons > 1, peer.utf8.first != UInt8(ascii: "[") { return "\(number)=[\(peer)]:7101" }
-        return colons == 0 || peer.utf8.last == UInt8(ascii: "]") ? "\(number)=\(peer):7101" : "\(number)=\(peer)"
-    }
+    @Flag(
+        help:
+            "Give the cluster its own certificate authority. Its nodes then require TLS, and renew their certificates.")
+    var tls = false
 
     func run() throws {
-        let peers = self.peers.fields(",").map(\.trimmed).enumerated().map { Self.inFull($1, number: $0 + 1) }
-        let strategy = try self.strategy.chosen(copies: peers.count)
-        let seed = try ClusterSeed.founding(peers: peers, strategy: strategy).text
-        guard let out else { return print(seed, terminator: "") }
+        let peers = PeerList.numbered(self.peers)
+        var seed = try ClusterSeed.founding(peers: peers, strategy: self.strategy.chosen(copies: peers.count))
+        if self.tls {
+            do { seed.authority = .init(version: 1, secret: try ClusterAuthority(now: time(nil)).encoded) } catch {
+                throw CommandFailure(code: 1, message: "No certificate authority can be made: \(error).")
+            }
+        }
+        let addresses = seed.peers.compactMap { HostPort("\($0.host):\($0.port)") }
+        PeerList.warnings(about: addresses).forEach(note)
+        guard let out else { return print(seed.text, terminator: "") }
         guard access(out, F_OK) != 0 else {
             throw CommandFailure(code: 73, message: "\(out) already exists: a seed is never overwritten.")
         }
-        guard LocalCluster.write(out, Array(seed.utf8)) else {
+        guard LocalCluster.write(out, Array(seed.text.utf8)) else {
             throw CommandFailure(code: 73, message: "\(out) cannot be written: \(String(cString: strerror(errno))).")
         }
+        guard !addresses.allSatisfy(\.isLoopback) else { return }
+        if !self.tls { note("Without --tls, the nodes serve clients in plain text unless you give them certificates.") }
+        note("Copy this one file to every machine, and run there: kintsugi setup --seed \(out.shellQuoted)")
     }
 }
 

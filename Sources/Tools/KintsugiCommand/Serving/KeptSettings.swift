@@ -1,4 +1,5 @@
 import ByteText
+import Formats
 import Glibc
 import LocalCluster
 import Terminal
@@ -13,9 +14,11 @@ enum KeptSettings {
             .sentinelListen, .clusterListen, .passwordFile, .zone,
         ] + Self.ofTLS
     private static let never: [Setting] = [.dir, .seed, .config]
-    private static let ofTLS: [Setting] = [.tls, .tlsCertificate, .tlsKey, .tlsClientAuthority]
+    private static let ofTLS: [Setting] = [.tls, .tlsCertificate, .tlsKey, .tlsAuthority, .tlsClientAuthority]
 
-    private static let files: [Setting] = [.postgresBin, .passwordFile, .tlsCertificate, .tlsKey, .tlsClientAuthority]
+    private static let files: [Setting] = [
+        .postgresBin, .passwordFile, .tlsCertificate, .tlsKey, .tlsAuthority, .tlsClientAuthority,
+    ]
 
     private static func paths(in directory: String) -> [String] {
         ["", ".copy"].map { LocalNode.settingsPath(in: directory) + $0 }
@@ -66,6 +69,11 @@ enum KeptSettings {
         }
     }
 
+    /// At a node's first start, so that commands find it while it still waits for the others.
+    static func begin(with settings: Settings, in directory: String) {
+        if Self.paths(in: directory).allSatisfy({ access($0, F_OK) != 0 }) { Self.write(settings, to: directory) }
+    }
+
     private static func write(_ settings: Settings, to directory: String) {
         let kept = LocalNode.settingsPath(in: directory)
         var values: [Setting: String] = [:]
@@ -80,11 +88,12 @@ enum KeptSettings {
     }
 
     static func write(_ values: [Setting: String], to directory: String) {
-        // Off is how a node begins: a certificate that is given later counts again.
+        // Off is how a node without an authority begins: a certificate that is given later counts again.
         let isOff = values[.tls] == "off"
+        let hasAuthority = access(ClusterSeed.Authority.certificatePath(in: directory), F_OK) == 0
         let lines = Setting.allCases.compactMap { setting -> String? in
             guard let value = values[setting], !Self.never.contains(setting),
-                !isOff || !Self.ofTLS.contains(setting)
+                !isOff || !Self.ofTLS.contains(setting) || setting == .tls && hasAuthority
             else { return nil }
             let isFile = Self.files.contains(setting) && value != "none"
             return "\(setting.rawValue) \(isFile ? Self.anchored(value) : value)\n"

@@ -47,9 +47,16 @@ struct ServeCommand: AsyncParsableCommand {
             setNodeClock(to: WallTime(nanoseconds: asOf))
             exitWithParent()
         }
-        let settings = try self.flags.settings()
+        var settings = try self.flags.settings()
+        // A temporary node has the old cluster's authority, and only this program's clients on loopback.
+        if self.asOf != nil { settings.fill(from: [.tls: "off"], source: "the restore") }
         let pageCacheBytes = self.asOf == nil ? nil : Self.temporaryPageCacheBytes
         var configuration = try Self.configuration(from: settings, pageCacheBytes: pageCacheBytes)
+        if configuration.tls?.issuer != nil { settings.fill(from: [.tls: "required"], source: "the seed") }
+        configuration.onOpen = { [settings, open = configuration.onOpen, directory = configuration.directory] logger in
+            try await open?(logger)
+            KeptSettings.begin(with: settings, in: directory)
+        }
         let record = Self.serviceRecord(configuration, settings)
         if let record, record.exists { configuration.foundingRefusal = Self.foundingRefusal(configuration, record) }
         // The log comes and goes in such blocks. Else the allocator keeps what one stretch of it took, and a state that is as large
@@ -141,7 +148,9 @@ struct ServeCommand: AsyncParsableCommand {
         guard settings[.node] != nil else { throw .usage("Specify the node's number: --node N.") }
         guard let directory = settings.text(.dir) else { throw .usage("Specify the data directory: --dir DIR.") }
         let node = UInt32(settings.number(.node))
-        let seed = try settings.text(.seed).map(ClusterSeed.read)
+        var seed = try settings.text(.seed).map(ClusterSeed.read)
+        // It is for `kintsugi setup`, and stays out of the data directory.
+        seed?.password = nil
         var password: String?
         if let path = settings.text(.passwordFile), path != "none" {
             guard let text = LocalCluster.read(path) else {
@@ -151,8 +160,8 @@ struct ServeCommand: AsyncParsableCommand {
             guard password?.isEmpty == false else { throw .configuration("The password file \(path) is empty.") }
         }
         // A formatted directory keeps the seed: its addresses count where none is given now.
-        let kept = (DataDirectory.seed(path: directory)?.seed ?? seed)
-            .map { DataDirectory.present($0, given: seed, path: directory) }?
+        let founding = DataDirectory.seed(path: directory)?.seed ?? seed
+        let kept = founding.map { DataDirectory.present($0, given: seed, path: directory) }?
             .nodes.first { $0.node.rawValue == node }
         let moved = settings.text(.peerAdvertise)
         guard let redis = HostPort(settings.text(.redisListen) ?? Self.defaultRedisAddress(ofNode: Int(node))) else {
@@ -206,11 +215,12 @@ struct ServeCommand: AsyncParsableCommand {
             scrubIntervalMilliseconds: settings.milliseconds(.scrubInterval), logLevel: settings.text(.logLevel)!,
             logFormat: settings.text(.logFormat)!,
             version: KintsugiCommand.configuration.version)
-        configuration.tls = try Self.tls(settings)
+        configuration.release = BuildIdentity.release
         configuration.peerEncryption = PeerEncryption(rawValue: settings.text(.peerEncryption)!)!
         configuration.peerAdvertised = moved
         configuration.zone = settings.text(.zone).flatMap { Zone($0) } ?? .unnamed
         configuration.balanceAfterMilliseconds = settings.milliseconds(.balanceAfter)
+        try configuration.addTLS(settings, founding: founding)
         try configuration.addConsole(
             at: listener(.consoleListen, ConsoleOptions.portOffset), isRequired: settings.text(.consoleListen) != nil)
         configuration.addBackupScheduler()
@@ -219,32 +229,6 @@ struct ServeCommand: AsyncParsableCommand {
     }
 
     static func defaultRedisAddress(ofNode node: Int) -> String { "127.0.0.1:\(7000 + node)" }
-
-    /// What clients are told who this node is by; nil: they speak plain text.
-    private static func tls(_ settings: Settings) throws(CommandFailure) -> ServerTLS? {
-        let mode = settings.text(.tls)
-        guard mode != "off" else { return nil }
-        let (certificate, key) = (settings.text(.tlsCertificate), settings.text(.tlsKey))
-        guard let certificate, let key else {
-            guard mode != nil || certificate != nil || key != nil || settings.text(.tlsClientAuthority) != nil else {
-                return nil
-            }
-            throw .configuration(
-                "TLS needs a certificate and its key: --tls-certificate FILE --tls-key FILE, or --tls off.")
-        }
-        let authority = settings.text(.tlsClientAuthority)
-        let files = ServerTLS.Files(
-            certificate: certificate, key: key, clientAuthority: authority == "none" ? nil : authority)
-        // Who types a wrong name is told at once. A node that has served with these files is wanted for its copies: a
-        // certificate that is gone keeps its clients away, and nobody else.
-        let kept = settings.text(.dir).flatMap { KeptSettings.read($0)[.tlsCertificate] }
-        do {
-            return try ServerTLS(
-                files, isRequired: mode != "optional", mayLack: kept == KeptSettings.anchored(certificate))
-        } catch {
-            throw .configuration("TLS cannot be set up: \(error).")
-        }
-    }
 
     /// Half of what the process may have.
     static func halfOfMemory() -> Int { MemoryLimit.ofProcess / 2 }

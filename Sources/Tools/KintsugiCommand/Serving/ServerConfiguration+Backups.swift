@@ -16,7 +16,8 @@ extension ServerConfiguration {
             try await openConsole?(logger)
             BackupScheduler(monitor: monitor, logger: logger) { authority in
                 var view = try ClusterView(dir: directory, connect: nil)
-                view.access = Access(password: password, tls: hasTLS ? try Self.trust(directory, authority) : nil)
+                let tls = hasTLS ? try Self.trust(directory, authority, usually: view.access.tls) : nil
+                view.access = Access(password: password, tls: tls)
                 return view
             } verify: {
                 ArchiveTest.runInChild(secrets: $0, cluster: $1, isCancelled: $2)
@@ -24,9 +25,13 @@ extension ServerConfiguration {
         }
     }
 
-    /// A node trusts its own certificate file, and the authority that the schedule names.
-    private static func trust(_ directory: String, _ authority: String?) throws -> ClientTLS {
+    /// A node trusts the authority that it knows; or else its own certificate file, and the one that the schedule names.
+    private static func trust(_ directory: String, _ authority: String?, usually usual: ClientTLS?) throws -> ClientTLS
+    {
         let settings = KeptSettings.read(directory)
+        // With the cluster's authority, the schedule's file is only where its operator had a copy.
+        if let usual, settings[.tlsCertificate] == nil { return usual }
+        if let usual, authority == nil, settings[.tlsAuthority] != nil { return usual }
         guard let certificate = settings[.tlsCertificate], let key = settings[.tlsKey] else {
             throw BackupError("the node has not saved the paths of its certificate yet")
         }

@@ -1,4 +1,5 @@
 import Console
+import Formats
 import Logging
 import Node
 import Telemetry
@@ -15,6 +16,7 @@ extension ServerConfiguration {
         options.password = self.password
         options.authenticator = self.authenticator
         options.tls = self.tls
+        options.authorityFile = ClusterSeed.Authority.certificatePath(in: self.directory)
         // The default is on the Redis host, which the node checks.
         if isRequired, !options.isLoopback, self.password == nil {
             throw .configuration(
@@ -23,7 +25,8 @@ extension ServerConfiguration {
         }
         let isOwnPort = address.port != 0 && (self.ports.map(\.port) + [self.peerPort]).contains(address.port)
         self.monitor = monitor
-        self.onOpen = { [options] logger in
+        self.onOpen = { [options, before = self.onOpen] logger in
+            try await before?(logger)
             var reason = "another listener of this node has that port"
             if isRequired || !isOwnPort {
                 do {

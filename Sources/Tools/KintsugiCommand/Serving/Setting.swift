@@ -3,6 +3,7 @@ import Client
 import Listening
 import RedisServer
 import Replication
+import TLS
 
 /// Every setting of `kintsugi serve`. This table drives the flags, the names in the environment, the keys of the
 /// configuration file and the help.
@@ -15,6 +16,9 @@ enum Setting: String, CaseIterable, Sendable {
     case tls
     case tlsCertificate = "tls-certificate"
     case tlsKey = "tls-key"
+    case tlsAuthority = "tls-ca"
+    case tlsNames = "tls-names"
+    case tlsLifetime = "tls-lifetime"
     case tlsClientAuthority = "tls-client-ca"
     case redisListen = "redis.listen"
     case redisAdvertise = "redis.advertise"
@@ -68,6 +72,8 @@ enum Setting: String, CaseIterable, Sendable {
         case nodes
         /// A host's name.
         case domain
+        /// Names and addresses for a certificate, with commas between.
+        case hosts
         /// See `Zone`.
         case zone
         case choice([String])
@@ -82,9 +88,13 @@ enum Setting: String, CaseIterable, Sendable {
         case .sentinelName: .name
         case .sentinelMaster: .choice(SentinelMaster.allCases.map(\.rawValue))
         case .s3Domain: .domain
+        case .tlsNames: .hosts
+        case .tlsLifetime: .duration(10_000...366 * 86_400_000)
         case .zone: .zone
         case .balanceAfter: .duration(1000...3_600_000)
-        case .dir, .seed, .config, .passwordFile, .tlsCertificate, .tlsKey, .tlsClientAuthority, .postgresBin: .text
+        case .dir, .seed, .config, .passwordFile, .tlsCertificate, .tlsKey, .tlsAuthority, .tlsClientAuthority,
+            .postgresBin:
+            .text
         case .peerEncryption: .choice(PeerEncryption.allCases.map(\.rawValue))
         case .tls: .choice(["required", "optional", "off"])
         case .redisListen, .redisAdvertise, .peerListen, .peerAdvertise, .postgresListen, .s3Listen,
@@ -112,9 +122,10 @@ enum Setting: String, CaseIterable, Sendable {
         case .node, .dir, .seed, .config, .passwordFile, .tls, .tlsCertificate, .tlsKey, .tlsClientAuthority,
             .redisListen, .redisAdvertise, .peerListen, .peerAdvertise, .sentinelListen, .clusterListen,
             .peerFind, .maxMemory, .filesMemory, .postgresListen, .s3Listen, .s3Domain, .filesListen, .consoleListen,
-            .postgresBin, .postgresPeerListen, .zone:
+            .postgresBin, .postgresPeerListen, .zone, .tlsAuthority, .tlsNames:
             nil
         case .redisRole: "auto"
+        case .tlsLifetime: "90d"
         case .sentinelName: "mymaster"
         case .sentinelMaster: "sticky"
         case .peerEncryption: "auto"
@@ -142,10 +153,16 @@ enum Setting: String, CaseIterable, Sendable {
         case .passwordFile:
             "A file that holds the password of Redis and PostgreSQL clients; without one only local clients are allowed. Kept for later starts; `none` clears it."
         case .tls:
-            "Whether clients must use TLS: required, optional or off. Default: required if there is a certificate. Kept for later starts."
+            "Whether clients must use TLS: required, optional or off. Default: required if there is a certificate, or the seed has an authority. Kept for later starts."
         case .tlsCertificate:
-            "The certificate chain that clients see (PEM). Reloaded without a restart. Kept for later starts."
+            "The certificate chain that clients see (PEM), instead of one from the cluster's own authority. Reloaded without a restart. Kept for later starts."
         case .tlsKey: "The certificate's private key (PEM, without a passphrase). Kept for later starts."
+        case .tlsAuthority:
+            "The authority of your own certificates (PEM), by which backups and commands with --dir trust the other nodes. Kept for later starts; `none` clears it."
+        case .tlsNames:
+            "More names and addresses for a certificate from the cluster's authority, with commas between, such as a load balancer's."
+        case .tlsLifetime:
+            "How long a certificate from the cluster's authority is valid. The node renews it at half time."
         case .tlsClientAuthority:
             "Clients need a certificate from one of these authorities (PEM). Kept for later starts; `none` clears it."
         case .redisListen:
@@ -217,7 +234,7 @@ enum Setting: String, CaseIterable, Sendable {
         switch self.form {
         // A file of environment variables may have Windows line ends.
         case .text: return value.removing(suffix: "\r") ?? value
-        case .number, .bytes, .duration, .address, .announcedAddress, .name, .nodes, .zone: return value.trimmed
+        case .number, .bytes, .duration, .address, .announcedAddress, .name, .nodes, .hosts, .zone: return value.trimmed
         case .domain: return value.trimmed.lowercased().fields(".").joined(separator: ".")
         case .choice(let choices):
             let word = value.trimmed.lowercased()
@@ -250,6 +267,8 @@ enum Setting: String, CaseIterable, Sendable {
             (1...128).contains(value.utf8.count) && Self.isWord(value) ? nil : "is not 1 to 128 letters, digits and .-_"
         case .zone: Zone(value) == nil ? "is not \(Zone.form)" : nil
         case .nodes: Self.nodes(value) == nil ? "is not N=HOST:PORT,…" : nil
+        case .hosts:
+            Self.hosts(value) == nil ? "is not up to \(Self.maxHosts) names or addresses, with commas between" : nil
         case .domain: Self.isDomain(value) ? nil : "is not a host's name such as s3.example.com"
         case .choice(let choices): choices.contains(value) ? nil : "is none of \(choices.joined(separator: ", "))"
         }
@@ -264,6 +283,13 @@ enum Setting: String, CaseIterable, Sendable {
     private static func complaint(_ value: Int?, _ range: ClosedRange<Int>, _ what: String) -> String? {
         guard let value else { return "is not \(what)" }
         return range.contains(value) ? nil : "is outside \(range.lowerBound) to \(range.upperBound)"
+    }
+
+    private static let maxHosts = 64
+
+    static func hosts(_ text: String) -> [String]? {
+        let hosts = text.fields(",", keepingEmpty: true).map(\.trimmed)
+        return hosts.count <= Self.maxHosts && hosts.allSatisfy(Certificate.canName) ? hosts : nil
     }
 
     static func nodes(_ text: String) -> [UInt32: String]? {

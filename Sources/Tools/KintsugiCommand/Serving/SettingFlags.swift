@@ -26,6 +26,7 @@ extension Setting {
         case .address, .announcedAddress: "host:port"
         case .domain, .name: "name"
         case .nodes: "n=host:port,…"
+        case .hosts: "name,…"
         case .choice: "word"
         case .zone: "zone"
         }
@@ -42,6 +43,9 @@ struct SettingFlags: ParsableArguments {
     @Option(name: Setting.tls.flag, help: Setting.tls.help) var tls: String?
     @Option(name: Setting.tlsCertificate.flag, help: Setting.tlsCertificate.help) var tlsCertificate: String?
     @Option(name: Setting.tlsKey.flag, help: Setting.tlsKey.help) var tlsKey: String?
+    @Option(name: Setting.tlsAuthority.flag, help: Setting.tlsAuthority.help) var tlsAuthority: String?
+    @Option(name: Setting.tlsNames.flag, help: Setting.tlsNames.help) var tlsNames: String?
+    @Option(name: Setting.tlsLifetime.flag, help: Setting.tlsLifetime.help) var tlsLifetime: String?
     @Option(name: Setting.tlsClientAuthority.flag, help: Setting.tlsClientAuthority.help)
     var tlsClientAuthority: String?
     @Option(name: Setting.redisListen.flag, help: Setting.redisListen.help) var redisListen: String?
@@ -83,6 +87,7 @@ struct SettingFlags: ParsableArguments {
         let all: [Setting: String?] = [
             .node: self.node, .dir: self.dir, .seed: self.seed, .config: self.config, .passwordFile: self.passwordFile,
             .tls: self.tls, .tlsCertificate: self.tlsCertificate, .tlsKey: self.tlsKey,
+            .tlsAuthority: self.tlsAuthority, .tlsNames: self.tlsNames, .tlsLifetime: self.tlsLifetime,
             .tlsClientAuthority: self.tlsClientAuthority, .redisListen: self.redisListen,
             .redisAdvertise: self.redisAdvertise, .redisRole: self.redisRole, .peerListen: self.peerListen,
             .sentinelListen: self.sentinelListen, .sentinelName: self.sentinelName,

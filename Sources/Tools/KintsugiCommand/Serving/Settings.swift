@@ -119,24 +119,7 @@ struct Settings {
     }
 
     private static func suggestion(for name: String, among known: Set<String>) -> String {
-        let nearest = known.map { (Self.distance(String(name.prefix(100)), $0), $0) }.min { $0 < $1 }
-        guard let nearest, nearest.0 <= 3 else { return " `kintsugi config show` lists all." }
-        return " Did you mean \(nearest.1)?"
-    }
-
-    /// Levenshtein's.
-    private static func distance(_ a: String, _ b: String) -> Int {
-        let b = Array(b)
-        var row = Array(0...b.count)
-        for (i, x) in a.enumerated() {
-            var diagonal = row[0]
-            row[0] = i + 1
-            for j in b.indices {
-                let above = row[j + 1]
-                row[j + 1] = min(above + 1, row[j] + 1, diagonal + (x == b[j] ? 0 : 1))
-                diagonal = above
-            }
-        }
-        return row[b.count]
+        Spelling.nearest(to: name, among: known, within: 3).map { " Did you mean \($0)?" }
+            ?? " `kintsugi config show` lists all."
     }
 }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import ByteText
+import Client
 import Digests
 import Formats
 import Glibc
@@ -17,7 +18,8 @@ struct SetupCommand: ParsableCommand {
 
             It finds this machine's address in the seed, and writes node.yaml, cluster.seed and password to /etc/kintsugi, \
             with a file served-... in which the node records that it has served. \
-            The password is derived from the seed, so it is the same on every machine. Existing files are kept.
+            The password comes from the seed, so it is the same on every machine. With a seed of `init --tls`, the node \
+            requires TLS. Existing files are kept, but for a seed from before a key rotation.
             """)
 
     @Option(help: ArgumentHelp("The cluster's seed, from `kintsugi init` or `kintsugi node add`.", valueName: "file"))
@@ -33,24 +35,30 @@ struct SetupCommand: ParsableCommand {
         let directory = self.into.map(KeptSettings.anchored) ?? "/etc/kintsugi"
         let owner = self.into == nil ? try Self.serviceUser() : nil
         guard !directory.hasControlCharacters else { throw CommandFailure.usage("--into has a control character.") }
-        if access(directory + "/cluster.seed", F_OK) == 0,
-            try ClusterSeed.read(directory + "/cluster.seed").cluster != seed.cluster
-        {
-            throw CommandFailure(code: 73, message: "\(directory) belongs to another cluster. Nothing was changed.")
+        let seedPath = directory + "/cluster.seed"
+        let installed = access(seedPath, F_OK) == 0 ? try ClusterSeed.read(seedPath) : nil
+        guard installed?.cluster ?? seed.cluster == seed.cluster else {
+            throw CommandFailure(
+                code: 73,
+                message: """
+                    \(directory) belongs to another cluster. Nothing was changed. If you have run `kintsugi init` more than \
+                    once, keep one seed for all machines: stop this node, and move \(directory) and its data directory away.
+                    """)
         }
         try Self.check(me, against: directory)
         if mkdir(directory, 0o755) == 0 { chmod(directory, 0o755) }
-        let files: KeyValuePairs = [
-            "cluster.seed": seed.text, "password": Self.password(of: seed),
-            "node.yaml": Self.settings(of: me, in: directory),
-        ]
+        let password = try Self.password(of: seed, in: directory)
+        // An empty disk could not rejoin with the old key.
+        let isOutdated = installed.map { $0.keyVersion < seed.keyVersion } ?? false
         print("This machine is node \(me.node), \(me.host).")
-        for (name, text) in files { try Self.install(text, at: "\(directory)/\(name)", for: owner) }
+        try Self.install(seed.text, at: seedPath, for: owner, replaces: isOutdated)
+        try Self.install(password + "\n", at: directory + "/password", for: owner)
+        try Self.install(Self.settings(of: me, in: directory, by: seed), at: directory + "/node.yaml", for: owner)
         // Empty until the node has served. The service may write this file, but create none.
-        if let record = ServiceRecord(of: me.node.rawValue, in: seed, at: directory + "/cluster.seed") {
+        if let record = ServiceRecord(of: me.node.rawValue, in: seed, at: seedPath) {
             try Self.install("", at: record.path, for: owner)
         }
-        if self.into == nil { try Self.startService() }
+        if self.into == nil { try Self.startService(configuredIn: directory) }
     }
 
     // MARK: Which node
@@ -70,7 +78,8 @@ struct SetupCommand: ParsableCommand {
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_DGRAM.rawValue)
         var found: UnsafeMutablePointer<addrinfo>?
-        guard getaddrinfo(host, "0", &hints, &found) == 0, let first = found else { return false }
+        let bare = host.removing(prefix: "[")?.removing(suffix: "]") ?? host
+        guard getaddrinfo(bare, "0", &hints, &found) == 0, let first = found else { return false }
         defer { freeaddrinfo(first) }
         return sequence(first: first.pointee) { $0.ai_next?.pointee }.contains { address in
             let fd = socket(address.ai_family, address.ai_socktype, 0)
@@ -100,16 +109,40 @@ struct SetupCommand: ParsableCommand {
         }
     }
 
-    private static func password(of seed: ClusterSeed) -> String {
+    /// A founder derives it from the seed's key. A join file has it, because that key may have been rotated, or the password
+    /// chosen.
+    private static func password(of seed: ClusterSeed, in directory: String) throws(CommandFailure) -> String {
+        let path = directory + "/password"
+        if let existing = LocalCluster.read(path).flatMap(Access.password(inFile:)) {
+            if existing != seed.password ?? existing {
+                note(
+                    "Warning: \(path) differs from the cluster's password. Delete it and run this again, unless you mean that."
+                )
+            }
+            return existing
+        }
+        if let password = seed.password { return password }
+        guard seed.keyVersion == 0 else {
+            throw .configuration(
+                "This join file does not tell the cluster's password. Copy the password file of another node to \(path), and run this again."
+            )
+        }
         let code = HMACSHA256.code(of: Array("kintsugi setup: client password".utf8), key: seed.key)
-        return code.prefix(24).map { String($0 >> 4, radix: 16) + String($0 & 15, radix: 16) }.joined() + "\n"
+        return Hexadecimal.encode(code.prefix(24))
     }
 
     /// It listens on all addresses, because a machine often resolves its own name to loopback.
-    private static func settings(of node: ClusterSeed.Node, in directory: String) -> String {
+    private static func settings(of node: ClusterSeed.Node, in directory: String, by seed: ClusterSeed) -> String {
         let all = node.host.utf8.contains(UInt8(ascii: ":")) ? "[::]" : "0.0.0.0"
         let quoted = String(
             decoding: directory.utf8.flatMap { $0 == UInt8(ascii: "'") ? [$0, $0] : [$0] }, as: UTF8.self)
+        let secure = """
+            # The certificate comes from the cluster's authority. `tls-names` adds names, such as a load balancer's.
+            tls: required
+            # Every node takes writes, and some Redis clients send them only to a master.
+            redis.role: master
+
+            """
         return """
             # `man kintsugi-serve` describes all settings. Restart the service after a change.
             node: \(node.node)
@@ -124,11 +157,13 @@ struct SetupCommand: ParsableCommand {
               # TCP and UDP. File contents use this port + 400.
               listen: "\(all):\(node.port)"
 
-            """
+            """ + (seed.authority.version > 0 ? secure : "")
     }
 
-    private static func install(_ text: String, at path: String, for owner: passwd?) throws(CommandFailure) {
-        let exists = access(path, F_OK) == 0
+    private static func install(_ text: String, at path: String, for owner: passwd?, replaces: Bool = false)
+        throws(CommandFailure)
+    {
+        let exists = !replaces && access(path, F_OK) == 0
         guard exists || LocalCluster.write(path, Array(text.utf8)),
             owner.map({ lchown(path, $0.pw_uid, $0.pw_gid) }) ?? 0 == 0
         else {
@@ -147,7 +182,7 @@ struct SetupCommand: ParsableCommand {
         return user.pointee
     }
 
-    private static func startService() throws(CommandFailure) {
+    private static func startService(configuredIn directory: String) throws(CommandFailure) {
         guard access("/run/systemd/system", F_OK) == 0 else {
             throw CommandFailure(
                 code: 1,
@@ -155,10 +190,36 @@ struct SetupCommand: ParsableCommand {
                     "systemd is not running. As the user kintsugi, run: kintsugi serve --config /etc/kintsugi/node.yaml"
             )
         }
-        print("Starting the service. When all machines are set up, check: kintsugi status --dir /var/lib/kintsugi")
         fflush(nil)
-        let words: [String] = ["systemctl", "enable", "--now", "--no-block", "kintsugi.service"]
-        execvp(words[0], words.map { strdup($0) } + [nil])
-        throw CommandFailure(code: 1, message: "systemctl cannot be run: \(String(cString: strerror(errno))).")
+        try Self.run("systemctl", "enable", "--now", "--no-block", "kintsugi.service")
+        let path = directory + "/node.yaml"
+        let data = try Settings.values(inFile: LocalCluster.read(path) ?? "", path: path)[.dir] ?? "/var/lib/kintsugi"
+        // The node saves its settings as soon as it has its directory, before it waits for the others.
+        for _ in 0..<Self.startSeconds * 10 {
+            guard KeptSettings.read(data).isEmpty else {
+                return print(
+                    "The node runs. When all machines are set up, check: kintsugi status --dir \(data.shellQuoted)")
+            }
+            usleep(100_000)
+        }
+        note(
+            "Warning: the service has not started within \(Self.startSeconds) s. See why with: journalctl --unit kintsugi"
+        )
+    }
+
+    private static let startSeconds = 20
+
+    private static func run(_ words: String...) throws(CommandFailure) {
+        let arguments = words.map { strdup($0) } + [nil]
+        defer { for argument in arguments { free(argument) } }
+        var child: pid_t = 0
+        let code = posix_spawnp(&child, words[0], nil, nil, arguments, environ)
+        guard code == 0 else {
+            throw CommandFailure(code: 1, message: "\(words[0]) cannot be run: \(String(cString: strerror(code))).")
+        }
+        var status: Int32 = 0
+        guard waitpid(child, &status, 0) == child, status == 0 else {
+            throw CommandFailure(code: 1, message: "`\(words.joined(separator: " "))` has failed.")
+        }
     }
 }

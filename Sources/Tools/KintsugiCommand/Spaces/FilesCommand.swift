@@ -111,13 +111,16 @@ struct FilesCommand: ParsableCommand {
             let (text, address) = try self.target.ask(.files(.environment))
             if self.target.json { return print(text) }
             let reply = try decoded(FilesEnvironment.self, text)
-            // Who listens everywhere is reached where it was asked.
-            let endpoint = reply.endpoint.replacing("//0.0.0.0:", with: "//\(address.host):")
+            let access = try self.target.view().access
+            // Who listens everywhere is reached where it was asked, unless its certificate may not name that address.
+            let isUnnamed = access.tls.map { $0.checksHost && !$0.checks(address.host) } ?? false
+            let host = isUnnamed ? ClientAddresses.advertised(by: address, as: access).host : address.host
+            let endpoint = reply.endpoint.replacing("//0.0.0.0:", with: "//\(host):")
             var variables = [
                 ("AWS_ENDPOINT_URL", endpoint), ("AWS_ACCESS_KEY_ID", reply.access_key),
                 ("AWS_SECRET_ACCESS_KEY", reply.secret_key), ("AWS_DEFAULT_REGION", reply.region),
             ]
-            if let tls = try self.target.view().access.tls { variables.append(("AWS_CA_BUNDLE", tls.authority)) }
+            if let tls = access.tls { variables.append(("AWS_CA_BUNDLE", tls.authority)) }
             for (name, value) in variables { print("export \(name)=\(value.shellQuoted)") }
         }
     }

@@ -87,6 +87,7 @@ struct SpaceCommand: ParsableCommand {
                 strategy: self.strategy, copies: self.copies, minCopies: self.minCopies,
                 maxLag: try self.maxLag.map(SpaceCommand.maxLag), maxMemory: self.limits.quota,
                 maxMemoryPolicy: self.limits.maxmemoryPolicy)
+            self.limits.unitWarnings.forEach(note)
             settings.maxDisk = self.limits.diskQuota
             settings.shards = self.shards
             self.postgres.add(to: &settings)
@@ -99,29 +100,27 @@ struct SpaceCommand: ParsableCommand {
                 if let strategy = Strategy(name: space.strategy) { print("\(strategy.name): \(strategy.promise)") }
                 if space.critical_zones != nil { print(space.survival) }
                 if let command = self.client(of: space, at: node, view.access) { print("connect: \(command)") }
+                if isatty(1) != 0 {
+                    note("For applications: kintsugi connect \(space.name) --user NAME \(self.target.flags)")
+                }
             }
         }
 
         /// A shell command that connects to the space. Nil if the node does not report the port.
-        private func client(of space: SpaceInfo, at node: HostPort, _ access: Access) -> String? {
+        private func client(of space: SpaceInfo, at asked: HostPort, _ access: Access) -> String? {
+            guard space.kind != "files" else {
+                return "eval \"$(kintsugi files env \(self.target.flags))\" && aws s3 ls s3://\(space.name)"
+            }
+            // On a server the command has dialled 127.0.0.1, which is of no use elsewhere.
+            let node = self.target.dir == nil ? asked : ClientAddresses.advertised(by: asked, as: access)
             if let number = space.number {
-                let options =
-                    (access.tls == nil ? "" : " --tls --cacert CA_FILE") + (access.password == nil ? "" : " --askpass")
-                return "redis-cli -h \(node.host.shellQuoted) -p \(node.port) -n \(number)\(options)"
+                let trust = access.tls.map { " --tls --cacert \($0.authority.shellQuoted)" } ?? ""
+                let login = access.password == nil ? "" : " --askpass"
+                return "redis-cli -h \(node.host.shellQuoted) -p \(node.port) -n \(number)\(trust)\(login)"
             }
-            guard space.kind == "database" || space.kind == "postgres" else {
-                let options = [
-                    ("dir", self.target.dir), ("connect", self.target.connect),
-                    ("password-file", self.target.passwordFile), ("tls-ca", self.target.trust.authority),
-                    ("tls-certificate", self.target.trust.certificate), ("tls-key", self.target.trust.key),
-                ]
-                let cluster = options.compactMap { name, value in value.map { "--\(name) \($0.shellQuoted)" } }
-                return
-                    "eval \"$(kintsugi files env \(cluster.joined(separator: " ")))\" && aws s3 ls s3://\(space.name)"
-            }
-            let status = ClusterView.ask(node, .status, as: access)?.decoded(NodeStatus.self)
+            let status = ClusterView.ask(asked, .status, as: access)?.decoded(NodeStatus.self)
             guard let address = status?.listeners?["postgres"].flatMap({ HostPort($0) }) else { return nil }
-            let host = ["0.0.0.0", "::"].contains(address.host) ? node.host : address.host
+            let host = address.isWildcard ? node.host : address.host
             return "psql -h \(host.shellQuoted) -p \(address.port) -d \(space.name)"
         }
     }
@@ -169,6 +168,7 @@ struct SpaceCommand: ParsableCommand {
                 strategy: self.strategy, copies: self.copies, minCopies: self.minCopies,
                 maxLag: try self.maxLag.map(SpaceCommand.maxLag), maxMemory: self.limits.quota,
                 maxMemoryPolicy: self.limits.maxmemoryPolicy)
+            self.limits.unitWarnings.forEach(note)
             settings.maxDisk = self.limits.diskQuota
             settings.shards = self.shards
             self.postgres.add(to: &settings)

@@ -29,6 +29,12 @@ struct SpaceLimitFlags: ParsableArguments {
     var quota: Int? { self.maxmemory.flatMap(Quantity.bytes) }
     var diskQuota: Int? { self.maxDisk.flatMap(Quantity.bytes) }
 
+    var unitWarnings: [String] {
+        [("--maxmemory", self.maxmemory), ("--max-disk", self.maxDisk)].compactMap { flag, text in
+            text.flatMap { Quantity.warning(aboutSize: $0, flag) }
+        }
+    }
+
     func warning(about space: SpaceInfo) -> String? {
         if let diskQuota, diskQuota > 0, let used = space.disk_bytes, used > diskQuota {
             return "\(space.name) takes \(used) bytes on disk, which is above its max-disk: "

@@ -1,0 +1,70 @@
+import AdminAPI
+import Client
+import Console
+import Glibc
+
+extension Checklist {
+    private static let probeMilliseconds = 1000
+    private static let postgresPeerOffset = 700
+    private static let peerListeners = ["files"]
+
+    /// Asks the cluster, and tries each port that its nodes say they listen on. It needs an administrator.
+    init(of target: Target) throws {
+        var view = try target.view()
+        let nodes = try decoded(NodeList.self, view.askOne(.node(.list)).text).nodes
+        let users = try decoded(UserList.self, view.askOne(.user(.list)).text).users
+        let backups = try decoded(BackupStatus.self, view.askOne(.backup(.status)).text)
+        let spaces = try decoded(SpaceList.self, view.askOne(.space(.list)).text).spaces
+        let statuses = view.statuses()
+        let verdict = view.overview(of: statuses, ledger: view.ledger(by: statuses))?.verdict
+        let reports = view.reports()
+        let stranger = Access(tls: view.access.tls)
+        let addresses = ClientAddresses(nodes: nodes, statuses: statuses)
+        self.init(
+            flags: target.flags, now: time(nil), isHealthy: verdict?.level == .healthy,
+            health: verdict?.reason ?? "no node has sent its state", nodes: nodes, reports: reports, spaces: spaces,
+            users: users, backups: backups,
+            withoutPassword: view.answering.filter { ClusterView.ask($0.address, .status, as: stranger)?.text != nil }
+                .map(\.id),
+            // Only a node's own machine has to reach the ports between nodes.
+            ports: reports.flatMap { Self.ports(of: $0, addresses, withPeers: target.dir != nil) })
+        guard target.dir != nil else { return }
+        let holders = Set(spaces.filter { $0.kind == "postgres" }.flatMap(\.nodes))
+        self.ports += nodes.filter { holders.contains($0.id) && $0.state == "up" }.compactMap(Self.postgresPeerPort)
+    }
+
+    /// No node reports this port, so the default is tried. Nil if it is refused: the node has chosen another.
+    private static func postgresPeerPort(of node: NodeInfo) -> Port? {
+        guard var address = HostPort(node.peer) else { return nil }
+        address.port += Self.postgresPeerOffset
+        let failure = Self.failure(at: address)
+        guard failure?.code != ClientError.refused else { return nil }
+        return Port(node: node.id, name: "postgres-peer", address: address, isForPeers: true, isBlocked: failure != nil)
+    }
+
+    private static func failure(at address: HostPort) -> ClientError? {
+        do {
+            _ = try ClientSocket(host: address.host, port: address.port, timeoutMilliseconds: Self.probeMilliseconds)
+            return nil
+        } catch { return error }
+    }
+
+    private static func ports(of report: NodeReport, _ addresses: ClientAddresses, withPeers: Bool) -> [Port] {
+        guard let node = addresses.nodes.first(where: { $0.id == report.status.id }) else { return [] }
+        var found: [(name: String, address: HostPort?)] = [("peer", HostPort(node.peer))]
+        for name in ["redis"] + (report.status.listeners ?? [:]).keys.sorted() {
+            var address = addresses.address(of: node, for: name)
+            if Self.peerListeners.contains(name), let peer = HostPort(node.peer) { address?.host = peer.host }
+            found.append((name, address))
+        }
+        found.append(("console", report.console.flatMap { HostPort(String($0.split(separator: "/").last ?? "")) }))
+        return found.compactMap { name, address in
+            guard let address else { return nil }
+            let isForPeers = name == "peer" || Self.peerListeners.contains(name)
+            // Another machine's loopback cannot be tried from here.
+            let isTried = (withPeers || !isForPeers) && (!address.isLoopback || HostPort(node.peer)?.isLoopback == true)
+            let isBlocked = isTried && Self.failure(at: address) != nil
+            return Port(node: node.id, name: name, address: address, isForPeers: isForPeers, isBlocked: isBlocked)
+        }
+    }
+}

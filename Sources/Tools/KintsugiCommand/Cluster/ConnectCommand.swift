@@ -1,0 +1,131 @@
+import Accounts
+import AdminAPI
+import ArgumentParser
+import ByteText
+import Client
+import Terminal
+
+struct ConnectCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "connect",
+        abstract: "Print an application's connection strings for a space: a Redis URL, a libpq URL or AWS variables.",
+        discussion: """
+            They have every node's address, and the settings that survive a node's failure. --user names the application's \
+            user. The cluster cannot tell its password, so ${PASSWORD} and ${SECRET_KEY} stand for its secrets, unless \
+            --password-file has that password.
+              kintsugi connect orders --user shop --dir /var/lib/kintsugi
+              eval "$(kintsugi connect orders --user shop --password-file shop.password \\
+                --dir /var/lib/kintsugi)"
+            """)
+
+    @Argument(help: "The space's name.") var name: String
+    @Option(
+        help: ArgumentHelp(
+            "Where the application has the certificate authority. Default: that of --tls-ca, or ca.pem.",
+            valueName: "file"))
+    var caFile: String?
+    @OptionGroup var target: Target
+
+    private struct Output: Encodable {
+        var space: String
+        var kind: String
+        var user: String
+        var variables: [String: String]
+    }
+
+    private var user: String { self.target.user ?? Account.defaultName }
+
+    func run() throws {
+        var (view, isUser) = try self.logIn()
+        let spaces = try decoded(SpaceList.self, view.askOne(.space(.list)).text).spaces
+        guard let space = spaces.first(where: { $0.name == self.name }) else {
+            throw CommandFailure(code: 1, message: "There is no space '\(self.name)': see `kintsugi space list`.")
+        }
+        let account = try isUser ? nil : self.account(in: &view)
+        let nodes = try decoded(NodeList.self, view.askOne(.node(.list)).text).nodes
+        let addresses = ClientAddresses(nodes: nodes, statuses: view.statuses())
+        let authority = view.access.tls.map { _ in self.caFile ?? self.target.trust.authority ?? "ca.pem" }
+        let known = isUser ? view.access.password.map(ConnectionStrings.urlEncoded) : nil
+        let needsPassword = view.access.password != nil || account != nil
+        var strings = ConnectionStrings(
+            user: self.user, password: known ?? (needsPassword ? ConnectionStrings.passwordVariable : nil),
+            authority: authority)
+        if let number = space.number {
+            let sentinels = addresses.all(for: "sentinel")
+            strings.addCache(
+                number: number, at: addresses.all(for: "redis"), sentinels: sentinels,
+                service: sentinels.lazy.compactMap { Self.serviceName(at: $0, view.access) }.first)
+        } else if space.kind == "files" {
+            var key = try decoded(FilesEnvironment.self, view.askOne(.files(.environment)).text)
+            if let account {
+                key.access_key = account.access_keys.last ?? ""
+                key.secret_key = ConnectionStrings.secretKeyVariable
+            }
+            strings.addBucket(space.name, at: addresses.all(for: "s3"), key: key)
+        } else {
+            strings.addDatabase(space.name, at: addresses.all(for: "postgres"))
+        }
+        self.show(strings, of: space)
+    }
+
+    /// As the user if the password is that user's, and otherwise as the administrator.
+    private func logIn() throws -> (view: ClusterView, isUser: Bool) {
+        var administrator = self.target
+        administrator.user = nil
+        let view = try administrator.view()
+        guard self.target.passwordFile != nil else { return (view, false) }
+        guard self.user != Account.defaultName else { return (view, true) }
+        var own = try self.target.view()
+        return (try? own.askOne(.space(.list))) == nil ? (view, false) : (own, true)
+    }
+
+    /// Nil for the user `default`.
+    private func account(in view: inout ClusterView) throws -> UserInfo? {
+        guard self.user != Account.defaultName else {
+            note(
+                "These are the administrator's. Give an application its own user: `kintsugi user add`, then --user NAME."
+            )
+            return nil
+        }
+        let users = try decoded(UserList.self, view.askOne(.user(.list)).text).users
+        guard let account = users.first(where: { $0.user == self.user }) else {
+            throw CommandFailure(
+                code: 1,
+                message:
+                    "There is no user '\(self.user)'. Add it: kintsugi user add \(self.user.shellQuoted) --space \(self.name) --can write"
+            )
+        }
+        if account.rights[self.name] == nil, account.rights["*"] == nil {
+            note(
+                "Warning: \(self.user) has no right in \(self.name). Give one: kintsugi user grant \(self.user.shellQuoted) --space \(self.name) --can write"
+            )
+        }
+        return account
+    }
+
+    private static func serviceName(at sentinel: HostPort, _ access: Access) -> String? {
+        let client = try? RedisClient(
+            host: sentinel.host, port: sentinel.port, tls: access.tls, timeoutMilliseconds: 1000)
+        guard case .array(let masters)? = try? client?.command("SENTINEL", "MASTERS"),
+            case .array(let fields)? = masters.first
+        else { return nil }
+        return fields.drop { $0.text != "name" }.dropFirst().first?.text
+    }
+
+    private func show(_ strings: ConnectionStrings, of space: SpaceInfo) {
+        guard !self.target.json else {
+            let variables = Dictionary(uniqueKeysWithValues: strings.variables.map { ($0.name, $0.value) })
+            return print(encoded(Output(space: space.name, kind: space.kind, user: self.user, variables: variables)))
+        }
+        let script = strings.script
+        if script.contains(ConnectionStrings.passwordVariable) {
+            print("# First set PASSWORD to the password of \(self.user.escapedForTerminal()), encoded for a URL.")
+        } else if script.contains(ConnectionStrings.secretKeyVariable) {
+            print("# First set SECRET_KEY to the S3 secret key of \(self.user.escapedForTerminal()).")
+        }
+        if let file = strings.authority, self.target.trust.authority == nil {
+            print("# The application needs the output of `kintsugi ca` in \(file.escapedForTerminal()).")
+        }
+        print(script)
+    }
+}

@@ -1,0 +1,103 @@
+import AdminAPI
+import ByteText
+import Client
+
+/// What an application needs to reach one space, as variables. The settings are those of `docs/clients.md`.
+struct ConnectionStrings {
+    /// Stand for secrets that only the user has.
+    static let passwordVariable = "${PASSWORD}"
+    static let secretKeyVariable = "${SECRET_KEY}"
+
+    var user: String
+    /// Nil if the nodes want none. Encoded for a URL.
+    var password: String?
+    /// The file with the certificate authority; nil for plain text.
+    var authority: String?
+
+    private(set) var variables: [(name: String, value: String, comment: String?)] = []
+
+    init(user: String, password: String?, authority: String?) {
+        self.user = user
+        self.password = password
+        self.authority = authority
+    }
+
+    static func urlEncoded(_ text: String) -> String {
+        text.utf8.map { byte in
+            let isPlain = byte.isLetter || byte.isDigit || "-._~".utf8.contains(byte)
+            return isPlain
+                ? String(Unicode.Scalar(byte)) : (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
+        }.joined()
+    }
+
+    private mutating func add(_ name: String, _ value: String, _ comment: String? = nil) {
+        self.variables.append((name, value, comment))
+    }
+
+    private var login: String { self.password.map { "\(Self.urlEncoded(self.user)):\($0)@" } ?? "" }
+
+    private var encodedAuthority: String? {
+        self.authority?.fields("/", keepingEmpty: true).map(Self.urlEncoded).joined(separator: "/")
+    }
+
+    mutating func addCache(number: Int, at nodes: [HostPort], sentinels: [HostPort], service: String?) {
+        let urls = nodes.map { "\(self.authority == nil ? "redis" : "rediss")://\(self.login)\($0.text)/\(number)" }
+        self.add("REDIS_URL", urls.first ?? "", "Any node serves it.")
+        self.add(
+            "REDIS_URLS", urls.joined(separator: ","),
+            "A Redis URL has one host. After an error, try the next of these.")
+        let options =
+            ["socket_connect_timeout=1", "socket_timeout=2", "health_check_interval=3"]
+            + (self.encodedAuthority.map { ["ssl_cert_reqs=required", "ssl_ca_certs=\($0)"] } ?? [])
+        self.add(
+            "REDIS_OPTIONS", options.joined(separator: "&"),
+            "For redis-py, append ?$REDIS_OPTIONS to a URL. Give other clients the same timeouts, in seconds.")
+        guard let service, !sentinels.isEmpty else { return }
+        self.add(
+            "REDIS_SENTINELS", sentinels.map(\.text).joined(separator: ","),
+            "A Sentinel client changes nodes by itself.")
+        self.add("REDIS_SENTINEL_NAME", service)
+    }
+
+    mutating func addDatabase(_ name: String, at nodes: [HostPort]) {
+        let options =
+            [
+                "connect_timeout=2", "keepalives_idle=2", "keepalives_interval=1", "keepalives_count=3",
+                "tcp_user_timeout=5000",
+            ] + (self.encodedAuthority.map { ["sslmode=verify-full", "sslrootcert=\($0)"] } ?? [])
+        let hosts = nodes.map(\.text).joined(separator: ",")
+        self.add(
+            "DATABASE_URL", "postgresql://\(self.login)\(hosts)/\(name)?\(options.joined(separator: "&"))",
+            "libpq skips a node that has failed. Reconnect after an error.")
+    }
+
+    mutating func addBucket(_ name: String, at nodes: [HostPort], key: FilesEnvironment) {
+        let endpoints = nodes.map { "\(self.authority == nil ? "http" : "https")://\($0.text)" }
+        self.add("AWS_ENDPOINT_URL", endpoints.first ?? "", "Any node serves it.")
+        self.add(
+            "S3_ENDPOINTS", endpoints.joined(separator: ","),
+            "An SDK takes one endpoint. Put these behind a load balancer that checks /minio/health/ready.")
+        self.add("S3_BUCKET", name)
+        self.add("AWS_ACCESS_KEY_ID", key.access_key)
+        self.add("AWS_SECRET_ACCESS_KEY", key.secret_key)
+        self.add("AWS_DEFAULT_REGION", key.region)
+        self.add("AWS_RETRY_MODE", "standard")
+        self.add("AWS_MAX_ATTEMPTS", "10")
+        if let authority { self.add("AWS_CA_BUNDLE", authority) }
+    }
+
+    /// For a POSIX shell, which fills in the secrets from its own variables.
+    var script: String {
+        self.variables.map { name, value, comment in
+            (comment.map { "# \($0)\n" } ?? "") + "export \(name)=\(Self.quoted(value))"
+        }.joined(separator: "\n")
+    }
+
+    private static func quoted(_ value: String) -> String {
+        if value == Self.secretKeyVariable { return "\"\(value)\"" }
+        // The rest of such a URL is encoded, but for its hosts.
+        let rest = value.replacing(Self.passwordVariable, with: "")
+        let isSafe = !rest.utf8.contains { "\"$`\\!".utf8.contains($0) }
+        return rest != value && isSafe ? "\"\(value)\"" : value.shellQuoted
+    }
+}

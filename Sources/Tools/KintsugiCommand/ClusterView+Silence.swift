@@ -1,0 +1,78 @@
+import AdminAPI
+import ByteText
+import Client
+import Terminal
+
+/// Why a command learnt nothing, and what to do about it.
+extension ClusterView {
+    private static let probeMilliseconds = 1000
+    private static let redisPortAdvice =
+        "--connect takes a node's Redis port, 7001 by default: not its peer, PostgreSQL, S3, console or Sentinel port."
+
+    /// Looks at the address once more, if there is only one.
+    var silence: CommandFailure {
+        func failure(_ message: String) -> CommandFailure { CommandFailure(code: 69, message: message) }
+        if let distrust, self.access.tls == nil || distrust.contains("certificate") {
+            let advice = "On a node, `kintsugi ca --dir /var/lib/kintsugi` prints the cluster's current authority."
+            return failure("Cannot connect to the nodes: \(distrust). \(advice)")
+        }
+        if self.wantsPassword { return failure("The password is missing or wrong: give it with --password-file FILE.") }
+        if self.addresses.count == 1, let cause = self.cause(at: self.addresses[0].address) { return failure(cause) }
+        return self.distrust.map { failure("Cannot connect to the nodes: \($0).") } ?? nobodyAnswers
+    }
+
+    private func cause(at address: HostPort) -> String? {
+        let head = "No node answers at \(address.text)"
+        let client: RedisClient
+        do {
+            client = try RedisClient(
+                host: address.host, port: address.port, timeoutMilliseconds: Self.probeMilliseconds)
+        } catch {
+            guard error.code == ClientError.refused else {
+                return
+                    "\(head) (\(error)). Check the address and the firewall, or ask another node with --connect HOST:PORT."
+            }
+            return """
+                \(head): nothing listens there. Check that the node runs (`systemctl status kintsugi`), or ask another one. \
+                \(Self.redisPortAdvice) A local cluster starts with: kintsugi cluster start --dir DIR
+                """
+        }
+        let reply: RedisReply
+        do { reply = try client.command("KINTSUGI", "STATUS") } catch {
+            guard error.description.hasSuffix("timed out") else {
+                return
+                    "\(address.text) does not speak the Redis protocol, so it is the wrong port. \(Self.redisPortAdvice)"
+            }
+            return "\(head): it takes connections, but does not reply. Ask another node with --connect HOST:PORT."
+        }
+        if case .error(let text) = reply {
+            if let stranger = Self.stranger(at: address, saying: text) { return stranger.message }
+            if text.hasPrefix(Self.wantsTLS) { return nil }
+        }
+        return self.access.tls == nil ? nil : "The node at \(address.text) does not speak TLS: leave out --tls-ca."
+    }
+
+    /// If the error is that of another Redis server, or of a Sentinel port.
+    static func stranger(at address: HostPort, saying error: String) -> CommandFailure? {
+        guard error.lowercased().hasPrefix("err unknown command") else { return nil }
+        return CommandFailure(
+            code: 1, message: "\(address.text) is another Redis server, or a Sentinel port. \(Self.redisPortAdvice)")
+    }
+
+    /// Nil unless it is a URL. It does not repeat a password in that.
+    static func advice(aboutURL text: String) -> String? {
+        guard let (scheme, rest) = text.cut(at: ":"), let path = rest.removing(prefix: "//") else { return nil }
+        let place = (path.cut(atLast: "@")?.after ?? path).fields("/").first.flatMap { HostPort($0) }
+        let example = scheme.hasPrefix("redis") ? place?.text : nil
+        return """
+            --connect takes HOST:PORT, not a URL: write --connect \(example ?? "HOST:7001"). Give the login with --user and \
+            --password-file, and for TLS the authority with --tls-ca.
+            """
+    }
+}
+
+let nobodyAnswers = CommandFailure(
+    code: 69,
+    message:
+        "No node answers. Check the address, or ask another node with --connect HOST:PORT. A local cluster starts with: kintsugi cluster start --dir DIR"
+)
