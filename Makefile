@@ -2,6 +2,7 @@
 SHELL := /bin/bash
 BUILD := .build/release
 PREFIX := /usr/local
+DIST := dist
 LAST_RELEASE := 41717ba
 PYTHON := .build/python/bin/python
 HARNESS := PYTHONPATH=Benchmarks $(PYTHON) -B
@@ -31,7 +32,7 @@ PYTEST := $(PYTHON) -B -m pytest --quiet -rfEs
 STAGES := $(PYTHON) tools/test/stages.py
 SUBMAKE := $(MAKE) --no-print-directory
 
-.PHONY: help check test long demo build install setup lint format clean package docs example containers
+.PHONY: help check test long demo build install setup lint format clean package release workflows docs example containers
 .PHONY: debug-build test-build units processes simulation console backups postgres differential fuzz
 .PHONY: apps clients drill drill-broken rot kills alter eviction soak postgres-soak zones upgrade bench bars
 
@@ -43,7 +44,7 @@ help:
 	@echo "make build        build the optimized binary, $(BUILD)/kintsugi"
 	@echo "make install      install the binary in PREFIX/bin (/usr/local); it runs without Swift"
 	@echo
-	@echo "Targets that start nodes run the program in BINARY=PATH, except drill-broken and example."
+	@echo "Targets that start nodes or make packages take the program in BINARY=PATH, except drill-broken and example."
 	@echo
 	@echo "Parts of make test"
 	@echo "  units           the unit tests"
@@ -71,6 +72,8 @@ help:
 	@echo
 	@echo "Packages, measurements and style"
 	@echo "  package         write a Debian package and a tarball to dist/"
+	@echo "  release         the same under the release's number alone, with their checksums"
+	@echo "  workflows       check the GitHub Actions workflows (needs actionlint)"
 	@echo "  containers      check the container files, and run their command lines in namespaces (needs root)"
 	@echo "  bench           compare throughput and latency with Redis"
 	@echo "  bars            measure the cache's failover, throughput, memory and restart time"
@@ -85,9 +88,16 @@ build:
 install: build
 	install -D -m 755 $(BUILD)/kintsugi $(DESTDIR)$(PREFIX)/bin/kintsugi
 
-package: build
+package: $(NEEDS_FAST)
 	@tools/setup.sh package
-	packaging/build.sh $(BUILD)/kintsugi
+	packaging/build.sh '$(FAST_PROGRAM)' '$(DIST)'
+
+release: $(NEEDS_FAST)
+	@tools/setup.sh package
+	RELEASE=1 packaging/build.sh '$(FAST_PROGRAM)' '$(DIST)'
+
+workflows:
+	actionlint
 
 backups: setup $(NEEDS_DEBUG) $(PYTHON)
 	$(WITH_PROGRAM) $(PYTEST) Tests/Backups

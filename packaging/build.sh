@@ -1,14 +1,31 @@
 #!/bin/bash
-# build.sh BINARY: writes a tarball and a Debian package to dist/.
+# build.sh BINARY [FOLDER]: writes a tarball and a Debian package to that folder, or to dist/.
+#
+# Their version is the binary's release and the commit's time. With RELEASE=1 it is the release alone, and SHA256SUMS is written
+# too. FAST=1 compresses little, for tests.
 set -euo pipefail
 binary=$(realpath "$1")
+out=$(realpath --canonicalize-missing "${2:-$(dirname "$0")/../dist}")
 cd "$(dirname "$0")/.."
 umask 022
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 root=$work/root share=$work/root/usr/share
 export SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
-version="$("$binary" --version | cut -d' ' -f1)+$(date -u -d "@$SOURCE_DATE_EPOCH" +%Y%m%d.%H%M%S)"
+version=$("$binary" --version | cut -d' ' -f1)
+if [ -z "${RELEASE:-}" ]; then
+  # It sorts before the release that it leads to.
+  version+="~$(date -u -d "@$SOURCE_DATE_EPOCH" +%Y%m%d.%H%M%S)"
+elif ! grep -qF "## $version " CHANGELOG.md; then
+  echo "CHANGELOG.md has no heading for release $version" >&2
+  exit 1
+fi
+if [ -n "${FAST:-}" ]; then gzip_level=1 compression=-Znone; else gzip_level=6 compression="-Zxz -z2"; fi
+unpackaged=()
+if [[ $(ldd "$binary") = *libswiftCore* ]]; then
+  echo "Warning: $1 is a debug build, so the package runs only where this Swift toolchain is installed." >&2
+  unpackaged=(--ignore-missing-info --warnings=0)
+fi
 architecture=$(dpkg --print-architecture)
 maintainer=${MAINTAINER:-$(git log -1 --format='%cn <%ce>')}
 
@@ -33,9 +50,13 @@ licenses | gzip -9n | put "$share/doc/kintsugi/third-party.gz"
 gzip -9n < CHANGELOG.md | put "$share/doc/kintsugi/NEWS.gz"
 sed 's#see LICENSE#see /usr/share/common-licenses/Apache-2.0#' NOTICE | put "$share/doc/kintsugi/copyright"
 cp -r Examples/monitoring "$share/doc/kintsugi/examples/"
+# In the repository's layout, so that its pages find each other.
+mkdir "$share/doc/kintsugi/manual"
+cp -r README.md CHANGELOG.md SECURITY.md docs "$share/doc/kintsugi/manual"
 chmod -R u=rwX,go=rX "$root"
-mkdir -p dist
-tar --create --gzip --owner=0 --group=0 --sort=name --file "dist/kintsugi-$version-linux-$architecture.tar.gz" \
+mkdir -p "$out"
+tarball=kintsugi-$version-linux-$architecture.tar.gz package=kintsugi_${version}_$architecture.deb
+tar --create --use-compress-program "gzip -n$gzip_level" --owner=0 --group=0 --sort=name --file "$out/$tarball" \
   --transform 's#^LICENSE#share/doc/kintsugi/LICENSE#' LICENSE --directory "$root/usr" bin lib share
 
 # Debian 12 wants units in /lib.
@@ -46,11 +67,13 @@ printf 'kintsugi (%s) unstable; urgency=medium\n\n  * See NEWS.gz.\n\n -- %s  %s
 install -D -m 755 -t "$root/DEBIAN" packaging/debian/{postinst,prerm,postrm}
 (cd "$root" && find lib usr -type f -exec md5sum {} +) > "$root/DEBIAN/md5sums"
 put "$work/debian/control" < /dev/null
-libraries=$(cd "$work" && dpkg-shlibdeps -O "$root/usr/bin/kintsugi")
+libraries=$(cd "$work" && dpkg-shlibdeps "${unpackaged[@]}" -O "$root/usr/bin/kintsugi")
 control=$(< packaging/debian/control)
 for field in "VERSION=$version" "ARCHITECTURE=$architecture" "MAINTAINER=$maintainer" "LIBRARIES=${libraries#*=}" \
   "SIZE=$(du -sk "$root" | cut -f1)"; do
   control=${control/"@${field%%=*}@"/"${field#*=}"}
 done
 echo "$control" > "$root/DEBIAN/control"
-dpkg-deb --root-owner-group -Zxz -z2 --build "$root" dist
+# shellcheck disable=SC2086
+dpkg-deb --root-owner-group $compression --build "$root" "$out/$package"
+[ -z "${RELEASE:-}" ] || (cd "$out" && sha256sum "$package" "$tarball" | tee SHA256SUMS)

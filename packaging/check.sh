@@ -14,7 +14,7 @@ unshare --net --pid --fork --mount-proc="$root/proc" sh -ec 'ip link set lo up; 
   runuser -u nobody -- kintsugi demo --kills 1
 
   # No systemd runs here, so setup stops before the service, whose command is run by hand.
-  kintsugi init --peers 127.0.0.1 --out /root/seed
+  kintsugi init --tls --peers 127.0.0.1 --out /root/seed
   kintsugi setup --seed /root/seed 2>&1 | grep "systemd is not running"
   runuser -u kintsugi -- $(sed -n "s/^ExecStart=//p" /lib/systemd/system/kintsugi.service) > /root/ready &
   timeout 60 sh -c "until grep ready /root/ready; do sleep 1; done"

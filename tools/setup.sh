@@ -44,7 +44,8 @@ elif [ "${1:-}" = clients ]; then
 elif [ "${1:-}" != build ]; then
   for pair in redis-server:redis-server redis-cli:redis-tools stress-ng:stress-ng cc:gcc ip:iproute2 nft:nftables curl:curl \
     psql:postgresql-client sqlite3:sqlite3 fusermount3:fuse3 git:git xz:xz-utils openssl:openssl \
-    chromium-headless-shell:chromium-headless-shell promtool:prometheus haproxy:haproxy pgrep:procps; do
+    chromium-headless-shell:chromium-headless-shell promtool:prometheus haproxy:haproxy pgrep:procps \
+    dpkg-shlibdeps:dpkg-dev; do
     PATH=$PATH:/usr/sbin:/sbin command -v "${pair%%:*}" >/dev/null || missing+=("${pair##*:}")
   done
   compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || missing+=(postgresql)

@@ -27,11 +27,14 @@ root=$1/root binary=$2 data=$3 secrets=$4 node=$5; cd "$1"; shift 5
 mount -t tmpfs -o mode=755 root "$root"
 mkdir -p "$root"/{{app,usr,opt,etc,dev,proc,"$data","$secrets"}}
 ln -s usr/lib usr/lib64 "$root"
+ln -s usr/bin "$root"
 touch "$root"/{{app/kintsugi,etc/hosts}}
+echo kintsugi:x:{USER}:{USER}::/var/lib/kintsugi:/bin/sh > "$root/etc/passwd"
 for pair in /usr:usr /opt:opt /dev:dev "$binary:app/kintsugi" hosts:etc/hosts "secrets:$secrets"; do
   mount --bind -o ro "${{pair%:*}}" "$root/${{pair##*:}}"
 done
 mount --bind "$node" "$root/$data"
+mount -t tmpfs -o size=64m shm "$root/dev/shm"
 mount -t proc proc "$root/proc"
 mount -o remount,ro "$root"
 exec chroot --userspec={USER}:{USER} "$root" "$@"
@@ -131,21 +134,34 @@ class Deployment:
 
 def check(deployment: Deployment) -> None:
     redis = ["env", "REDISCLI_AUTH=check", "redis-cli", "-p", "7001"]
+    psql = [
+        "env",
+        "PGPASSWORD=check",
+        "/usr/lib/postgresql/15/bin/psql",
+        "-h",
+        "127.0.0.1",
+        "-p",
+        "7201",
+        "my-postgres",
+        "-c",
+    ]
     directory = "--dir=/var/lib/kintsugi/node"
     for node in NODES:
         deployment.start(node)
     deployment.await_ready()
-    for kind in ["database", "files"]:
-        deployment.run(1, "kintsugi", "space", "create", kind, "--kind", kind, directory)
+    for kind in ["database", "files", "postgres"]:
+        deployment.run(1, "kintsugi", "space", "create", f"my-{kind}", "--kind", kind, directory)
     upload = f"""eval "$(kintsugi files env {directory})"; head -c 200000 /dev/zero | curl -fsS -XPUT --data-binary @- \
         --aws-sigv4 aws:amz:any:s3 -u "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" \
-        -H x-amz-content-sha256:UNSIGNED-PAYLOAD "$AWS_ENDPOINT_URL/files/object" """
+        -H x-amz-content-sha256:UNSIGNED-PAYLOAD "$AWS_ENDPOINT_URL/my-files/object" """
     for node in NODES:
         deployment.stop(node)
         deployment.start(node)
         deployment.await_ready()
         assert deployment.run(node, *redis, "incr", "restarts") == f"{node}\n"
         deployment.run(node, "bash", "-ec", upload)
+        assert deployment.run(node, *psql, f"create table t{node} ()") == "CREATE TABLE\n"
+    assert ":7801 " in deployment.run(1, "ss", "--listening", "--tcp", "--numeric")
     deployment.run(1, "kintsugi", "backup", "create", "/var/lib/kintsugi/backups", directory)
     for node in NODES:
         deployment.stop(node)

@@ -2,7 +2,7 @@
 name: kintsugi
 
 x-node: &node
-  image: kintsugi:0.1.0
+  image: kintsugi:0.8.0
   command:
     - serve
     - --dir=/var/lib/kintsugi/node
@@ -11,6 +11,12 @@ x-node: &node
     - --redis-listen=0.0.0.0:7001
     - --peer-listen=0.0.0.0:7101
     - --max-memory=640mb
+    # For Redis clients that write only to a master, such as valkey-glide and StackExchange.Redis:
+    # - --redis-role=master
+  # Between the nodes: replication, heartbeats, file contents and stock PostgreSQL.
+  expose: ["7101", "7101/udp", "7501", "7801"]
+  # For PostgreSQL's parallel queries.
+  shm_size: 256m
   secrets: [cluster.seed, password]
   healthcheck:
     test: [CMD, kintsugi, status, --check, --dir=/var/lib/kintsugi/node]

@@ -12,6 +12,7 @@ spec:
     - {name: peer, port: 7101}
     - {name: heartbeats, port: 7101, protocol: UDP}
     - {name: chunks, port: 7501}
+    - {name: postgres-peer, port: 7801}
 ---
 apiVersion: v1
 kind: Service
@@ -45,6 +46,8 @@ spec:
   ordinals: {start: 1}
   # No node is ready until the others have started.
   podManagementPolicy: Parallel
+  # With Parallel, a rolling update would take down a second pod while one is down. So pods are updated by hand, one at a time.
+  updateStrategy: {type: OnDelete}
   minReadySeconds: 10
   selector:
     matchLabels: {app.kubernetes.io/name: kintsugi}
@@ -70,7 +73,7 @@ spec:
                 matchLabels: {app.kubernetes.io/name: kintsugi}
       containers:
         - name: kintsugi
-          image: kintsugi:0.1.0
+          image: kintsugi:0.8.0
           args:
             - serve
             # The volume's root belongs to root, so the node makes a directory of its own.
@@ -81,6 +84,8 @@ spec:
             - --peer-listen=0.0.0.0:7101
             # A third of the memory limit.
             - --max-memory=1365mb
+            # For Redis clients that write only to a master, such as valkey-glide and StackExchange.Redis:
+            # - --redis-role=master
           env:
             - name: KINTSUGI_NODE
               valueFrom:
@@ -90,6 +95,10 @@ spec:
             - {name: postgres, containerPort: 7201}
             - {name: s3, containerPort: 7301}
             - {name: console, containerPort: 7401}
+            - {name: peer, containerPort: 7101}
+            - {name: heartbeats, containerPort: 7101, protocol: UDP}
+            - {name: chunks, containerPort: 7501}
+            - {name: postgres-peer, containerPort: 7801}
           # Fails only if the node is stalled, and not while it loads data or waits for its peers.
           livenessProbe:
             httpGet: {path: /livez, port: 7401}
@@ -109,7 +118,11 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/kintsugi}
             - {name: secrets, mountPath: /etc/kintsugi, readOnly: true}
+            - {name: shm, mountPath: /dev/shm}
       volumes:
+        # For PostgreSQL's parallel queries.
+        - name: shm
+          emptyDir: {medium: Memory, sizeLimit: 256Mi}
         - name: secrets
           secret: {secretName: kintsugi, defaultMode: 0440}
   volumeClaimTemplates:
