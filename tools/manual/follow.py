@@ -3,7 +3,8 @@
 
 Each page gets one Bash session. In a `sh` block every line is a command. In a `console` block a command begins with
 "$ ", and the lines after it are its output: "..." there matches any text within a line, and runs of blanks are equal.
-Every command must succeed. Output is not compared if the page shows none. `make` commands are skipped.
+Every command must succeed. Output is not compared if the page shows none. `make` commands are skipped, and so are
+`bash` blocks, which are for other machines.
 
 To run next to other clusters, paths in /tmp move to a temporary folder, and the ports to a free block.
 """
