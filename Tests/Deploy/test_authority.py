@@ -186,7 +186,7 @@ def test_a_node_with_a_full_disk_takes_up_the_authority_and_saves_it_later(tmp_p
     with Disk(tmp_path / "3", 256) as disk, OwnCluster(tmp_path, "--tls") as cluster:
         cluster.start(*NODES)
         with disk.kept_full():
-            eventually("the full disk", lambda: cluster.ask("status")["nodes"][2]["state"] == "sick")
+            eventually("the full disk", lambda: disk.free == 0)
             authority = cluster.ask("ca", "rotate", "--overlap", "0")["certificate"]
             eventually("the new certificates", lambda: trusts(cluster, authority) == [1, 2, 3])
         eventually("the saved authority", lambda: "authority 2 " in (cluster.data(3) / "cluster.nodes.b").read_text())

@@ -25,7 +25,7 @@ package struct Access: Sendable {
 
 /// How clients know the nodes that they talk to, and prove themselves.
 package struct ClientTLS: Sendable {
-    package var context: TLSContext
+    private let makeContext: @Sendable () -> TLSContext
     /// A certificate has to be for the host that is dialled. Not where the nodes' own certificates are known.
     package var checksHost: Bool
     /// For programs of others: a PEM file.
@@ -33,10 +33,24 @@ package struct ClientTLS: Sendable {
     /// The host at which a node is reached on its own machine. No certificate has to name it: it may be 127.0.0.1.
     package var localHost: String?
 
+    /// For the next connection.
+    package var context: TLSContext { self.makeContext() }
+
     package func checks(_ host: String) -> Bool { self.checksHost && host != self.localHost }
 
     package init(context: TLSContext, checksHost: Bool, authority: String) {
-        self.context = context
+        self.makeContext = { context }
+        self.checksHost = checksHost
+        self.authority = authority
+    }
+
+    /// It follows changes of the `authorities`, which are PEM files.
+    package init(
+        trusting authorities: [String], identity: (certificate: String, key: String)? = nil, checksHost: Bool,
+        authority: String
+    ) throws(TLSFailure) {
+        let files = try TrustedFiles(authorities, identity: identity)
+        self.makeContext = { files.context }
         self.checksHost = checksHost
         self.authority = authority
     }

@@ -31,8 +31,8 @@ struct TrustOptions: ParsableArguments {
         default: throw .usage("--tls-certificate and --tls-key go together.")
         }
         do {
-            let context = try TLSContext.client(trusting: [authority], identity: identity)
-            return ClientTLS(context: context, checksHost: true, authority: LocalCluster.absolute(authority))
+            let file = LocalCluster.absolute(authority)
+            return try ClientTLS(trusting: [file], identity: identity, checksHost: true, authority: file)
         } catch { throw .configuration("TLS cannot be set up: \(error).") }
     }
 }

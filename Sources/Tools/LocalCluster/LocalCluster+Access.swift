@@ -36,19 +36,14 @@ extension LocalCluster {
             access($0, R_OK) == 0
         }
         guard let certificate = certificates.first, let key = files("tls-key").first else {
-            guard files("tls").contains(where: { $0 != "off" }), let authority = own.first,
-                let context = try? TLSContext.client(trusting: own + named)
-            else { return nil }
+            guard files("tls").contains(where: { $0 != "off" }), let authority = own.first else { return nil }
             // The cluster's authority vouches for nothing but its nodes.
-            return ClientTLS(context: context, checksHost: !named.isEmpty, authority: authority)
+            return try? ClientTLS(trusting: own + named, checksHost: !named.isEmpty, authority: authority)
         }
         let identity = files("tls-client-ca").isEmpty ? nil : (certificate: certificate, key: key)
-        guard let context = try? TLSContext.client(trusting: certificates + named + own, identity: identity) else {
-            return nil
-        }
         let beside = Self.tlsFiles(beside: certificate).authority
-        return ClientTLS(
-            context: context, checksHost: !named.isEmpty,
+        return try? ClientTLS(
+            trusting: certificates + named + own, identity: identity, checksHost: !named.isEmpty,
             authority: named.first ?? (Self.read(beside) == nil ? certificate : beside))
     }
 
