@@ -15,7 +15,7 @@ AMBER = """elements => {
     const probe = document.body.appendChild(document.createElement("i"));
     const shades = ["gold", "seam", "glow"].map(name => (probe.style.color = `var(--${name})`, getComputedStyle(probe).color));
     probe.remove();
-    return elements.filter(each => ["color", "backgroundColor"].some(part => shades.includes(getComputedStyle(each)[part])))
+    return elements.filter(each => ["color", "backgroundColor", "stroke", "fill"].some(part => shades.includes(getComputedStyle(each)[part])))
         .map(each => each.textContent);
 }"""
 

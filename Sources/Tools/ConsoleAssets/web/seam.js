@@ -70,7 +70,7 @@ function outage(incident, nodes, width) {
   }
   // Brackets: R over its two parts.
   const bracket = (a, b, y) => `<path class="bracket" d="M${round(x(a))} ${y + 5}V${y}H${round(x(b))}V${y + 5}"/>`;
-  if (repair != null) out.push(bracket(0, recovery, 20), `<text class="goldtext" x="${round(x(recovery / 2))}" y="14" text-anchor="middle">R ${duration(recovery)}</text>`);
+  if (repair != null) out.push(bracket(0, recovery, 20), `<text class="strong" x="${round(x(recovery / 2))}" y="14" text-anchor="middle">R ${duration(recovery)}</text>`);
   out.push(bracket(0, detection, 44));
   if (repair != null) out.push(bracket(detection, recovery, 44));
   // If a part is too short for its name, the name stands beside it.
@@ -100,7 +100,7 @@ function outage(incident, nodes, width) {
     }
   });
   // The seam: from the break to where it holds again.
-  if (from >= 0 && to >= 0) out.push(`<path class="goldline grows" d="${jagged(x(0) + 2, laneY(from), x(detection), laneY(to), next, 7, 8)}"/>`);
+  if (from >= 0 && to >= 0) out.push(`<path class="mendline grows" d="${jagged(x(0) + 2, laneY(from), x(detection), laneY(to), next, 7, 8)}"/>`);
   return svg(width, bottom + 22, out, `Node ${incident.node} failed. After ${duration(detection)} it was suspected${change ? `, ${duration(repair)} later node ${change.to} led` : ""}.`);
 }
 
@@ -133,7 +133,7 @@ function wayBack(incident, nodes, width, now) {
     out.push(`<text class="strong" x="0" y="${y + 4}">node ${node}</text>`);
     if (!blamed(incident).includes(node)) return out.push(`<path class="${leads ? "leads" : "follows"}" d="M${lane.left} ${y}H${right}"/>`);
     out.push(`<path class="gone" d="M${lane.left + 6} ${y}H${x(until)}"/>`,
-      `<text class="${isBack ? "goldtext" : "redtext"}" x="${x(until)}" y="${y - 10}" text-anchor="end">${words}</text>`);
+      `<text class="${isBack ? "strong" : "redtext"}" x="${x(until)}" y="${y - 10}" text-anchor="end">${words}</text>`);
     if (isBack) out.push(`<path class="mends" d="M${x(until)} ${y}H${right}"/>`);
   });
   return svg(width, bottom + 22, out, `Node ${incident.node}: ${words}.`);
@@ -206,7 +206,7 @@ function course(values, marks, labels, width, title, height = 84) {
   ], title);
 }
 
-/** A scrub as cells: dark for the fraction checked, then one gold cell for each repair and one red for each open corruption. */
+/** A scrub as cells: dark for the fraction checked, then one green cell for each repair and one red for each open corruption. */
 function cells(scrub, width) {
   const size = 11, step = 13, columns = Math.floor(width / step), count = columns * 3;
   const fraction = scrub.total_bytes ? scrub.checked_bytes / scrub.total_bytes : 0;

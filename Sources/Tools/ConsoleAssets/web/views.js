@@ -270,6 +270,6 @@ function scrubCard(scrub) {
 function dataPage({ data }) {
   const open = sum(data.map((scrub) => scrub.open ?? 0));
   return html`<h1 class="${open ? "broken" : ""}">${open ? `${counted(open, "corrupt item")} to repair` : "No known corruption"}</h1>
-    <p class="lead">Dark cells show how much the latest pass has checked. Each gold cell is a repair, and each red one awaits
+    <p class="lead">Dark cells show how much the latest pass has checked. Each green cell is a repair, and each red one awaits
       repair. <code>kintsugi scrub --now</code> checks everything at once.</p>${data.map(scrubCard)}`;
 }
