@@ -1,6 +1,7 @@
 import Synchronization
 
-/// Issues a node's certificate from its cluster's authority, and decides when it needs another. Times are seconds since 1970.
+/// Issues a node's certificate from its cluster's authority, and decides when it needs another. Times are seconds since
+/// 1970.
 package final class CertificateIssuer: Sendable {
     /// The certificate in service.
     package struct Issue: Sendable {
@@ -35,8 +36,8 @@ package final class CertificateIssuer: Sendable {
     /// The next certificate comes from this one.
     package func adopt(_ authority: ClusterAuthority) { self.state.withLock { $0.authority = authority } }
 
-    /// Nil while the certificate in service is good: half of its life is left, the clock has not gone back before it, and its
-    /// hosts, authority and overlap are unchanged. Called by one thread at a time.
+    /// Nil while the certificate in service is good: half of its life is left, the clock has not gone back before it,
+    /// and its hosts, authority and overlap are unchanged. Called by one thread at a time.
     package func renewed(now: Int) throws(TLSFailure) -> TLSContext? {
         let state = self.state.withLock { $0 }
         let authority = state.authority

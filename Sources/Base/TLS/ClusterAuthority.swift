@@ -1,10 +1,10 @@
 import COpenSSL
 
-/// A cluster's own certificate authority, with its key. It vouches for servers, and never for clients. Times are seconds since
-/// 1970.
+/// A cluster's own certificate authority, with its key. It vouches for servers, and never for clients. Times are
+/// seconds since 1970.
 ///
-/// A rotation makes a new key, and has the old one sign a *bridge* to it. Nodes send the bridge with their certificates until the
-/// overlap ends, so clients that trust either authority get in, and the old key is forgotten at once.
+/// A rotation makes a new key, and has the old one sign a *bridge* to it. Nodes send the bridge with their certificates
+/// until the overlap ends, so clients that trust either authority get in, and the old key is forgotten at once.
 package struct ClusterAuthority: Sendable {
     private struct Bridge {
         var certificate: Certificate
@@ -46,7 +46,8 @@ package struct ClusterAuthority: Sendable {
         let name = Self.randomName()
         var next = try ClusterAuthority(named: name, now: now)
         guard overlap > 0 else { return next }
-        // It outlasts the overlap, because some clients refuse a chain with an expired certificate that they do not need.
+        // It outlasts the overlap, because some clients refuse a chain with an expired certificate that they do not
+        // need.
         let bridge = try Certificate(
             of: name, key: next.key, as: .authority(forClients: false), validity: Self.validity(from: now),
             issuer: (self.certificate, self.key))
@@ -74,8 +75,8 @@ package struct ClusterAuthority: Sendable {
 
     // MARK: Bytes
 
-    /// A secret. Fields, each behind its length as a big-endian u16: the key and the certificate in DER, then for each bridge its
-    /// certificate and, in decimal digits, the end of its overlap.
+    /// A secret. Fields, each behind its length as a big-endian u16: the key and the certificate in DER, then for each
+    /// bridge its certificate and, in decimal digits, the end of its overlap.
     package var encoded: [UInt8] {
         let bridges = self.bridges.flatMap { [$0.certificate.der, Array("\($0.until)".utf8)] }
         return ([self.key.der, self.certificate.der] + bridges).flatMap { field -> [UInt8] in

@@ -1,7 +1,8 @@
 import Glibc
 import Synchronization
 
-/// A server's certificate, which is replaced while the server runs: when its files change, or when its issuer renews it.
+/// A server's certificate, which is replaced while the server runs: when its files change, or when its issuer renews
+/// it.
 package final class ServerTLS: Sendable {
     package struct Files: Sendable, Equatable {
         package var certificate: String

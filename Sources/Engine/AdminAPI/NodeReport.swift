@@ -73,7 +73,8 @@ package struct NodeReport: Codable, Equatable, Sendable {
         }
     }
 
-    /// The state of the backups. Times are seconds since 1970. Any user may read this, so it names neither target nor error.
+    /// The state of the backups. Times are seconds since 1970. Any user may read this, so it names neither target nor
+    /// error.
     package struct Backups: Codable, Equatable, Sendable {
         package var is_failing: Bool
         /// The age of the last good backup, if a newer one is overdue.

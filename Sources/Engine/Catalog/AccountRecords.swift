@@ -1,7 +1,8 @@
 package import Accounts
 package import Replication
 
-/// The catalog's part of access control: users, the cluster's key and authority, the audit log, and how far each node has followed.
+/// The catalog's part of access control: users, the cluster's key and authority, the audit log, and how far each node
+/// has followed.
 package struct AccountRecords: Equatable, Sendable {
     package enum Command: Equatable, Sendable {
         /// Refused with `conflict` unless the table still has that generation.
@@ -10,7 +11,8 @@ package struct AccountRecords: Equatable, Sendable {
         case rotateKey(old: [UInt8], new: [UInt8], masterKey: S3Key, AuditEvent)
         case confirm(Confirmation)
         case record([AuditEvent])
-        /// Only after `Feature.authority`. Refused unless its version is higher, so of two rotations at once only one counts.
+        /// Only after `Feature.authority`. Refused unless its version is higher, so of two rotations at once only one
+        /// counts.
         case setAuthority(Authority, audit: [AuditEvent])
     }
 

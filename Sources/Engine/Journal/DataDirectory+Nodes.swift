@@ -2,8 +2,9 @@ package import Formats
 import Platform
 import Replication
 
-/// `cluster.nodes.a` and `.b`: the cluster's nodes, key and authority as this one last knew them, in the form of a seed. A node has to reach the
-/// others before it can read the catalog. What is older than the seed does not count, nor what cannot be read: the others tell.
+/// `cluster.nodes.a` and `.b`: the cluster's nodes, key and authority as this one last knew them, in the form of a
+/// seed. A node has to reach the others before it can read the catalog. What is older than the seed does not count, nor
+/// what cannot be read: the others tell.
 extension DataDirectory {
     static let nodeFiles = ["cluster.nodes.a", "cluster.nodes.b"]
 

@@ -4,8 +4,8 @@ import Logging
 import Synchronization
 import TLS
 
-/// Keeps the cluster's certificate authority in the data directory: for the next start, which needs a certificate before it can
-/// read the catalog, and for commands on this machine.
+/// Keeps the cluster's certificate authority in the data directory: for the next start, which needs a certificate
+/// before it can read the catalog, and for commands on this machine.
 final class AuthorityFiles: Sendable {
     private struct State {
         var saved: (version: UInt64, pem: String)?

@@ -44,7 +44,8 @@ package struct CatalogSalvage {
         }
     }
 
-    /// Keeps the S3 master key and the certificate authority, removes the other nodes, and enters the loss in the ledger.
+    /// Keeps the S3 master key and the certificate authority, removes the other nodes, and enters the loss in the
+    /// ledger.
     ///
     /// - Parameters:
     ///   - loss: what the ledger says of it.

@@ -6,7 +6,8 @@ import NodeCore
 import Replication
 import TLS
 
-/// The cluster's certificate authority travels from the seed to the catalog, and after a rotation from the catalog to every node.
+/// The cluster's certificate authority travels from the seed to the catalog, and after a rotation from the catalog to
+/// every node.
 /// Of two versions the higher one counts.
 extension Runtime {
     /// At each tick, also while the node starts: its certificate may be from an authority that has been replaced.

@@ -19,7 +19,8 @@ package struct RequestCounts: Sendable {
     package private(set) var total: UInt64 = 0
     package private(set) var errors: UInt64 = 0
     package private(set) var latency = DurationHistogram()
-    /// The slowest of those recorded here, if it reached `SlowRequests.thresholdNanoseconds`. `add` does not carry it over.
+    /// The slowest of those recorded here, if it reached `SlowRequests.thresholdNanoseconds`. `add` does not carry it
+    /// over.
     private(set) var slowest: (nanoseconds: UInt64, operation: String?)?
 
     package init() {}

@@ -8,7 +8,8 @@ package struct SlowRequests: Sendable {
     private static let periodSeconds = 300
     private static let memorySeconds = 3600
 
-    /// Each period keeps its own slowest, so that there are others to show when a burst of slow ones has become too old.
+    /// Each period keeps its own slowest, so that there are others to show when a burst of slow ones has become too
+    /// old.
     private var periods: [Int: [NodeReport.SlowRequest]] = [:]
 
     package init() {}

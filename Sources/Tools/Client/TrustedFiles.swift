@@ -2,7 +2,8 @@ import Glibc
 import Synchronization
 import TLS
 
-/// A client's context, made again when a file of its authorities has changed. An uploader or a mount outlives an authority.
+/// A client's context, made again when a file of its authorities has changed. An uploader or a mount outlives an
+/// authority.
 final class TrustedFiles: Sendable {
     private let authorities: [String]
     private let identity: (certificate: String, key: String)?

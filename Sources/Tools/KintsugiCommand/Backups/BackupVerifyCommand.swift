@@ -59,7 +59,8 @@ extension BackupCommand {
                     : "\(replayed.checkpoints) checkpoints match the replicas', in \(replayed.seconds) s")
         }
 
-        /// Only a test of all that the schedule stores counts. The verdict on the backups does not depend on the cluster.
+        /// Only a test of all that the schedule stores counts. The verdict on the backups does not depend on the
+        /// cluster.
         private func record(_ failures: [String], of source: BackupTarget, since started: UInt32) {
             guard self.target.dir != nil || self.target.connect != nil, self.id == nil else { return }
             var attempt = BackupStatus.Attempt(node: nil, target: source.location, started: started)

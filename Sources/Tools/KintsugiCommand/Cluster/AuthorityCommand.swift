@@ -42,7 +42,8 @@ struct AuthorityCommand: ParsableCommand {
             return info
         }
 
-        /// A node's directory also tells the authority of a node that is stopped, or whose certificate is the operator's.
+        /// A node's directory also tells the authority of a node that is stopped, or whose certificate is the
+        /// operator's.
         private func current() throws -> AuthorityInfo {
             var view = try self.target.view()
             do { return try decoded(AuthorityInfo.self, view.askOne(.authority(.show)).text) } catch {

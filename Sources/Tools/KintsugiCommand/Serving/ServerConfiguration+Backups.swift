@@ -25,7 +25,8 @@ extension ServerConfiguration {
         }
     }
 
-    /// A node trusts the authority that it knows; or else its own certificate file, and the one that the schedule names.
+    /// A node trusts the authority that it knows; or else its own certificate file, and the one that the schedule
+    /// names.
     private static func trust(_ directory: String, _ authority: String?, usually usual: ClientTLS?) throws -> ClientTLS
     {
         let settings = KeptSettings.read(directory)

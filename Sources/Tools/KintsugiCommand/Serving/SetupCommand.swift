@@ -109,8 +109,8 @@ struct SetupCommand: ParsableCommand {
         }
     }
 
-    /// A founder derives it from the seed's key. A join file has it, because that key may have been rotated, or the password
-    /// chosen.
+    /// A founder derives it from the seed's key. A join file has it, because that key may have been rotated, or the
+    /// password chosen.
     private static func password(of seed: ClusterSeed, in directory: String) throws(CommandFailure) -> String {
         let path = directory + "/password"
         if let existing = LocalCluster.read(path).flatMap(Access.password(inFile:)) {
