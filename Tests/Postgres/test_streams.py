@@ -11,6 +11,7 @@ import pytest
 from harness.nodes import NODES, eventually
 from harness.postgres import Space
 from harness.streams import Consumer
+from harness.testing import run
 
 
 @pytest.fixture(scope="module")
@@ -73,6 +74,9 @@ def test_a_consumer_hears_no_change_that_is_lost_and_learns_of_a_lost_slot(clust
     for words in [["--start", "--no-loop", "-f", os.devnull], ["--create-slot", "--if-not-exists"]]:
         assert '"feed" was lost' in consumer.attempt(*words).stderr
     eventually("the list to say so", lambda: shop.info()["postgres"].get("lost_slots") == ["feed"])
+    assert "slot feed of shop is lost" in str(
+        run("status", "--connect", cluster.address(b, "redis"), "--password-file", cluster.folder / "password")
+    )
     assert consumer.attempt("--drop-slot").returncode == 0
     assert consumer.create().returncode == 0
     shop.run("insert into t values (3)")

@@ -180,6 +180,13 @@ extension Situation {
                 command: "kintsugi space show \(space.name)")
             findings.append(Finding("\(subject) is not in full service", remedy: remedy, evidence: problem))
         }
+        for slot in space.postgres?.lost_slots ?? [] {
+            let remedy = Answer(
+                title: "Start the consumer of \(slot) anew",
+                detail: "Drop the slot, create it, and copy the data again.",
+                command: "pg_recvlogical --dbname URL --slot \(slot) --drop-slot")
+            findings.append(Finding("the replication slot \(slot) of \(space.name) is lost", remedy: remedy))
+        }
         return findings
     }
 
