@@ -190,8 +190,11 @@ def test_a_restore_runs_nothing_as_a_superuser(cluster, create, tmp_path):
     space.run("""create function guard() returns bool language sql as
           'select not bool_or(rolsuper) from pg_roles where rolname in (session_user, current_user)';
         create table a (id int check (guard())); insert into a values (1)""")
+    space.run("""insert into t values (1), (2); alter table t enable row level security, force row level security;
+        create policy first on t using (id = 1); create materialized view visible as table t""")
     cluster.ask("backup", "create", str(tmp_path), "--space", "other")
     cluster.ask("backup", "restore", str(tmp_path), "--space", "other", "--replace")
+    assert space.run("table visible") == [1]
     assert space.run("table a") == [1]
     assert space.run("table v") == [False]
 

@@ -1,5 +1,6 @@
 """Each user has a role of its own."""
 
+import copy
 from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
@@ -166,10 +167,10 @@ def test_the_owner_uses_listed_extensions_and_the_administrator_changes_them(sho
 
 
 @pytest.mark.long
-def test_cron_jobs_run_only_in_background_workers(cluster, shop, create, tmp_path):
+def test_cron_jobs_run_only_in_background_workers(cluster, shop, create, user, tmp_path):
     if not shop.run("select 1 from pg_available_extensions where name = 'pg_cron'"):
         pytest.skip("needs pg_cron")
-    space = create("--set", "shared_preload_libraries=pg_cron", "--extensions", "pg_cron")
+    space = create("--copies=1", "--set", "shared_preload_libraries=pg_cron", "--extensions", "pg_cron")
     space.run("select cron.schedule('fill', '* * * * *', 'insert into t values (1) on conflict do nothing')")
     for sql in [
         "insert into cron.job (schedule, command) values ('* * * * *', '')",
@@ -178,9 +179,14 @@ def test_cron_jobs_run_only_in_background_workers(cluster, shop, create, tmp_pat
         with pytest.raises(errors.InsufficientPrivilege):
             space.run(sql)
     cluster.ask("backup", "create", str(tmp_path), "--space", "other")
-    cluster.ask("backup", "restore", str(tmp_path), "--space", "other", "--replace")
-    space.run("truncate t")
-    eventually("the restored job", lambda: space.run("table t") == [1], 90)
+    with pytest.raises(errors.InsufficientPrivilege):
+        space.run("select cron.schedule('* * * * *', 'select')", **user("idler", "read", "other"))
+    cluster.ask("backup", "restore", str(tmp_path), "--space", "other", "--as", "renamed")
+    renamed = copy.copy(space)
+    renamed.name = "renamed"
+    renamed.run("truncate t")
+    eventually("the restored job", lambda: renamed.run("table t") == [1], 90)
+    cluster.ask("space", "drop", "renamed")
     space.alter("--set", "cron.use_background_workers=off")
     with pytest.raises(errors.InsufficientPrivilege):
         space.run("select cron.schedule('* * * * *', 'select')")

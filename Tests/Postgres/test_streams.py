@@ -100,8 +100,13 @@ def test_a_restore_tells_the_consumer_that_its_slot_is_lost(cluster, create, tmp
     consumer = Consumer(space.program("pg_recvlogical"), space.url(*NODES), "feed", tmp_path / "changes")
     assert consumer.create().returncode == 0
     cluster.ask("backup", "create", str(tmp_path / "backup"), "--space", "other")
+    later = Consumer(space.program("pg_recvlogical"), space.url(*NODES), "later", tmp_path / "changes")
+    assert later.create().returncode == 0
+    assert consumer.attempt("--drop-slot").returncode == 0
+    eventually("the report", lambda: space.info()["postgres"]["copies"][0].get("slots") == ["later"])
     cluster.ask("backup", "restore", str(tmp_path / "backup"), "--space", "other", "--replace")
-    assert "was lost" in consumer.create("--if-not-exists").stderr
+    for each in (consumer, later):
+        assert "was lost" in each.create("--if-not-exists").stderr
 
 
 @pytest.mark.long

@@ -45,9 +45,13 @@ package enum ExtensionGrants {
     /// Without background workers a job connects to the socket that its row names, which may be another space's, and is
     /// trusted there. Rows are written only by pg_cron's functions, and by a restore, which must not add a superuser's job.
     private static let cron = """
-        DO $$ BEGIN IF EXISTS (SELECT FROM pg_extension WHERE extname = 'pg_cron') THEN
+        DO $$ DECLARE name regprocedure; BEGIN IF EXISTS (SELECT FROM pg_extension WHERE extname = 'pg_cron') THEN
           REVOKE INSERT, UPDATE, DELETE ON cron.job FROM \(Role.owner) CASCADE;
           REVOKE INSERT, UPDATE ON cron.job_run_details FROM \(Role.owner) CASCADE;
+          FOR name IN SELECT oid FROM pg_proc WHERE pronamespace = 'cron'::regnamespace AND proname IN ('schedule', 'unschedule')
+          LOOP
+            EXECUTE format('REVOKE ALL ON FUNCTION %1$s FROM PUBLIC; GRANT ALL ON FUNCTION %1$s TO \(Role.owner) WITH GRANT OPTION', name);
+          END LOOP;
           IF NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = 'cron.job'::regclass AND conname = 'no_superuser') THEN
             ALTER TABLE cron.job ADD CONSTRAINT no_superuser
               CHECK (session_user = '\(Role.superuser)' OR username <> '\(Role.superuser)'

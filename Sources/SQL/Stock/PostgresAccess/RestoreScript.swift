@@ -32,7 +32,9 @@ package struct RestoreScript {
         """
 
     package var after: String {
-        Self.cleanUp + self.block(self.applyAttributes + self.applyMemberships + self.applyGrants + Self.applySlots)
+        Self.cleanUp
+            + self.block(
+                self.applyAttributes + self.applyMemberships + self.applyGrants + Self.adoptJobs + Self.applySlots)
     }
 
     private func block(_ statements: String) -> String {
@@ -170,6 +172,13 @@ package struct RestoreScript {
         END IF;
         """
     }
+
+    /// The space may have another name than the dumped one.
+    private static let adoptJobs = """
+        IF EXISTS (SELECT FROM pg_extension WHERE extname = 'pg_cron') THEN
+          EXECUTE 'UPDATE cron.job SET database = current_database()';
+        END IF;
+        """
 
     /// The restored space has none of them, and their consumers must learn that.
     private static let applySlots = """

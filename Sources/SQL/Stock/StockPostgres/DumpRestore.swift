@@ -2,6 +2,7 @@ import Glibc
 import PostgresAccess
 import PostgresFailover
 import PostgresRelay
+import Replication
 
 /// One restore or import of a dump, at the primary. See `RestoreScript`.
 struct DumpRestore {
@@ -41,6 +42,21 @@ struct DumpRestore {
             throw self.isImport && self.tools.keepWaiting() ? Refused(description: Self.explained(error)) : error
         }
         try self.runAsSuperuser(script.after)
+        if !self.isImport { try self.inheritSlots() }
+    }
+
+    /// The live space that this one will replace may have slots that are newer than the backup.
+    private func inheritSlots() throws {
+        let names = Watched<[String]?>(nil)
+        self.space.node.onCoreLoop { [name = self.space.name] service in
+            let namesakes = service.spaces.values.filter { $0.name == name }.map(\.record)
+            let reports = namesakes.flatMap(\.nodes.values)
+            names.change { $0 = reports.flatMap { ($0.slots ?? []) + ($0.lostSlots ?? []) } }
+        }
+        guard let slots = names.wait(atMost: AdminSession.timeout, for: { $0 }) else {
+            throw Failure("the node is stopping")
+        }
+        if !slots.isEmpty { try self.space.slots.promise(slots, at: self.space) }
     }
 
     private func prepare(_ script: RestoreScript) throws -> DumpEditor {
@@ -61,7 +77,10 @@ struct DumpRestore {
 
     /// A restore goes on after an error, so that one object does not cost the others. An import has its original, and stops.
     private func load(_ dump: inout DumpReader, _ editor: DumpEditor) throws {
-        let options = (dump.header.hasRoles ? [] : ["--no-owner"]) + (self.isImport ? ["--single-transaction"] : [])
+        // The restorer bypasses policies. A materialized view is refreshed as its owner, for whom they must hold as usual.
+        var options = ["--enable-row-security"]
+        if !dump.header.hasRoles { options.append("--no-owner") }
+        if self.isImport { options.append("--single-transaction") }
         try self.tools.run("pg_restore", options, as: Role.restorer) { tool in
             // If it has ended, its own error says why.
             func write(_ bytes: [UInt8]) -> Bool { (try? tool.write(bytes, self.tools.keepWaiting)) != nil }

@@ -117,6 +117,10 @@ extension RunningPostgres: SupervisingService {
         }
         self.host.gateway.write(FailoverMachine.encode(.rebuild(node: node)), to: group) { answer in
             self.refresh(space)
+            if case .reply([0]) = answer {
+                let objection = space.record.objection(toRebuilding: node, available: space.record.holders)
+                return done(.refused("nothing is rebuilt: \(objection ?? "the space has changed meanwhile")"))
+            }
             guard case .reply([1]) = answer else {
                 return done(.timedOut("the request was not confirmed: check `kintsugi space list`, and try again"))
             }

@@ -34,10 +34,17 @@ final class SlotKeeper: Sendable {
             let before = try Self.ledger(in: sql, where: "NOT temporary")
             var ledger = before
             ledger.note(command)
-            guard ledger != before else { return }
-            try sql.run(
-                "COMMENT ON ROLE \(Role.decoder) IS \(literal(ledger.promised.sorted().joined(separator: " ")))")
+            if ledger != before { try Self.store(ledger.promised, in: sql) }
         }
+    }
+
+    /// Those that the server lacks then count as lost.
+    func promise(_ names: [String], at space: PostgresSpace) throws {
+        try self.session.use(at: space) { try Self.store(Self.ledger(in: $0).promised.union(names), in: $0) }
+    }
+
+    private static func store(_ promised: Set<String>, in sql: AdminSession) throws {
+        try sql.run("COMMENT ON ROLE \(Role.decoder) IS \(literal(promised.sorted().joined(separator: " ")))")
     }
 
     private static func ledger(in sql: AdminSession) throws -> SlotLedger { try Self.ledger(in: sql, where: "true") }
