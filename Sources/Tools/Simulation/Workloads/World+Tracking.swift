@@ -16,11 +16,21 @@ final class TrackingLoad {
         var cache: [[UInt8]: Int64] = [:]
         /// The last result of each counter that its node has heard.
         var heard: [[UInt8]: Int64] = [:]
+        /// A value that it still had when the second increment after it was heard: the first was never told.
+        var outdated: Int64?
 
         init(_ core: NodeCore, _ group: GroupID) {
             self.core = core
             self.group = group
             self.trackChanges()
+        }
+
+        /// Before that increment's invalidation.
+        func hear(_ result: Int64?, of key: [UInt8]) {
+            self.heard[key] = result
+            if let result, let kept = self.cache[key], kept < result - 1, self.invalidations.isEmpty {
+                self.outdated = kept
+            }
         }
 
         func trackChanges() { (self.core.machine(of: self.group) as? CacheMachine)?.tracksChanges = true }
@@ -126,7 +136,7 @@ extension World {
             let client = load.client(at: node, of: group)
             switch bytes.withUnsafeBytes({ Notice($0) }) {
             case .invalidated(let invalidation)?: if let client { load.invalidate(invalidation, for: client) }
-            case .message(.channel, let key, let result)?: client?.heard[key] = result.withUnsafeBytes(integer)
+            case .message(.channel, let key, let result)?: client?.hear(result.withUnsafeBytes(integer), of: key)
             default: return false
             }
             return true
@@ -149,9 +159,15 @@ extension World {
             client.trackChanges()
             // A counter may have gone back.
             client.heard = [:]
+            client.outdated = nil
+            client.table = TrackingTable()
             if self.options.bug != .keepsTrackedValues { load.invalidate(.everything, for: client) }
         }
         for group in PlacedLoad.groups {
+            if let kept = load.client(at: node, of: group)?.outdated {
+                throw Violation(
+                    .noStaleValues, "node \(node.number)'s client kept \(kept) through a change in \(group)")
+            }
             guard let client = load.client(at: node, of: group), client.invalidations.isEmpty else { continue }
             for key in TrackingLoad.keys {
                 guard let kept = client.cache[key], let heard = client.heard[key], kept < heard else { continue }
