@@ -198,6 +198,9 @@ private struct Comparison {
     ) throws -> Int {
         var requests: [CommandGenerator.Request] = []
         while requests.count < Self.chunk { requests += pair.generator.next() }
+        for at in requests.indices where Self.isOfLaterRedis(requests[at].words) {
+            requests[at].words.removeSubrange(1...)
+        }
         var bytes: [UInt8] = []
         for request in requests { bytes += request.isInline ? Self.line(request.words) : encode(request.words) }
         let answered = requests.filter {
@@ -245,6 +248,17 @@ private struct Comparison {
             }
         }
         return requests.count
+    }
+
+    /// What Redis 7.0 refuses and 7.4 takes. `LaterCommandDifferentialTests` compares those.
+    private static func isOfLaterRedis(_ request: [[UInt8]]) -> Bool {
+        func has(_ word: String) -> Bool { request.contains { $0.elementsEqual(word.utf8) { $0 | 0x20 == $1 } } }
+        return switch String(decoding: request.first ?? [], as: UTF8.self).lowercased() {
+        case "zrank", "zrevrank": request.count > 3
+        case "scan", "hscan", "sscan", "zscan": has("novalues")
+        case "xread", "xreadgroup": has("+")
+        default: false
+        }
     }
 
     /// The differences that docs/limits.md lists, and that random requests come upon about once in 100,000.

@@ -107,8 +107,9 @@ import Testing
             found.append(fields)
         }
         let (theirs, ours) = (found[0], found[1])
+        #expect(ours["redis_version"] == "7.4.0")
         for field in [
-            "redis_version", "redis_mode", "os", "arch_bits", "connected_clients", "maxclients", "blocked_clients",
+            "redis_mode", "os", "arch_bits", "connected_clients", "maxclients", "blocked_clients",
             "total_system_memory", "total_system_memory_human", "maxmemory_policy", "loading", "aof_last_write_status",
             "total_connections_received", "rejected_connections", "expired_keys", "evicted_keys", "keyspace_hits",
             "keyspace_misses", "pubsub_channels", "pubsub_patterns", "pubsubshard_channels", "role", "connected_slaves",

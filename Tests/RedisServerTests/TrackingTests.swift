@@ -102,7 +102,7 @@ extension ClientSocket {
         let message = Reply(try listener.replies(to: [], count: 1)[0]).elements
         #expect(message[1].bytes == Array("__redis__:invalidate".utf8) && message[2].elements.map(\.bytes) == [[0x61]])
         // Its socket stays open.
-        _ = try listener.say("quit")
+        _ = try listener.ask("quit")
         #expect(try self.heard(after: "set b 1") == ">2 $21 tracking-redir-broken :\(id)")
     }
 
