@@ -173,11 +173,25 @@ def test_the_manual_leads_to_a_secure_cluster(ssh):
     check_ports(ssh, "10.0.0.4")
     assert succeed(ssh, FOUNDERS[0], redis_cli("10.0.0.4", "default", "/etc/kintsugi/password", "ping")) == "PONG\n"
 
+    # A replaced disk after another rotation: the service runs in vain until `setup` gives it the new join file.
+    succeed(ssh, FOUNDERS[0], f"kintsugi key rotate {DIR}")
+    succeed(
+        ssh, "10.0.0.4", "systemctl stop kintsugi; find /var/lib/kintsugi -mindepth 1 -delete; systemctl start kintsugi"
+    )
+    succeed(ssh, FOUNDERS[0], f"kintsugi node add 10.0.0.4 --out again.join {DIR}; scp again.join 10.0.0.4:")
+    succeed(ssh, "10.0.0.4", "kintsugi setup --seed again.join")
+    eventually("its return", lambda: ssh(FOUNDERS[0], f"kintsugi status {DIR}").stdout.startswith("Healthy"))
+
     succeed(
         ssh, "10.0.0.4", "nft 'table ip wall { chain in { type filter hook input priority 0; tcp dport 7501 drop; }; }'"
     )
     blocked = ssh(FOUNDERS[0], f"kintsugi doctor {DIR}")
     assert (blocked.returncode, "cannot reach its files port, 10.0.0.4:7501" in blocked.stdout) == (1, True)
+
+    for host in [*FOUNDERS[1:], "10.0.0.4"]:
+        succeed(ssh, host, "systemctl stop kintsugi")
+    alone = ssh(FOUNDERS[0], f"kintsugi doctor {DIR}")
+    assert (alone.returncode, alone.stdout.split()[:2]) == (1, ["PROBLEM", "health"])
 
 
 def test_a_release_has_its_number_checksums_and_manual(release):

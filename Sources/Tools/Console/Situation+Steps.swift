@@ -45,6 +45,15 @@ extension Situation {
                 )
             }
         }
+        // It cannot tell a cluster that is down from one that does not take its key.
+        if !steps.isEmpty, !self.own.has_majority, self.lostDisks.contains(self.own.status.id) {
+            let rejoin = Answer(
+                title: "If the other nodes serve, give node \(self.own.status.id) a new join file",
+                detail:
+                    "Its disk is empty, and its seed may be from before a key rotation. Then run `kintsugi setup` with it.",
+                command: "kintsugi node add HOST --out FILE")
+            steps.insert(rejoin, at: 0)
+        }
         if steps.isEmpty, running.isEmpty, !self.lostDisks.isEmpty {
             return [
                 Answer(

@@ -50,7 +50,8 @@ extension Situation {
             "node \(lockout.node) cannot join: \(lockout.reason)",
             remedy: Answer(
                 title: "Check the release and the join file of node \(lockout.node)",
-                detail: "After a key rotation an empty disk needs a new join file. Start the node with it as --seed.",
+                detail:
+                    "After a key rotation an empty disk needs a new join file. Give it to `kintsugi setup --seed` on that machine.",
                 command: "kintsugi node add \(lockout.node)=HOST:PORT --out FILE"))
     }
 

@@ -16,7 +16,10 @@ extension ClusterView {
             let advice = "On a node, `kintsugi ca --dir /var/lib/kintsugi` prints the cluster's current authority."
             return failure("Cannot connect to the nodes: \(distrust). \(advice)")
         }
-        if self.wantsPassword { return failure("The password is missing or wrong: give it with --password-file FILE.") }
+        if self.wantsPassword {
+            return failure(
+                "The password is missing or wrong: give it with --password-file FILE, and a user's with --user NAME.")
+        }
         if self.addresses.count == 1, let cause = self.cause(at: self.addresses[0].address) { return failure(cause) }
         return self.distrust.map { failure("Cannot connect to the nodes: \($0).") } ?? nobodyAnswers
     }

@@ -83,13 +83,14 @@ package struct LocalCluster: Codable, Sendable {
         let path = directory + "/cluster.json"
         guard let text = Self.read(path) else {
             guard errno != EACCES else {
-                throw LocalClusterError(code: 69, message: "\(path) is another user's: run this as that user.")
+                throw LocalClusterError(
+                    code: 69, message: "\(path) is another user's: run this as that user, or with sudo.")
             }
             try Self.refuseNodeDirectory(directory)
             throw LocalClusterError(
                 code: 69,
                 message:
-                    "There is no local cluster in \(directory): start one with `kintsugi cluster start --dir \(directory.shellQuoted)`. If it is meant for a node's data, that node has never started: see `systemctl status kintsugi`."
+                    "There is no local cluster in \(directory): start one with `kintsugi cluster start --dir \(directory.shellQuoted)`. If it is meant for a node's data, that node has never started: run `kintsugi setup`, or see `systemctl status kintsugi`."
             )
         }
         do { return try JSONDecoder().decode(LocalCluster.self, from: Data(text.utf8)) } catch {

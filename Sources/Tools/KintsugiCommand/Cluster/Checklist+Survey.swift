@@ -2,11 +2,28 @@ import AdminAPI
 import Client
 import Console
 import Glibc
+import Terminal
 
 extension Checklist {
+    private static let tryAgainCode: Int32 = 75
     private static let probeMilliseconds = 1000
     private static let postgresPeerOffset = 700
     private static let peerListeners = ["files"]
+
+    /// Without a majority the users and the backups cannot be read, and only that is found.
+    static func findings(of target: Target) throws -> [Finding] {
+        do { return try Checklist(of: target).findings } catch let failure as CommandFailure
+            where failure.code == Self.tryAgainCode
+        {
+            var view = try target.view()
+            let statuses = view.statuses()
+            guard let verdict = view.overview(of: statuses, ledger: view.ledger(by: statuses))?.verdict,
+                verdict.level != .healthy
+            else { throw failure }
+            let text = "\(verdict.reason); nothing else can be checked meanwhile"
+            return [Finding(check: "health", level: .problem, text: text, command: "kintsugi status \(target.flags)")]
+        }
+    }
 
     /// Asks the cluster, and tries each port that its nodes say they listen on. It needs an administrator.
     init(of target: Target) throws {

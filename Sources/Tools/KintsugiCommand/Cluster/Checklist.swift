@@ -103,7 +103,9 @@ struct Checklist {
     private func checkHealth(_ check: inout Check) {
         if !self.isHealthy { check.add(.problem, self.health, fix: self.command("status")) }
         let silent = self.nodes.map(\.id).filter { id in !self.reports.contains { $0.status.id == id } }
-        check.add(.problem, on: silent, "no answer, so the checks below leave it out", fix: "systemctl status kintsugi")
+        check.add(
+            .problem, on: silent, "no answer, so the checks below leave it out",
+            fix: "on its machine: systemctl status kintsugi, or `kintsugi setup` if it is new")
         check.otherwise(self.health)
     }
 

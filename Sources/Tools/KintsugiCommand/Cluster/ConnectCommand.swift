@@ -124,7 +124,12 @@ struct ConnectCommand: ParsableCommand {
             print("# First set SECRET_KEY to the S3 secret key of \(self.user.escapedForTerminal()).")
         }
         if let file = strings.authority, self.target.trust.authority == nil {
-            print("# The application needs the output of `kintsugi ca` in \(file.escapedForTerminal()).")
+            print(
+                "# The application needs the output of `kintsugi ca` in \(file.escapedForTerminal()); --ca-file names another path."
+            )
+            if space.number != nil {
+                print("# redis-cli also needs --cacert \(file.shellQuoted.escapedForTerminal()).")
+            }
         }
         print(script)
     }

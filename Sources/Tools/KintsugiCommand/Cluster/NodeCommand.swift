@@ -54,7 +54,8 @@ struct NodeCommand: ParsableCommand {
             if let out, access(out, F_OK) == 0 {
                 throw CommandFailure(code: 73, message: "\(out) already exists: a join file is never overwritten.")
             }
-            let node = try self.numbered()
+            let members = try decoded(NodeList.self, self.target.ask(.node(.list)).text).nodes
+            let node = self.numbered(among: members)
             let file = try self.target.ask(.node(.add(node: node, isSpare: self.spare))).text
             if let out {
                 guard LocalCluster.write(out, Array(file.utf8)) else {
@@ -63,8 +64,10 @@ struct NodeCommand: ParsableCommand {
                 }
                 let (number, address) = node.cut(at: "=") ?? (node, "")
                 let command = HostPort(address)?.isLoopback == true ? "serve --dir DIR --node \(number)" : "setup"
+                let isMember = members.contains { "\($0.id)" == number }
+                let outcome = isMember ? "is a member already, and this is a new join file for it" : "is added"
                 note(
-                    "Node \(number) is added. Copy the file to its machine, and run: kintsugi \(command) --seed \(out.shellQuoted)"
+                    "Node \(number) \(outcome). Copy the file to its machine, and run: kintsugi \(command) --seed \(out.shellQuoted)"
                 )
             } else if !self.target.json {
                 print(file, terminator: "")
@@ -73,9 +76,8 @@ struct NodeCommand: ParsableCommand {
         }
 
         /// `N=HOST:PORT`. A node that the cluster has at that address keeps its number, so the command can be repeated.
-        private func numbered() throws -> String {
+        private func numbered(among nodes: [NodeInfo]) -> String {
             guard let address = PeerList.address(self.node) else { return self.node }
-            let nodes = try decoded(NodeList.self, self.target.ask(.node(.list)).text).nodes
             let hasPort = HostPort(self.node) == address
             let known = nodes.first {
                 HostPort($0.peer).map { $0 == address || !hasPort && $0.host == address.host } == true

@@ -39,7 +39,7 @@ struct DoctorCommand: ParsableCommand {
 
     func run() throws {
         if let directory { return try self.inspect(directory) }
-        let findings = try Checklist(of: self.target).findings
+        let findings = try Checklist.findings(of: self.target)
         let problems = findings.count { $0.level == .problem }
         if self.target.json {
             print(encoded(Output(ok: problems == 0, findings: findings)))

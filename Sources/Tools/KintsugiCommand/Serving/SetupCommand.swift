@@ -58,7 +58,7 @@ struct SetupCommand: ParsableCommand {
         if let record = ServiceRecord(of: me.node.rawValue, in: seed, at: seedPath) {
             try Self.install("", at: record.path, for: owner)
         }
-        if self.into == nil { try Self.startService(configuredIn: directory) }
+        if self.into == nil { try Self.startService(configuredIn: directory, restarts: isOutdated) }
     }
 
     // MARK: Which node
@@ -68,9 +68,10 @@ struct SetupCommand: ParsableCommand {
         if found.count == 1 { return found[0] }
         let nodes = seed.nodes.map { "\($0.node)=\($0.host)" }.joined(separator: ", ")
         if let node = self.node { throw .usage("The seed has no node \(node): it has \(nodes).") }
+        let newcomer = " If it is a new machine, it needs a join file instead: run `kintsugi node add HOST` at a node."
         throw .usage(
             "This machine has \(found.isEmpty ? "none" : "several") of the seed's addresses (\(nodes)). Choose one with --node N."
-        )
+                + (found.isEmpty ? newcomer : ""))
     }
 
     /// Only this machine's own addresses can be bound.
@@ -182,7 +183,8 @@ struct SetupCommand: ParsableCommand {
         return user.pointee
     }
 
-    private static func startService(configuredIn directory: String) throws(CommandFailure) {
+    /// - Parameter restarts: a node that is running would go on trying its old seed.
+    private static func startService(configuredIn directory: String, restarts: Bool) throws(CommandFailure) {
         guard access("/run/systemd/system", F_OK) == 0 else {
             throw CommandFailure(
                 code: 1,
@@ -192,6 +194,7 @@ struct SetupCommand: ParsableCommand {
         }
         fflush(nil)
         try Self.run("systemctl", "enable", "--now", "--no-block", "kintsugi.service")
+        if restarts { try Self.run("systemctl", "restart", "--no-block", "kintsugi.service") }
         let path = directory + "/node.yaml"
         let data = try Settings.values(inFile: LocalCluster.read(path) ?? "", path: path)[.dir] ?? "/var/lib/kintsugi"
         // The node saves its settings as soon as it has its directory, before it waits for the others.
