@@ -10,7 +10,7 @@ extension SpaceCommand {
         static let configuration = CommandConfiguration(
             abstract: "Restore a cache from a file, or move a PostgreSQL database in.",
             discussion: """
-                Takes what `kintsugi space export` writes, and what Redis (2.6 to 7.2) and Valkey (7 and 8) save: dump.rdb. The file \
+                Takes what `kintsugi space export` writes, and what Redis (2.6 to 8.8) and Valkey (up to 9.1) save: dump.rdb. The file \
                 is validated before anything is written, and compared with the cache afterwards. Keys that have expired \
                 since are not restored.
                   kintsugi space import sessions sessions.backup --dir /tmp/k
