@@ -188,6 +188,9 @@ def test_the_manual_leads_to_a_secure_cluster(ssh):
     blocked = ssh(FOUNDERS[0], f"kintsugi doctor {DIR}")
     assert (blocked.returncode, "cannot reach its files port, 10.0.0.4:7501" in blocked.stdout) == (1, True)
 
+    succeed(ssh, FOUNDERS[0], f"kintsugi backup schedule /var/lib/kintsugi/b --every 1h {DIR}")
+    assert "in a node's data directory" in ssh(FOUNDERS[0], f"kintsugi doctor {DIR}").stdout
+
     for host in [*FOUNDERS[1:], "10.0.0.4"]:
         succeed(ssh, host, "systemctl stop kintsugi")
     alone = ssh(FOUNDERS[0], f"kintsugi doctor {DIR}")

@@ -45,7 +45,8 @@ extension Checklist {
                 .map(\.id),
             // Only a node's own machine has to reach the ports between nodes.
             ports: reports.flatMap { Self.ports(of: $0, addresses, withPeers: target.dir != nil) })
-        guard target.dir != nil else { return }
+        guard let directory = target.dir else { return }
+        self.directory = KeptSettings.anchored(directory)
         let holders = Set(spaces.filter { $0.kind == "postgres" }.flatMap(\.nodes))
         self.ports += nodes.filter { holders.contains($0.id) && $0.state == "up" }.compactMap(Self.postgresPeerPort)
     }

@@ -52,6 +52,8 @@ struct Checklist {
     /// The nodes that serve a client without a login.
     var withoutPassword: [Int]
     var ports: [Port]
+    /// Of the node on this machine, if the command was given it.
+    var directory: String?
 
     var findings: [Finding] {
         let checks: [(name: String, run: (inout Check) -> Void)] = [
@@ -271,6 +273,11 @@ struct Checklist {
         }
         if self.backups.isArchiveFailing(at: UInt64(clamping: self.now) * 1000) {
             check.add(.problem, "the continuous archive fails", fix: status)
+        }
+        if let directory, schedule.target.fields("/").starts(with: directory.fields("/")) {
+            check.add(
+                .problem, "they are in a node's data directory, and would be lost with it",
+                fix: self.command("backup schedule NEW-TARGET --every \(schedule.every_seconds)s"))
         }
         if !schedule.encrypted {
             check.add(
