@@ -54,6 +54,13 @@ def test_a_scan_reaches_every_key_while_leaders_move_and_with_an_old_map(cluster
     assert len(client.get_primaries()) == 2
     assert set(client.scan_iter(count=100)) == keys
 
+    # The map outlives its cache, and lacks a master of the next.
+    space(cluster, "drop scanned")
+    space(cluster, "create scanned --shards 3")
+    plain(cluster, "scanned", 1).mset(dict.fromkeys(keys, 1))
+    for node in (1, 2):
+        assert set(direct(cluster, "scanned", node).scan_iter(count=100)) == keys
+
 
 def test_functions_reach_every_shard_from_any_node_and_may_be_repeated(cluster):
     space(cluster, "create loaded --shards 3")

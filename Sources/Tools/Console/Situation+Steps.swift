@@ -11,7 +11,8 @@ extension Situation {
             steps.append(
                 Answer(
                     title: "Check the replicas",
-                    detail: "An election takes under a second. If this lasts, look at each replica's role.",
+                    detail:
+                        "An election takes under a second. If this lasts, look at each replica's role. A space whose replicas are lost needs `kintsugi space recover`.",
                     command: "kintsugi status"))
         }
         return steps

@@ -9,13 +9,15 @@ import Replication
 /// 1. A client's map has the shard at A. It is balanced to B, which the map does not have, or whose scan is over.
 /// 2. The client scans A. Were the shard not covered there, its keys would be missed without an error.
 ///
-/// A shard is left out only while this node has seen each of its terms, and led none.
+/// A shard is left out only while this node has seen each of its terms, and led none, and no space has been dropped: a map
+/// may be of the cache whose name and number it has taken.
 struct ScanCoverage {
     private var covered: Set<GroupID> = []
     /// Of the others: up to this term, other nodes have led.
     private var seen: [GroupID: Term] = [:]
+    private var hasSeenDrop = false
 
-    func covers(_ shard: GroupID) -> Bool { self.covered.contains(shard) }
+    func covers(_ shard: GroupID) -> Bool { self.hasSeenDrop || self.covered.contains(shard) }
 
     /// This node has named itself, as it does while there is no leader to name.
     mutating func cover(_ shard: GroupID) { self.covered.insert(shard) }
@@ -29,6 +31,7 @@ struct ScanCoverage {
     }
 
     mutating func forget(_ shard: GroupID) {
+        self.hasSeenDrop = true
         self.covered.remove(shard)
         self.seen[shard] = nil
     }

@@ -13,7 +13,7 @@ extension SpaceCommand {
             abstract: "Back up a cache to a file, consistently and without blocking writers.",
             discussion: """
                 The file is in Redis's RDB format, version 10: `kintsugi space import` restores it, and Redis 7, \
-                Valkey and their tools read it. It appears once it is complete and checked. Every write acknowledged before the export \
+                Valkey and their tools read it. If a hash field expires it has version 12, which Valkey does not read. It appears once it is complete and checked. Every write acknowledged before the export \
                 is in it.
                   kintsugi space export sessions sessions.backup --dir /tmp/k
                   kintsugi space export default $(date +%F).rdb --connect 10.0.0.1:7001

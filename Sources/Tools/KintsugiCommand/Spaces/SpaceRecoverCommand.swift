@@ -51,6 +51,9 @@ extension SpaceCommand {
                 }
                 usleep(20_000)
             }
+            if try !self.awaitDefinitions(at: address, view, until: deadline) {
+                note("Warning: \(self.name) still lacks its cache's functions and settings: see `kintsugi status`.")
+            }
             guard !self.target.json else { return print(encoded(outcome)) }
             print("\(self.name) \(startsEmpty ? "starts empty" : "continues from the replica") on node \(self.from)")
             for node in outcome.aside { print("node \(node)'s disk is set aside when it returns") }
@@ -62,6 +65,19 @@ extension SpaceCommand {
             }
             let others = self.leaderlessShards.filter { $0 != self.name }
             if !others.isEmpty { print("still without a leader: \(others.joined(separator: ", "))") }
+        }
+
+        /// A shard that starts empty gets them from the others. Returns whether it has them.
+        private func awaitDefinitions(at address: HostPort, _ view: ClusterView, until deadline: UInt64) throws -> Bool
+        {
+            while true {
+                let list: SpaceList = try self.ask(address, .list, view, patience: 15_000)
+                guard list.spaces.contains(where: { $0.shards_behind?.contains(self.name) == true }) else {
+                    return true
+                }
+                guard monotonicNow() < deadline else { return false }
+                usleep(100_000)
+            }
         }
 
         /// Of the cache that is named, or whose shard is.
