@@ -44,7 +44,8 @@ def shop(shared_space):
 @pytest.fixture
 def create(cluster):
     yield lambda *options: Space(cluster, "other", *options)
-    cluster.ask("space", "drop", "other")
+    if any(space["name"] == "other" for space in cluster.ask("space", "list")["spaces"]):
+        cluster.ask("space", "drop", "other")
 
 
 @pytest.fixture

@@ -210,7 +210,7 @@ def test_settings_of_newer_versions_spare_the_nodes_sessions(shop, refusal):
         assert "Unrecognized" in refusal("space", "alter", "shop", "--set", "transaction_timeout=1s")
         return
     shop.alter("--set", "transaction_timeout=500ms", "--set", "io_combine_limit=64kB")
-    with pytest.raises(psycopg.OperationalError):
+    with pytest.raises(errors.TransactionTimeout):
         shop.run("select pg_sleep(5)")
     shop.run_directly(shop.roles()[0], "select pg_sleep(1)")
     shop.alter("--set", "transaction_timeout=")
