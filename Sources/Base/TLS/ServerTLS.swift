@@ -1,3 +1,5 @@
+// Either module may turn out to define `tm`, depending on which the compiler loads first.
+import COpenSSL
 import Glibc
 import Synchronization
 
