@@ -34,7 +34,7 @@ SUBMAKE := $(MAKE) --no-print-directory
 
 .PHONY: help check test long demo build install setup lint format clean package release workflows docs example containers
 .PHONY: debug-build test-build units processes simulation console backups postgres differential fuzz
-.PHONY: apps clients drill drill-broken rot kills alter eviction soak postgres-soak zones upgrade bench bars
+.PHONY: apps clients drill drill-broken rot kills alter eviction soak postgres-soak leases zones upgrade bench bars
 
 help:
 	@echo "make check        lint, build incrementally and run the unit tests (ONLY=SwiftSuite, Tests/PythonFolder or test_name)"
@@ -61,6 +61,7 @@ help:
 	@echo "  rot             corrupt a stopped node's files 100 times, and check the repair"
 	@echo "  kills           kill a leader 100 times under each strategy, and count lost writes"
 	@echo "  alter           change a space's strategy 100 times under load, and count lost writes"
+	@echo "  leases          pause and cut off a leader that reads by lease 100 times, and look for stale reads (needs root)"
 	@echo "  eviction        write ten times max-memory to an evicting cache, through leader kills (MIB=128)"
 	@echo "  zones           grow a cluster under load from 3 to 9 nodes, kill a zone, and shrink it to 5"
 	@echo "  soak            meet every kind with every fault, and check the verdict (STRATEGY, MINUTES; needs root)"
@@ -241,7 +242,7 @@ stage-test-build: stage-build
 stage-simulation:
 	@MAKEFLAGS= $(STAGES) $(LOGS) run --idle simulation $(SUBMAKE) simulation
 
-LONG_STAGES := slow-pytest simulation differential fuzz drill drill-broken rot kills alter eviction zones soak postgres-soak \
+LONG_STAGES := slow-pytest simulation differential fuzz drill drill-broken rot kills alter leases eviction zones soak postgres-soak \
 	apps clients upgrade example docs
 long-simulation: export SIMULATION_SEEDS = all
 long-upgrade: export FROM ?= $(LAST_RELEASE)
@@ -344,6 +345,9 @@ soak: setup $(NEEDS_FAST) $(PYTHON)
 		$(HARNESS) tools/soak/soak.py --kintsugi '$(FAST_PROGRAM)' --strategy $$strategy \
 			--all-pairs --minutes $(or $(MINUTES),0) || exit; \
 	done
+
+leases: setup $(NEEDS_FAST) $(PYTHON)
+	$(HARNESS) tools/soak/leases.py --kintsugi '$(FAST_PROGRAM)'
 
 zones: $(NEEDS_FAST) $(PYTHON)
 	$(HARNESS) tools/soak/zones.py --kintsugi '$(FAST_PROGRAM)' --rate $(or $(RATE),100)

@@ -2,6 +2,7 @@
 """What clients see while a network fails, with real processes: each node in a network namespace of its own. As root; needs ip, nft, ss.
 
   networks.py leader [N]           the leader's network fails in one way after the other: the longest gap at the others; N times each
+  networks.py follower [N]         a follower's large packets are lost, under each strategy: the longest gap at the others; N times
   networks.py cut SECONDS ...      a node is cut off for so long: how long it takes after the healing until it serves
   networks.py reset [N]            the connection between a node and the leader is reset N times: the longest gap through that node
   networks.py kills [N]            under each strategy a space's leader is killed N times: the longest gap at the others
@@ -192,6 +193,25 @@ def of_leader(times):
             print(f"{name}: longest gap at the other two {ms(max(gaps))} ms ({' '.join(map(ms, gaps))}), {errors} errors", flush=True)
 
 
+def of_follower(times):
+    for strategy in "consensus", "in-sync", "primary-backup":
+        with Cluster(strategy=strategy) as cluster:
+            gaps = []
+            for turn in range(times):
+                node = (cluster.leader() + turn % 2) % 3 + 1
+                writers = Writers(cluster, value=2000)
+                time.sleep(1.5)
+                began = time.monotonic()
+                cluster.rules(node, FAULTS["large packets lost"])
+                time.sleep(8)
+                gaps.append(max(writers.gap(n, began, time.monotonic()) for n in NODES if n != node))
+                cluster.heal(node)
+                writers.over = True
+                cluster.until(lambda: cluster.ask(node, "SET", "back", "1") == b"+OK")
+                time.sleep(2)
+            print(f"{strategy}: longest gap at the other two {ms(max(gaps))} ms ({' '.join(map(ms, gaps))})", flush=True)
+
+
 def of_cuts(lengths):
     with Cluster() as cluster:
         for seconds in lengths:
@@ -283,5 +303,6 @@ def of_elections(seconds):
 
 mode, *rest = sys.argv[1:] or ["leader"]
 {"leader": lambda: of_leader(int(rest[0]) if rest else 3), "cut": lambda: of_cuts([float(r) for r in rest] or [2, 20]),
+ "follower": lambda: of_follower(int(rest[0]) if rest else 3),
  "kills": lambda: of_kills(int(rest[0]) if rest else 10),
  "reset": lambda: of_resets(int(rest[0]) if rest else 20), "elections": lambda: of_elections(int(rest[0]) if rest else 300)}[mode]()

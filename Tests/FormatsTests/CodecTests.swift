@@ -113,7 +113,9 @@ import Testing
             ]
             let outcome = outcomes[Int(random.below(UInt64(outcomes.count)))]
             return replica(.appendReply(.init(outcome: outcome, round: random.next())))
-        case 8: return replica(.timeoutNow)
+        case 8:
+            let step = Message.LeaseStep(rawValue: UInt8(random.below(4)))
+            return replica(step.map { .lease($0, stamp: random.next()) } ?? .timeoutNow)
         case 9: return replica(.readIndex(ticket: random.next()))
         case 10: return replica(.readIndexReply(ticket: random.next(), index: random.next()))
         case 11: return replica(.readIndexReply(ticket: random.next(), index: nil))

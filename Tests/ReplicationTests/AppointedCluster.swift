@@ -7,8 +7,14 @@ final class AppointedCluster {
     let cluster: Cluster
     var record: GroupRecord
 
-    init(_ strategy: Strategy = .inSync, copies: [UInt32] = [1, 2, 3], minCopies: Int = 1) {
-        self.cluster = Cluster(voters: copies) { $0.strategy = strategy }
+    init(
+        _ strategy: Strategy = .inSync, copies: [UInt32] = [1, 2, 3], minCopies: Int = 1,
+        configure: (inout ReplicaConfiguration) -> Void = { _ in }
+    ) {
+        self.cluster = Cluster(voters: copies) {
+            $0.strategy = strategy
+            configure(&$0)
+        }
         self.record =
             strategy.isAppointed
             ? GroupRecord(strategy: strategy, era: 1, copies: copies.map(member), minCopies: minCopies)

@@ -15,7 +15,7 @@ struct CampaignTests {
         }
         let left: Set<FaultKind> = [
             .tornSector, .deletedChunks, .disksInTurn, .drain, .audited, .rotAfterLag, .sharedTail, .pauseAtRestore,
-            .cutAtSeal,
+            .cutAtSeal, .lateGrants, .forgetfulVoter, .pauseInTurn, .readsChange,
         ]
         #expect(seen.count == 3 * Strategy.allCases.count * (FaultKind.allCases.count - left.count))
     }

@@ -307,7 +307,7 @@ final class CoreCluster {
         var turns = 0
         repeat {
             core.effects.wantsTurn = false
-            core.endTurn()
+            core.endTurn(now: self.now)
             self.carryOut(node, core)
             turns += 1
         } while core.effects.wantsTurn && turns < 50 && self.cores[node] === core

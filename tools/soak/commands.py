@@ -121,6 +121,23 @@ class Alter(Command):
             self._cluster.insist(*self._lines(space)[-1])
 
 
+class Leases(Command):
+    """Spaces go back and forth between reads by quorum and by lease, and keep the lease."""
+
+    def prepare(self) -> None:
+        self._spaces = [space for space in SPACES if strategy_of(space, self._strategy) != "primary-backup"]
+
+    def jobs(self) -> list[Job]:
+        return [
+            Job([space], [["space", "alter", space, "--reads", mode] for mode in ("lease", "quorum")])
+            for space in SPACES
+        ]
+
+    def finish(self) -> None:
+        for space in self._spaces:
+            self._cluster.insist("space", "alter", space, "--reads", "lease")
+
+
 class Backup(Command):
     def prepare(self) -> None:
         self._target = self._cluster.folder / "backups"
@@ -234,6 +251,7 @@ class RotateKey(Command):
 COMMANDS: dict[str, type[Command]] = {
     "drain": Drain,
     "alter": Alter,
+    "leases": Leases,
     "backup": Backup,
     "restore": Restore,
     "rewind": Rewind,

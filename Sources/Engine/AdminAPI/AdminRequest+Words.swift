@@ -106,6 +106,7 @@ extension SpaceRequest {
             case ("MAXMEMORY", let bytes?): settings.maxMemory = bytes
             case ("MAXMEMORY-POLICY", _): settings.maxMemoryPolicy = value
             case ("MAX-DISK", let bytes?): settings.maxDisk = bytes
+            case ("READS", _): settings.reads = value
             case ("FORCE", _) where value.uppercased() == "YES": settings.isForced = true
             case ("EXTENSION", _): settings.extensions = (settings.extensions ?? []) + [value]
             case ("UPDATE-EXTENSION", _): settings.updatedExtensions = (settings.updatedExtensions ?? []) + [value]
@@ -159,6 +160,7 @@ extension SpaceSettings {
         if let maxMemory { words += ["MAXMEMORY", "\(maxMemory)"] }
         if let maxMemoryPolicy { words += ["MAXMEMORY-POLICY", maxMemoryPolicy] }
         if let maxDisk { words += ["MAX-DISK", "\(maxDisk)"] }
+        if let reads { words += ["READS", reads] }
         if self.isForced == true { words += ["FORCE", "YES"] }
         for name in self.extensions ?? [] { words += ["EXTENSION", name] }
         for name in self.updatedExtensions ?? [] { words += ["UPDATE-EXTENSION", name] }

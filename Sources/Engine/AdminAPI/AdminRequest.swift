@@ -71,6 +71,8 @@ package struct SpaceSettings: Codable, Equatable, Sendable {
     package var maxMemoryPolicy: String?
     /// The limit on a node's disk in bytes; 0 removes it.
     package var maxDisk: Int?
+    /// quorum or lease.
+    package var reads: String?
     /// True: make more copies even on nodes that lack the room.
     package var isForced: Bool?
     /// The number that a restored cache had. Only when it is created.

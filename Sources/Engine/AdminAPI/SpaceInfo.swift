@@ -35,6 +35,8 @@ package struct SpaceInfo: Codable, Equatable, Sendable {
     package var disk_bytes: Int?
     /// The limit on that, if there is one.
     package var max_disk: Int?
+    /// quorum or lease. Nodes of earlier releases leave it out.
+    package var reads: String?
     /// How many more nodes it can lose and still take writes.
     package var survives: Int
     /// The zones whose loss would stop its writes now. Missing if no node has a zone.

@@ -60,6 +60,8 @@ package enum CatalogCommand: Sendable {
         case swap = 21
         case protect = 22
         case setDiskQuota = 23
+        /// u8 read mode, and then as `alter`.
+        case alterWithReads = 24
 
         init?(of command: UnsafeRawBufferPointer) {
             guard let first = command.first else { return nil }
@@ -77,6 +79,7 @@ package enum CatalogCommand: Sendable {
             case .layout: .balancing
             case .stage, .swap, .protect: .spaceSwaps
             case .setDiskQuota: .diskQuotas
+            case .alterWithReads: .readLeases
             }
         }
     }
@@ -91,7 +94,7 @@ package enum CatalogCommand: Sendable {
         case .report: .report
         case .create(let wish): wish.replaces == nil ? .create : .stage
         case .drop: .drop
-        case .alter: .alter
+        case .alter(let change): change.reads == nil ? .alter : .alterWithReads
         case .setQuota: .setQuota
         case .retire: .retire
         case .changeGroups: .changeGroups
@@ -126,6 +129,7 @@ package enum CatalogCommand: Sendable {
         case .drop(let name):
             out.put(name)
         case .alter(let change):
+            if let reads = change.reads { out.put(reads.rawValue) }
             out.put(change.name)
             out.put(change.minCopies ?? 0)
             out.put(UInt8(change.maxLag == nil ? 0 : 1))

@@ -79,7 +79,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
             case .accounts:
                 try self.changeAccounts(&reader)
                 call.reply.append(contentsOf: Self.done)
-            case .create, .stage, .drop, .alter, .setQuota, .setDiskQuota, .swap, .protect:
+            case .create, .stage, .drop, .alter, .alterWithReads, .setQuota, .setDiskQuota, .swap, .protect:
                 var reply = FieldWriter()
                 reply.put(try self.changeSpaces(opcode, &reader))
                 call.reply.append(contentsOf: Self.done + reply.bytes)
@@ -223,19 +223,16 @@ package final class CatalogMachine: StateMachine, DigestedState {
             space = try spaces.setQuota(of: name, to: bytes)
         } else if opcode == .setDiskQuota, let name = reader.text(), let bytes = reader.take(UInt64.self) {
             space = try spaces.setDiskQuota(of: name, to: bytes)
-        } else if opcode == .alter, let name = reader.text(), let minCopies = reader.take(UInt8.self),
-            let hasLag = reader.take(UInt8.self), let maxLag = reader.maxLag()
+        } else if opcode == .alter || opcode == .alterWithReads,
+            let change = reader.change(hasReads: opcode == .alterWithReads)
         {
-            let strategy = reader.take(UInt8.self).flatMap(Strategy.init)
-            let before = spaces[name]
-            var change = SpaceTable.Change(
-                name: name, minCopies: minCopies == 0 ? nil : minCopies, maxLag: hasLag == 0 ? nil : maxLag,
-                strategy: strategy, copies: reader.take(UInt8.self))
-            change.voters = reader.members() ?? []
+            let before = spaces[change.name]
             space = try spaces.alter(change, version: self.version, nodes: self.register.nodes.map(\.node))
             let parts = spaces.parts(of: space)
             if let before, space.strategy != before.strategy { try self.wish(parts, insteadOf: before.strategy) }
-            for part in parts where minCopies > 0 { self.records[part.group.id]?.need(Int(minCopies)) }
+            if let minCopies = change.minCopies {
+                for part in parts { self.records[part.group.id]?.need(Int(minCopies)) }
+            }
         } else {
             throw .malformed
         }

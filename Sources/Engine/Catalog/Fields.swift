@@ -97,6 +97,8 @@ struct FieldWriter {
             var marks: SpaceMarks = []
             if space.isProtected { marks.insert(.isProtected) }
             if space.diskQuota != nil { marks.insert(.hasDiskQuota) }
+            if space.reads.hasHadLeases { marks.insert(.hasHadLeases) }
+            if space.reads.mode == .lease { marks.insert(.readsByLease) }
             let hasMarks = !marks.isEmpty || space.succession != nil
             if space.quota != nil || hasMarks { record.put(UInt64(space.quota ?? 0)) }
             if hasMarks { record.put(marks.rawValue) }
@@ -116,6 +118,8 @@ private struct SpaceMarks: OptionSet {
     static let isProtected = SpaceMarks(rawValue: 1)
     /// A u64 follows the marks.
     static let hasDiskQuota = SpaceMarks(rawValue: 2)
+    static let hasHadLeases = SpaceMarks(rawValue: 4)
+    static let readsByLease = SpaceMarks(rawValue: 8)
 }
 
 /// Reads what `FieldWriter` wrote, from bytes that may end anywhere: nil past the end, or where a value is none.
@@ -219,6 +223,21 @@ struct FieldReader {
         return wish
     }
 
+    mutating func change(hasReads: Bool) -> SpaceTable.Change? {
+        let reads = hasReads ? self.take(UInt8.self).flatMap(ReadMode.init) : nil
+        guard hasReads == (reads != nil), let name = self.text(), let minCopies = self.take(UInt8.self),
+            let hasLag = self.take(UInt8.self), let maxLag = self.maxLag()
+        else { return nil }
+        var change = SpaceTable.Change(name: name)
+        change.reads = reads
+        change.minCopies = minCopies == 0 ? nil : minCopies
+        change.maxLag = hasLag == 0 ? nil : maxLag
+        change.strategy = self.take(UInt8.self).flatMap(Strategy.init)
+        change.copies = self.take(UInt8.self)
+        change.voters = self.members() ?? []
+        return change
+    }
+
     mutating func space() -> Space? {
         guard var record = self.record(), let name = record.text(),
             let kind = record.take(UInt8.self).flatMap(SpaceKind.init), let number = record.take(UInt32.self),
@@ -233,6 +252,8 @@ struct FieldReader {
         let marks = SpaceMarks(rawValue: rest.take(UInt8.self) ?? 0)
         space.isProtected = marks.contains(.isProtected)
         if marks.contains(.hasDiskQuota) { space.diskQuota = rest.take(UInt64.self).map { Int(clamping: $0) } }
+        if marks.contains(.hasHadLeases) { space.reads.choose(.lease) }
+        space.reads.choose(marks.contains(.readsByLease) ? .lease : .quorum)
         space.succession = rest.succession()
         guard !record.isAtEnd else { return space }
         space.placement = SpacePlacement(&record)

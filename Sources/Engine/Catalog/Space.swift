@@ -19,6 +19,7 @@ package struct Space: Equatable, Sendable {
     package var quota: Int?
     /// `max-disk`: the most bytes that a bucket or a database may take on a node's disk.
     package var diskQuota: Int?
+    package var reads = ReadPolicy()
     /// Set for each shard of a sharded cache. The first has the cache's name and number.
     package var shard: SpaceShard?
     /// It cannot be dropped or replaced.

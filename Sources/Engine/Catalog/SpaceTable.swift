@@ -198,6 +198,8 @@ package struct SpaceTable: Equatable, Sendable {
         package var copies: UInt8?
         /// With `copies`, from version 7 on: the voters of a space that is on all nodes, and is to be placed.
         package var voters: [MemberID] = []
+        /// From `Feature.readLeases` on.
+        package var reads: ReadMode?
 
         package init(
             name: String, minCopies: UInt8? = nil, maxLag: MaxLag? = nil, strategy: Strategy? = nil,
@@ -265,7 +267,12 @@ package struct SpaceTable: Equatable, Sendable {
             guard Self.isAllowed(maxLag) else { throw Self.noLag }
             self.spaces[at].maxLag = maxLag
         }
+        if let reads = change.reads { self.spaces[at].reads.choose(reads) }
+        guard self.spaces[at].reads.mode != .lease || self.spaces[at].strategy.allowsLeases else { throw Self.noLeases }
     }
+
+    package static let noLeases = CatalogRefusal(
+        "primary-backup has no read leases: use --reads quorum, or the strategy in-sync or consensus")
 
     /// - Parameter version: of entries, that all nodes know.
     private static func check(_ strategy: Strategy, of kind: SpaceKind, _ maxLag: MaxLag, _ version: UInt16)

@@ -148,6 +148,7 @@ final class Runtime {
         core.checkpointInterval = .seconds(UInt64(parts.configuration.checkpointSeconds))
         core.maxMemory = parts.configuration.maxMemory
         core.memoryCeiling = parts.configuration.memoryCeiling
+        core.leaseLength = ReadLease.standardLength
         core.zone = parts.configuration.zone
         core.balance = BalanceRules(patience: .milliseconds(UInt64(parts.configuration.balanceAfterMilliseconds)))
         if parts.configuration.replaceAfterMilliseconds > 0 {
@@ -246,7 +247,7 @@ final class Runtime {
         self.turns += 1
         self.begin()
         let began = Clock.now
-        self.core.endTurn()
+        self.core.endTurn(now: began)
         self.hasBegun = false
         let wantsTurn = self.carryOut()
         let ended = Clock.now

@@ -93,6 +93,9 @@ package struct NodeConfiguration: Sendable {
     /// The system group's leader replaces a primary that it alone has not reached for so long, plus some round trips.
     package var primaryTimeout: Nanoseconds = .milliseconds(1500)
 
+    /// The same on all nodes. With 0 this one neither takes nor grants a `ReadLease`.
+    package var leaseLength: Nanoseconds = 0
+
     /// After so long a spare takes a lost node's place; nil: nobody does.
     package var replaceAfter: Nanoseconds?
 

@@ -48,6 +48,16 @@ extension NodeCore {
             hasState: group.hasState)
     }
 
+    /// The groups whose reads it would answer by lease at that instant, or by the time of its last turn.
+    package func leases(at now: Instant? = nil) -> [(group: GroupID, term: Term)] {
+        self.groups.filter { $0.replica.holdsLease(at: now ?? self.now) }.map { ($0.id, $0.replica.term) }
+    }
+
+    /// The groups that it leads and has committed in.
+    package var servedTerms: [(group: GroupID, term: Term)] {
+        self.groups.filter { $0.replica.hasCommittedInTerm }.map { ($0.id, $0.replica.term) }
+    }
+
     /// Unlike `machine(of:)`, it does not schedule the group.
     package func inspectMachine(_ id: GroupID) -> (any StateMachine)? { self.groups[id]?.machine }
 

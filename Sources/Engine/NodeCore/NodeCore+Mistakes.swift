@@ -37,6 +37,9 @@ extension NodeCore {
         }
     }
 
+    /// Its replicas forget their promises to holders of leases.
+    package func forgetPromises() { for group in self.groups { group.replica.forgetPromise() } }
+
     /// A replica takes a sealed log for any other.
     package func forgetSeal(_ id: GroupID) { self.wake(id)?.replica.forgetSeal() }
 }

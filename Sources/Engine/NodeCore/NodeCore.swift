@@ -257,7 +257,9 @@ package final class NodeCore {
     // MARK: The turn
 
     /// Moves everything on that the inputs since `begin` made possible.
-    package func endTurn() {
+    /// - Parameter now: read after the last of them. Leases rest on that, as the process may have been paused since `begin`.
+    package func endTurn(now: Instant) {
+        self.now = max(self.now, now)
         self.agenda.takeDue(self.advance)
         self.followCatalog()
         self.followRecords()

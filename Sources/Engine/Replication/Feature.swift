@@ -44,6 +44,12 @@ package enum Feature: Sendable {
     case orderedDefinitions
     /// A cache that has no copy left can start empty.
     case emptyRecovery
+    /// A space can have its reads answered by lease.
+    case readLeases
+    /// Mounts follow a feed of changes, open files without an entry, and address directories by number.
+    case mountFeed
+    /// A renamed object is new for S3, a directory outlives its object, and only a mount changes an inode in place.
+    case agreeingFiles
 
     /// The protocol version that introduced it.
     @inlinable
@@ -60,7 +66,7 @@ package enum Feature: Sendable {
             7
         case .sickPostgres, .spaceSwaps, .backupOptions, .plainRefusals, .relayedReports, .diskLevels, .diskQuotas,
             .chunkRooms, .relocations, .archives, .authority, .redis74, .orderedDefinitions, .emptyRecovery,
-            .postgresRoles:
+            .postgresRoles, .readLeases, .mountFeed, .agreeingFiles:
             8
         }
     }

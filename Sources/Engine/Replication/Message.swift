@@ -38,6 +38,15 @@ public struct Message: Sendable, Equatable {
         case entriesWanted([WantedEntry])
         /// The answer, for each or for some.
         case entries([EntryAnswer])
+        /// The stamp names a request. It is the leader's own time, and means nothing to others but an order.
+        case lease(LeaseStep, stamp: UInt64)
+    }
+
+    public enum LeaseStep: UInt8, Sendable {
+        case request = 1
+        case grant = 2
+        /// The leader has given up what it asked for up to that request.
+        case release = 3
     }
 
     /// No more are asked for, or answered, in one message.

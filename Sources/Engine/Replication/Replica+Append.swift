@@ -153,6 +153,7 @@ extension Replica {
     /// Commits what a majority has, of this term only: an older term's entries commit with the first of this one
     /// (dissertation, section 3.6.2).
     mutating func advanceCommit() {
+        guard !self.isOutwaitingLease else { return }
         let me = self.configuration.me
         let own = self.durableIndex
         let peers = self.peers

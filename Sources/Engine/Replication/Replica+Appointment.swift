@@ -44,6 +44,9 @@ extension Replica {
             // What was committed by the strategy before is never taken back.
             self.agreed = max(self.agreed, self.commitIndex)
         }
+        if self.readPolicy.hasHadLeases, appointment.term.era > self.appointment?.term.era ?? 0 {
+            self.promise.assume(now: now)
+        }
         let isOtherAuthority = self.strategy.authority != appointment.strategy.authority
         self.strategy = appointment.strategy
         self.appointment = appointment
@@ -120,7 +123,8 @@ extension Replica {
     /// - Returns: false where it keeps no copy, or is not there.
     public mutating func admit(_ member: MemberID) -> Bool {
         defer { self.checkInvariants() }
-        guard self.role == .leader, !self.isRecovering,
+        // A newcomer has given the last primary no promise, and could be appointed before that one's lease has ended.
+        guard self.role == .leader, !self.isRecovering, !self.isOutwaitingLease,
             self.appointment?.members.learners.contains(member) ?? false,
             self.peers.contains(where: { $0.member == member && $0.isConnected })
         else { return false }
@@ -176,7 +180,8 @@ extension Replica {
         let isOfWrites =
             self.strategy.confirmer(of: .write, self.membership) == .catalog
             && self.log.lastIndex > max(self.confirmedIndex, self.commitIndex)
-        guard isOfWrites || !self.readsOfRound.isEmpty else { return }
+        guard isOfWrites || !self.readsOfRound.isEmpty || self.lease.needsConfirmation else { return }
+        self.lease.askedForConfirmation()
         self.questions += 1
         self.question = Question(number: self.questions, lastIndex: self.log.lastIndex, asked: now)
         effects.question = self.questions
@@ -189,6 +194,7 @@ extension Replica {
         self.question = nil
         self.lag.now = now
         self.confirmedIndex = question.lastIndex
+        self.lease.confirmed(askedAt: question.asked)
         self.answerReadsOfRound(into: &effects)
         self.advanceCommit()
     }

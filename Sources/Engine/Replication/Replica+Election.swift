@@ -250,7 +250,7 @@ extension Replica {
             self.write(hardState: HardState(term: self.term, votedFor: message.from), into: &effects)
         }
         self.standBack(now: now)
-        effects.sendAfterPersist.append(self.message(to: message.from, .voteReply(granted: true)))
+        self.sendVote(to: message.from, now: now, into: &effects)
         return true
     }
 

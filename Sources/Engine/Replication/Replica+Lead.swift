@@ -15,6 +15,7 @@ extension Replica {
         self.confirmedIndex = 0
         self.parting = nil
         self.isHandingOver = false
+        self.isOutwaitingLease = self.promise.holdsBack(self.term, at: now)
         for at in self.peers.indices {
             var peer = Progress(
                 member: self.peers[at].member, next: self.log.lastIndex + 1, isConnected: self.peers[at].isConnected)
@@ -95,6 +96,8 @@ extension Replica {
         self.isRecovering = false
         self.uncommitted = 0
         self.question = nil
+        self.isOutwaitingLease = false
+        self.releaseLease(into: &effects)
         self.forgetAdmissions()
     }
 
@@ -204,6 +207,7 @@ extension Replica {
         guard self.role == .leader, let successor = self.successor(node, leavesAnyway: leavesAnyway) else {
             return false
         }
+        self.releaseLease(into: &effects)
         self.transfer = (successor, now + 2 * self.electionTimeout, false)
         if self.isRecovering, self.strategy.authority == .vote {
             // There is nothing to catch it up with, and nobody to wait for: it wins if its log is no worse than ours.

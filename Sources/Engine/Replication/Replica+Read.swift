@@ -53,16 +53,14 @@ extension Replica {
     }
 
     mutating func answerReadsOfRound(into effects: inout Effects) {
-        for read in self.readsOfRound {
-            if let from = read.from {
-                self.hasten(from.node, through: read.index)
-                effects.sendNow.append(
-                    self.message(to: from, .readIndexReply(ticket: read.ticket, index: read.index)))
-            } else {
-                effects.reads.append((read.ticket, read.index))
-            }
-        }
+        for read in self.readsOfRound { self.answer(read, into: &effects) }
         self.readsOfRound.removeAll(keepingCapacity: true)
+    }
+
+    mutating func answer(_ read: WaitingRead, into effects: inout Effects) {
+        guard let from = read.from else { return effects.reads.append((read.ticket, read.index)) }
+        self.hasten(from.node, through: read.index)
+        effects.sendNow.append(self.message(to: from, .readIndexReply(ticket: read.ticket, index: read.index)))
     }
 
     func fail(_ read: WaitingRead, into effects: inout Effects) {

@@ -32,6 +32,10 @@ public struct ReplicaConfiguration: Sendable {
     /// 2. A is to have a copy again, and begins with an empty log.
     /// 3. C comes back. By its log it needs the vote of A alone, and would lead beside D.
     package var floor = LogPosition()
+    /// The same on all replicas. With 0 this one neither takes nor grants a lease.
+    package var leaseLength: Nanoseconds = 0
+    /// An earlier process may have given a `LeasePromise` that lasts until then.
+    package var promisedUntil = Instant(nanoseconds: 0)
 
     public init(group: GroupID, me: MemberID, hashKey: HashKey, seed: UInt64) {
         self.group = group
@@ -192,6 +196,16 @@ public struct Replica: ~Copyable {
     /// Up to here the log is known to be that of the leader of this term.
     var matched: (index: LogIndex, term: Term) = (0, 0)
 
+    // Leases.
+    package internal(set) var readPolicy = ReadPolicy()
+    var lease: ReadLease
+    var promise: LeasePromise
+    /// The newest of this turn.
+    var leaseRequest: (from: MemberID, term: Term, stamp: UInt64)?
+    var withheldVote: (candidate: MemberID, term: Term)?
+    /// Leads, and commits nothing until its own promise to an earlier leader has ended.
+    var isOutwaitingLease = false
+
     // Following.
     var roundEchoed: UInt64 = 0
     /// What the leader knows of this replica's readiness, if it has heard all that was said.
@@ -223,6 +237,8 @@ public struct Replica: ~Copyable {
         self.agreed = restored.snapshot?.index ?? 0
         self.persistedIndex = self.log.lastIndex
         self.random = Random(seed: configuration.seed)
+        self.lease = ReadLease(length: configuration.leaseLength)
+        self.promise = LeasePromise(leaseLength: configuration.leaseLength, assumedUntil: configuration.promisedUntil)
         self.memberships = [(restored.snapshot?.index ?? 0, restored.snapshot?.membership ?? restored.membership)]
         for entry in restored.entries where entry.kind == .membership {
             if let membership = Membership(encoded: entry.payload) {
@@ -273,6 +289,7 @@ public struct Replica: ~Copyable {
         func consider(_ instant: Instant) { earliest = min(earliest ?? instant, instant) }
         if !self.log.isWhole { consider(self.filling.deadline) }
         for request in self.held { consider(request.until) }
+        if self.awaitsPromise { consider(self.promise.end) }
         if self.isVacant, let toldStanding { consider(toldStanding.at + Self.standingInterval) }
         if self.role == .leader {
             if let quorumLostAt { consider(quorumLostAt + self.electionTimeout) }
@@ -321,6 +338,7 @@ public struct Replica: ~Copyable {
             } else {
                 effects.failedReads.append(ticket)
             }
+        case .lease(let step, let stamp): self.receiveLease(step, stamp: stamp, message, now: now)
         case .entriesWanted(let wanted): self.receiveEntriesWanted(message, wanted, into: &effects)
         case .entries(let answers): self.receiveEntries(message, answers, now: now, into: &effects)
         }
@@ -356,6 +374,7 @@ public struct Replica: ~Copyable {
     }
 
     /// Once a turn, after all inputs: appends, commit indexes and rounds go out together.
+    /// - Parameter now: read after the last of those inputs arrived (`Replica+Lease`).
     public mutating func flush(now: Instant, into effects: inout Effects) {
         defer { self.checkInvariants() }
         self.lag.now = now
@@ -363,6 +382,8 @@ public struct Replica: ~Copyable {
             self.unanswered = nil
             self.receive(message, now: now, into: &effects)
         }
+        self.grantLease(now: now, into: &effects)
+        self.resumeAfterPromise(now: now, into: &effects)
         self.settleMembership(now: now, into: &effects)
         if case .some = self.appointment {
             self.heedAppointment(now: now, into: &effects)
@@ -382,6 +403,7 @@ public struct Replica: ~Copyable {
             self.considerQuorum(now: now)
             self.considerRound(into: &effects)
         }
+        self.readByLease(now: now, into: &effects)
         switch self.strategy.authority {
         case .vote: self.startRound(now: now, into: &effects)
         case .catalog: self.considerQuestion(now: now, into: &effects)

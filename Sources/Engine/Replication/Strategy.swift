@@ -46,6 +46,9 @@ extension Strategy {
     /// Its groups do not vote: the catalog says who leads.
     public var isAppointed: Bool { self.authority == .catalog }
 
+    /// A lease serves reads that are linearizable, which they are not where a failover may lose writes.
+    package var allowsLeases: Bool { self.fateOfTail == .replaced }
+
     public init?(name: String) {
         guard let strategy = Self.allCases.first(where: { $0.name == name }) else { return nil }
         self = strategy

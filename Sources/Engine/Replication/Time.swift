@@ -1,4 +1,4 @@
-/// A point on this machine's boot-time clock, in nanoseconds. Never sent to another node, never compared with one's.
+/// A point on this machine's boot-time clock, in nanoseconds. Never compared with another node's.
 @frozen
 public struct Instant: Hashable, Comparable, Sendable, BitwiseCopyable, CustomStringConvertible {
     public var nanoseconds: UInt64

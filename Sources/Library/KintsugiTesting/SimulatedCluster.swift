@@ -158,7 +158,7 @@ final class SimulatedCluster {
         input(core)
         for _ in 0..<50 {
             core.effects.wantsTurn = false
-            core.endTurn()
+            core.endTurn(now: self.now)
             node.disk.persistEffects(of: core)
             for (to, message) in core.effects.messages where node.peers.contains(to) {
                 self.inFlight.append((node, self.nodes[Int(to.rawValue) - 1], message))

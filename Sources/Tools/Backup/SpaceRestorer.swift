@@ -96,6 +96,7 @@ final class SpaceRestorer {
         var settings = definition.settings
         settings.maxMemory = nil
         settings.maxDisk = nil
+        settings.reads = nil
         let node = self.cluster.nodes.first { self.canSwap || self.upgradedNodes.contains($0.id) }
         if node == nil { settings.postgresVersion = nil }
         let request = SpaceRequest.create(name: definition.name, kind: definition.kind, settings: settings)
@@ -131,6 +132,7 @@ final class SpaceRestorer {
         let wanted = order.definition.settings
         var limits = SpaceSettings(maxMemory: wanted.maxMemory)
         limits.maxDisk = wanted.maxDisk
+        limits.reads = wanted.reads
         try self.alter(space.name, limits)
         if let old = wanted.postgresVersion, let new = space.postgres?.version, new != old {
             self.warn("\(order.definition.name) gets PostgreSQL \(new), because too few nodes have \(old)")

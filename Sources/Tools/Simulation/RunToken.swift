@@ -12,6 +12,7 @@ extension SimulationOptions {
         }
         if self.nodes != defaults.nodes { token += "+nodes=\(self.nodes)" }
         if self.strategy != defaults.strategy { token += "+strategy=\(self.strategy.name)" }
+        if self.reads != defaults.reads { token += "+reads=\(self.reads.name)" }
         if self.faultTime != defaults.faultTime { token += "+ticks=\(self.ticks)" }
         if self.workload != defaults.workload { token += "+workload=\(self.workload.rawValue)" }
         if self.faults != defaults.faults { token += "+faults=\(self.faults)" }
@@ -39,6 +40,7 @@ extension SimulationOptions {
         switch pair[0] {
         case "nodes": try self.setNodes(value)
         case "strategy": try self.setStrategy(value)
+        case "reads": try self.setReads(value)
         case "ticks": try self.setTicks(value)
         case "workload": try self.setWorkload(value)
         case "planted": break
@@ -62,6 +64,13 @@ extension SimulationOptions {
                 "There is no strategy '\(text)': \(Strategy.allCases.map(\.name).joined(separator: ", ")).")
         }
         self.strategy = strategy
+    }
+
+    package mutating func setReads(_ text: String) throws(UnreadableOption) {
+        guard let reads = ReadMode(name: text) else {
+            throw UnreadableOption("reads: '\(text)' is not quorum or lease.")
+        }
+        self.reads = reads
     }
 
     /// An hour of simulated time would be 180,000.

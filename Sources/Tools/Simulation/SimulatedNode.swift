@@ -72,6 +72,8 @@ final class SimulatedNode {
     var lastAlive: WallTime?
     /// How much faster its clocks run, in parts of a million.
     var drift: Int64 = 0
+    /// The same of the boot-time clock, if a time daemon slews that by more.
+    var slew: Int64?
 
     // The process.
     var core: NodeCore?
@@ -81,7 +83,10 @@ final class SimulatedNode {
     var snapshots: SimulatedSnapshots?
     var peers: [Peer] = []
     var isTurnScheduled = false
+    var startedAt: Nanoseconds = 0
     var hasBegun = false
+    /// What its clock showed at the first input of this turn.
+    var begunAt = Instant(nanoseconds: 0)
     var wakeAt: Instant?
     var lastTurn: Nanoseconds = 0
     var isSnapshotBusy = false
@@ -156,11 +161,16 @@ final class SimulatedNode {
     var number: UInt32 { self.member.node.rawValue }
     var isRunning: Bool { self.power == .up }
 
-    func instant(at time: Nanoseconds) -> Instant { Instant(nanoseconds: self.elapsed(time) + self.bootOffset) }
-    func wall(at time: Nanoseconds) -> WallTime { WallTime(nanoseconds: self.elapsed(time) + self.wallOffset) }
+    func instant(at time: Nanoseconds) -> Instant {
+        Instant(nanoseconds: Self.elapsed(time, drift: self.slew ?? self.drift) + self.bootOffset)
+    }
+
+    func wall(at time: Nanoseconds) -> WallTime {
+        WallTime(nanoseconds: Self.elapsed(time, drift: self.drift) + self.wallOffset)
+    }
 
     /// The time since the run began, as this machine counts it.
-    private func elapsed(_ time: Nanoseconds) -> Nanoseconds {
-        Nanoseconds(Int64(time) + Int64(time / 1000) * self.drift / 1000)
+    private static func elapsed(_ time: Nanoseconds, drift: Int64) -> Nanoseconds {
+        Nanoseconds(Int64(time) + Int64(time / 1000) * drift / 1000)
     }
 }

@@ -8,6 +8,8 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case leaderCompleteness
     /// Once a later leader serves, an earlier one commits nothing that it did not have by then.
     case replacedLeadersAreSilent
+    /// No leader would answer a read by its lease once a later one has committed.
+    case leasesEndInTime
     /// A primary is not passed over when all nodes have been well for a while.
     case healthyPrimariesStay
     /// What a leader commits is then on the disks of a majority, or of all of an in-sync set, with all before it.
@@ -216,6 +218,8 @@ package struct SimulationReport: Sendable {
     package var recovery: Nanoseconds
     /// That went back with a majority of the others, and were accepted again.
     package var disksRestored = 0
+    /// Turns at whose end a leader held a read lease.
+    package var turnsWithLease = 0
     /// Of spaces on some of the nodes.
     package var copiesDeleted = 0
     /// Moves that balancing began while faults happened.

@@ -4,7 +4,7 @@ import Replication
 extension SimulationOptions {
     /// An option that a campaign draws for each run.
     package enum Drawn: CaseIterable, Sendable {
-        case nodes, strategy, workload, faults, ticks
+        case nodes, strategy, workload, faults, ticks, reads
     }
 
     /// Sets of faults, with the ticks that each needs to take effect. With those that the workload `files` adds they
@@ -30,9 +30,15 @@ extension SimulationOptions {
         if workload == .placed { workload = pick([.placed, .zoned, .sharded]) }
         if workload == .database, pick([true, false, false, false]) { (workload, nodes) = (.moving, pick([4, 5])) }
 
+        let reads = pick([ReadMode.quorum, .quorum, .lease])
+
         var options = self
+        if drawn.contains(.reads) { options.reads = reads }
         if drawn.contains(.nodes) { options.nodes = nodes }
         if drawn.contains(.strategy) { options.strategy = strategy }
+        if drawn.contains(.strategy), !drawn.contains(.reads), self.reads == .lease, !strategy.allowsLeases {
+            options.strategy = pick(Strategy.allCases.filter(\.allowsLeases))
+        }
         if drawn.contains(.workload) { options.workload = workload }
         if drawn.contains(.faults) { options.faults = faults.model }
         if drawn.contains(.faults), drawn.contains(.ticks) { options.ticks = faults.ticks }

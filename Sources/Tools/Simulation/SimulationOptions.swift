@@ -8,6 +8,8 @@ package struct SimulationOptions: Sendable {
     package var nodes = 3
     /// Of the space that clients use.
     package var strategy = Strategy.consensus
+    /// With `lease`, every space asks for leases as far as its strategy allows, and the clocks' rates differ more.
+    package var reads = ReadMode.quorum
     /// How long faults are injected, in simulated time. After it everything is healed, and progress is demanded.
     package var faultTime: Nanoseconds = .seconds(3)
     /// From the healing until all nodes serve, every request has its answer and all states are equal.

@@ -26,6 +26,7 @@ extension World {
         node.power = .up
         node.isPaused = false
         node.awakeSince = self.now
+        node.startedAt = self.now
         node.deferred.removeAll()
 
         // The number of the run is durable before anything else happens.
@@ -100,6 +101,7 @@ extension World {
         }
         // Runs are short. In most of them no time goes into waiting, so that bare majorities hold many elections.
         if self.options.seed % 4 != 3 { configuration.startGrace = 0 }
+        configuration.leaseLength = self.leaseLength
         configuration.requestTimeout = self.requestTimeout
         configuration.checkpointBytes = self.checkpointBytes
         // In half of the runs so little that a sick disk is soon given up.
@@ -153,7 +155,7 @@ extension World {
         guard self.schedule.model[.audited] == 0, self.placed == nil, self.founders.contains(node.member) else {
             return false
         }
-        guard self.access == nil, self.archive == nil else { return false }
+        guard self.access == nil, self.archive == nil, self.options.reads == .quorum else { return false }
         // It has no primary-backup for databases.
         if self.database != nil, self.mayLoseTails { return false }
         if self.evicting != nil || self.files != nil, self.options.seed % 5 != 0 { return false }
@@ -266,7 +268,8 @@ extension World {
     func begin(_ node: SimulatedNode) {
         guard !node.hasBegun else { return }
         node.hasBegun = true
-        node.core!.begin(now: node.instant(at: self.now), wall: node.wall(at: self.now))
+        node.begunAt = node.instant(at: self.now)
+        node.core!.begin(now: node.begunAt, wall: node.wall(at: self.now))
     }
 
     /// Some input is in: a turn runs when this pass of the loop has read all there is.
@@ -280,7 +283,10 @@ extension World {
         node.isTurnScheduled = false
         self.begin(node)
         self.forestall(node)
-        node.core!.endTurn()
+        if self.options.bug == .forgetsPromise, self.now - node.startedAt < self.leaseLength {
+            node.core!.forgetPromises()
+        }
+        node.core!.endTurn(now: self.options.bug == .readsByOldClock ? node.begunAt : node.instant(at: self.now))
         node.hasBegun = false
         self.repeatDecision(of: node)
         self.springAmbush(at: node)

@@ -89,6 +89,7 @@ package final class World {
     var isAuditing = false
     var rollback: PlannedRollback?
     var succession = Succession()
+    var leases = LeaseWatch()
     /// Members that were to lose their vote in a group and are to have it again.
     var demoted: [(group: GroupID, node: Int)] = []
     /// Nil where the nodes stay those of the cluster's birth.
@@ -123,7 +124,7 @@ package final class World {
         var unconfirmed = 0
         var logsClosed = 0
         var tailsCutOff = 0
-        var strategyWishes: UInt64 = 0
+        var alterations: UInt64 = 0
         var writesLost = 0
         var entriesLost = 0
         var copiesDeleted = 0
@@ -204,6 +205,7 @@ package final class World {
         for slot in self.clients.slots.indices {
             self.queue.add(.client(slot), at: 20_000_000 + self.random.below(60_000_000))
         }
+        self.beginLeases()
         self.beginSpaces()
         self.beginApplications()
         self.beginPlacement()
@@ -272,6 +274,7 @@ package final class World {
         report.revocations = self.access?.revocations ?? 0
         report.keyRotations = self.access?.rotations ?? 0
         report.archive = self.archive?.report
+        report.turnsWithLease = self.leases.turnsWithLease
         report.disksRestored = self.counts.disksRestored
         report.copiesDeleted = self.counts.copiesDeleted
         report.copiesBalanced = self.counts.copiesBalanced

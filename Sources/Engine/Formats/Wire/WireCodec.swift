@@ -20,6 +20,7 @@ public enum WireCodec {
         case timeoutNow = 7
         case readIndex = 8
         case readIndexReply = 9
+        case lease = 10
         case forward = 16
         case snapshot = 17
         case snapshotReply = 18
@@ -254,6 +255,10 @@ public enum WireCodec {
             out.append(littleEndian: ticket)
             out.append(index == nil ? 0 : 1)
             out.append(littleEndian: index ?? 0)
+        case .lease(let step, let stamp):
+            head(.lease)
+            out.append(step.rawValue)
+            out.append(littleEndian: stamp)
         case .entriesWanted(let wanted):
             head(.entriesWanted)
             out.append(littleEndian: UInt32(wanted.count))
@@ -436,7 +441,7 @@ public enum WireCodec {
                     group: group, index: index, entryHash: entryHash, form: form, standing: standing,
                     digest: try reader.hash()))
         case .preVote, .preVoteReply, .vote, .voteReply, .append, .appendReply, .timeoutNow, .readIndex,
-            .readIndexReply, .entriesWanted, .entries:
+            .readIndexReply, .lease, .entriesWanted, .entries:
             let from = try reader.member()
             let to = try reader.member()
             let term = try reader.read(UInt64.self)
@@ -517,6 +522,11 @@ public enum WireCodec {
             let isKnown = try reader.read(UInt8.self) == 1
             let index = try reader.read(UInt64.self)
             return .readIndexReply(ticket: ticket, index: isKnown ? index : nil)
+        case .lease:
+            guard let step = Message.LeaseStep(rawValue: try reader.read(UInt8.self)) else {
+                throw MalformedBytes("an unknown step of a lease")
+            }
+            return .lease(step, stamp: try reader.read(UInt64.self))
         case .entriesWanted:
             let count = Int(try reader.read(UInt32.self))
             guard count <= Message.maxWantedEntries else { throw MalformedBytes("too many entries wanted") }

@@ -70,6 +70,7 @@ extension AdminService {
     private func definition(of space: Space) -> SpaceDefinition {
         var definition = SpaceDefinition(name: space.name, kind: "\(space.kind)", settings: self.settings(of: space))
         definition.settings.maxDisk = space.diskQuota
+        if space.reads.mode == .lease { definition.settings.reads = space.reads.mode.name }
         if space.isProtected { definition.isProtected = true }
         return definition
     }

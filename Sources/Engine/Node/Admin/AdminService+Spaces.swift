@@ -14,7 +14,10 @@ extension AdminService {
                 guard case .success = outcome else { return reply(outcome) }
                 self.setDiskQuota(settings, of: space) { outcome in
                     guard case .success(let space) = outcome else { return reply(outcome) }
-                    self.setLimits(settings, of: space, reply)
+                    self.setReads(settings, of: space) { outcome in
+                        guard case .success(let space) = outcome else { return reply(outcome) }
+                        self.setLimits(settings, of: space, reply)
+                    }
                 }
             }
         }
@@ -62,10 +65,11 @@ extension AdminService {
             let kind = self.core.spaces.first { $0.name == name }?.kind ?? .standard
             let chunkCopies = self.spreads(settings, kind) ? change.copies.take() : nil
             if let refusal = self.core.refusal(of: change) ?? self.refusal(ofLimits: settings, for: kind)
-                ?? self.refusal(ofSpread: settings, for: kind)
+                ?? self.refusal(ofSpread: settings, for: kind) ?? self.refusal(ofReads: settings)
             {
                 return completion(.failure(.refused(refusal)))
             }
+            change.reads = self.readMode(in: settings)
             if settings.isForced != true, let shortage = self.core.lackOfRoom(for: change, chunkCopies: chunkCopies) {
                 return completion(.failure(.refused("\(shortage): add a node first, or pass --force")))
             }
@@ -77,12 +81,13 @@ extension AdminService {
             guard let chosen = SpaceTable.Change(name, settings),
                 let kind = SpaceKind(name: kind ?? "\(SpaceKind.standard)")
             else { return completion(.failure(SpaceRequest.usage)) }
+            var wish = self.node.wish(name, kind)
+            wish.strategy = chosen.strategy ?? wish.strategy
             if let refusal = self.refusal(ofLimits: settings, for: kind) ?? self.refusal(ofSpread: settings, for: kind)
+                ?? self.refusal(ofReads: settings, under: wish.strategy)
             {
                 return completion(.failure(.refused(refusal)))
             }
-            var wish = self.node.wish(name, kind)
-            wish.strategy = chosen.strategy ?? wish.strategy
             if !self.spreads(settings, kind) { wish.copies = chosen.copies ?? wish.copies }
             wish.minCopies = chosen.minCopies ?? wish.minCopies
             wish.maxLag = chosen.maxLag ?? wish.maxLag
@@ -90,7 +95,7 @@ extension AdminService {
             wish.shards = settings.shards.map { UInt16(clamping: $0) }
             wish.replaces = settings.replaces
             func create() { self.node.create(wish) { setLimits(settings, after: $0) } }
-            if wish.number == nil, settings.maxDisk == nil, !self.spreads(settings, kind) {
+            if wish.number == nil, settings.maxDisk == nil, settings.reads == nil, !self.spreads(settings, kind) {
                 create()
             } else {
                 self.withAgreedAccounts(completion) { _ in create() }
@@ -201,6 +206,7 @@ extension AdminService {
         if info.maxmemory != nil { info.maxmemory_used = self.core.quotaUsed(by: space.group.id) }
         info.disk_bytes = self.core.diskBytes(of: space.group.id)
         info.max_disk = space.diskQuota
+        info.reads = space.reads.mode.name
         info.slots = space.shard.map { [$0.slots.lowerBound, $0.slots.upperBound - 1] }
         if space.isProtected { info.protected = true }
         if space.isStaged { info.replaces = space.lastingName }

@@ -19,7 +19,7 @@ extension AdminService {
             self.create(name, kind, settings, with: supervisor, completion)
         case .alter(let name, let settings):
             guard let space = space(name) else { return Self.refusePostgresOptions(settings, completion) }
-            if let refusal = self.refusal(ofDiskQuota: settings, for: space.kind) {
+            if let refusal = self.refusal(ofDiskQuota: settings, for: space.kind) ?? self.refusal(ofReads: settings) {
                 completion(.failure(.refused(refusal)))
                 return true
             }
@@ -42,10 +42,16 @@ extension AdminService {
         return true
     }
 
-    /// The catalog keeps the one setting that the supervisor does not.
+    /// The catalog keeps the settings that the supervisor does not.
     private func finish(_ settings: SpaceSettings, of space: Space, _ completion: @escaping AdminCompletion) {
-        self.setDiskQuota(settings, of: space) { outcome in
+        func reply(_ outcome: Result<Space, SpaceRefusal>) {
             completion(outcome.map { self.list([$0]) }.mapError { AdminError($0) })
+        }
+        self.setDiskQuota(settings, of: space) { outcome in
+            guard case .success = outcome, let space = self.core.space(of: space.group.id) else {
+                return reply(outcome)
+            }
+            self.setReads(settings, of: space, reply)
         }
     }
 
@@ -74,7 +80,7 @@ extension AdminService {
         _ completion: @escaping AdminCompletion
     ) {
         if let refusal = supervisor.refusal(toCreate: settings.replaces ?? name, settings)
-            ?? self.refusal(ofDiskQuota: settings, for: kind)
+            ?? self.refusal(ofDiskQuota: settings, for: kind) ?? self.refusal(ofReads: settings)
         {
             return completion(.failure(.refused(refusal)))
         }

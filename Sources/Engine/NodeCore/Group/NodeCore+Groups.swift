@@ -62,7 +62,14 @@ extension NodeCore {
             }
             self.groups[space.group.id]?.quota = space.quota
             self.groups[space.group.id]?.diskQuota = space.diskQuota
+            if let group = self.groups[space.group.id] { self.followReadPolicy(of: space, in: group) }
         }
+    }
+
+    private func followReadPolicy(of space: Space, in group: Group) {
+        guard space.reads != group.replica.readPolicy else { return }
+        group.isDue = true
+        group.replica.follow(space.reads, now: self.now, into: &group.effects)
     }
 
     func open(_ space: Space) {
@@ -70,7 +77,9 @@ extension NodeCore {
         let strategy = self.catalog.records[space.group.id]?.strategy ?? space.strategy
         let founders = space.group.id == .default ? self.configuration.founders : space.group.members
         self.open(space.group.id, space.kind, strategy, founders: founders, placement: space.placement)
-        self.welcome(self.wake(space.group.id)!)
+        let group = self.wake(space.group.id)!
+        self.followReadPolicy(of: space, in: group)
+        self.welcome(group)
     }
 
     func firstStream(into id: GroupID) -> OriginStream {
@@ -97,6 +106,11 @@ extension NodeCore {
         replica.maxUncommittedBytes = min(replica.maxUncommittedBytes, replica.maxLogBytes / 4)
         replica.maxMemoryBytes = min(self.configuration.maxUnwrittenBytes, replica.maxLogBytes / 4)
         replica.maxLastBytes = self.configuration.maxLastBytes
+        if id != .system {
+            // Whatever the catalog says: this node's copy may be older than the space's choice of leases.
+            replica.leaseLength = self.configuration.leaseLength
+            replica.promisedUntil = self.startedAt + LeasePromise.length(ofLease: replica.leaseLength)
+        }
         let restored = RestoredReplica(
             hardState: recovered?.hardState ?? .initial, snapshot: recovered?.snapshot,
             entries: recovered?.entries ?? [], membership: Membership(voters: founders), holes: recovered?.holes ?? [])

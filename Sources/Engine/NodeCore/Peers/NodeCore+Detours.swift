@@ -12,7 +12,7 @@ struct Detour {
     private var nextRequest: (at: Instant, pause: Nanoseconds)?
 
     private static let shortestDelay = Nanoseconds.milliseconds(200)
-    private static let longestPause = Nanoseconds.seconds(30)
+    static let longestPause = Nanoseconds.seconds(30)
 
     mutating func end(now: Instant) {
         if self.nextRequest != nil { self.endedAt = now }
@@ -52,12 +52,21 @@ extension NodeCore {
         for id in groups { _ = self.transfer(id, to: self.configuration.me.node) }
     }
 
+    /// Its link to this node then only looks well, for want of traffic:
+    ///
+    /// 1. B's large packets are lost. A leads, so B's writes stall on the way to A, and C takes over.
+    /// 2. Now they stall on the way to C, and nothing large goes to A. If A took over, leadership would alternate for ever.
+    private func hasStalledLately(_ peer: Peer) -> Bool {
+        peer.stalledAt.map { self.now - $0 < Detour.longestPause } ?? false
+    }
+
     /// Those that are led from an end of a broken link, and whose first voter with a link to everyone is this node.
     private func groupsToTakeOver() -> [GroupID] {
         let me = self.configuration.me
         let reached = self.peers.filter { $0.isConnected && !$0.isUnreachable }
         let ends = reached.filter { peer in reached.contains { peer.cannotReach($0) && $0.cannotReach(peer) } }
         guard !ends.isEmpty, self.identity.isProven, !self.isStopping, self.disk.isWell else { return [] }
+        guard !ends.contains(where: self.hasStalledLately) else { return [] }
         let missing = self.peers.filter(\.isUnreachable)
         // Taking over would only cut off another node.
         guard missing.allSatisfy({ peer in reached.allSatisfy { $0.cannotReach(peer) } }) else { return [] }

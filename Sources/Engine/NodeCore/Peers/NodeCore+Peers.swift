@@ -52,6 +52,8 @@ struct Peer {
     /// It does not answer; it gets no answer of ours.
     var isMute = false
     var isDeaf = false
+    /// When it was last mute while its heartbeats arrived.
+    var stalledAt: Instant?
     /// The last beat that came as a datagram; and whether they stay away while the data connection has them.
     var lastDatagram = Instant(nanoseconds: 0)
     var hasLostDatagrams = false

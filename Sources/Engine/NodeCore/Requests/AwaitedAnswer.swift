@@ -29,13 +29,15 @@ struct AwaitedAnswer {
 
     /// An idle link is probed this often, which measures it and finds faults that heartbeats do not show.
     static let probeInterval = Nanoseconds.milliseconds(500)
-    static let askAfter = Nanoseconds.milliseconds(100)
+    /// Early enough that the question can be lost once, and still be answered within the least patience.
+    static let askAfter = Nanoseconds.milliseconds(50)
     static let betweenQuestions = Nanoseconds.milliseconds(50)
     /// After a new connection: what is sent again is to be on its way before the question, which takes two or three ways
     /// there and back.
     private var settledAfter: Nanoseconds { .milliseconds(50) + min(3 * self.slowest.time, .milliseconds(450)) }
-    /// TCP repeats what is lost after 200, 400, 800 ms: a link that loses packets is given more time than a quiet one.
-    static let patience = Nanoseconds.milliseconds(500)...Nanoseconds.milliseconds(1500)
+    /// TCP repeats what is lost after 200, 400, 800 ms. A quiet link may lose one packet, and is then given more time.
+    static let patience = Nanoseconds.milliseconds(300)...Nanoseconds.milliseconds(1500)
+    private static let leastPatienceWhenUrgent = Nanoseconds.milliseconds(250)
 
     func waited(now: Instant) -> Nanoseconds { self.since.map { now - $0 } ?? 0 }
 
@@ -46,7 +48,9 @@ struct AwaitedAnswer {
     }
 
     func isOverdue(now: Instant) -> Bool {
-        self.since != nil && self.waited(now: now) >= self.patience(now: now) / (self.isUrgent ? 2 : 1)
+        guard self.since != nil else { return false }
+        let patience = self.patience(now: now)
+        return self.waited(now: now) >= (self.isUrgent ? max(patience / 2, Self.leastPatienceWhenUrgent) : patience)
     }
 
     /// Another node cannot reach the peer: find out quickly whether this one can.
@@ -100,6 +104,11 @@ struct AwaitedAnswer {
     /// Time in which this node, or the peer's core, did not run.
     mutating func takeOff(_ time: Nanoseconds, now: Instant) {
         if let since = self.since { self.since = min(since + time, now) }
+    }
+
+    /// Much has moved on the connection during that time, which ends now. What moved before the wait began delays nothing.
+    mutating func wasBusy(for time: Nanoseconds, now: Instant) {
+        if self.waited(now: now) >= min(time, Self.patience.lowerBound / 2) { self.takeOff(time, now: now) }
     }
 
     /// The number of a question that is to go out now, on a connection that is up.

@@ -37,10 +37,10 @@ extension NodeCore {
     /// Much has moved on the connection to a peer, one way or the other, for so long. Its answer comes behind that:
     ///
     /// 1. Leader A sends an entry of 13 MB over 100 Mbit/s. B has it after a second.
-    /// 2. A's question stands behind it, and after half a second A holds B for mute, and gives up leading.
+    /// 2. A's question stands behind it, and after 0.3 s A holds B for mute, and gives up leading.
     package func isBusy(_ node: NodeID, for time: Nanoseconds) {
         guard let at = self.peers.firstIndex(where: { $0.member.node == node }) else { return }
-        self.peers[at].awaited.takeOff(time, now: self.now)
+        self.peers[at].awaited.wasBusy(for: time, now: self.now)
     }
 
     private func considerDoubt(_ at: Int) {
@@ -49,6 +49,7 @@ extension NodeCore {
         let isMute = self.peers[at].run != 0 && awaited.isOverdue(now: self.now)
         // It waits for us, as it said last. Time in which this process was frozen says nothing about the link.
         let isDeaf = min(self.peers[at].waitedForUs, self.now - self.presence.awakeSince) >= patience
+        if isMute, !self.peers[at].isSuspected { self.peers[at].stalledAt = self.now }
         guard isMute != self.peers[at].isMute || isDeaf != self.peers[at].isDeaf else { return }
         self.peers[at].isMute = isMute
         self.peers[at].isDeaf = isDeaf
@@ -88,6 +89,7 @@ extension NodeCore {
         case .replica(let message):
             switch message.body {
             case .append, .readIndex, .preVote, .vote: return true
+            case .lease(let step, _): return step == .request
             case .preVoteReply, .voteReply, .appendReply, .timeoutNow, .readIndexReply, .entriesWanted, .entries:
                 return false
             }
@@ -107,6 +109,7 @@ extension NodeCore {
                 if case .readiness = reply.outcome { return }
                 self.peers[at].awaited.answered(now: self.now)
             case .readIndexReply, .preVoteReply, .voteReply: self.peers[at].awaited.answered(now: self.now)
+            case .lease(let step, _): if step == .grant { self.peers[at].awaited.answered(now: self.now) }
             case .preVote, .vote, .append, .timeoutNow, .readIndex, .entriesWanted, .entries: break
             }
         case .forwarded, .snapshotReply: self.peers[at].awaited.answered(now: self.now)

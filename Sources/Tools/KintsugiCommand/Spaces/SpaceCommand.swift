@@ -66,6 +66,7 @@ struct SpaceCommand: ParsableCommand {
             help: ArgumentHelp(
                 "How far a backup may lag behind, under primary-backup.", valueName: "entries,bytes,time"))
         var maxLag: String?
+        @OptionGroup var reads: ReadsFlag
         @OptionGroup var limits: SpaceLimitFlags
         @OptionGroup var postgres: PostgresFlags
         @OptionGroup var target: Target
@@ -90,6 +91,7 @@ struct SpaceCommand: ParsableCommand {
             self.limits.unitWarnings.forEach(note)
             settings.maxDisk = self.limits.diskQuota
             settings.shards = self.shards
+            settings.reads = self.reads.reads
             self.postgres.add(to: &settings)
             var view = try self.target.view()
             let (json, node) = try view.askOne(.space(.create(name: self.name, kind: self.kind, settings: settings)))
@@ -127,11 +129,12 @@ struct SpaceCommand: ParsableCommand {
 
     struct Alter: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Change a space's strategy, replicas, limits or protection online.",
+            abstract: "Change a space's strategy, replicas, reads, limits or protection online.",
             discussion: """
                 A change of strategy loses nothing: writes wait for some milliseconds. All replicas must be up.
                   kintsugi space alter clicks --strategy in-sync --dir /tmp/k
                   kintsugi space alter sessions --copies 5 --dir /tmp/k
+                  kintsugi space alter sessions --reads lease --dir /tmp/k
                   kintsugi space alter clicks --max-lag 100,64kb,20ms --dir /tmp/k
                   kintsugi space alter shop --set work_mem=64MB --dir /tmp/k
                   kintsugi space alter jobs --maxmemory 500mb --dir /tmp/k
@@ -155,6 +158,7 @@ struct SpaceCommand: ParsableCommand {
             help: ArgumentHelp(
                 "How far a backup may lag behind, under primary-backup.", valueName: "entries,bytes,time"))
         var maxLag: String?
+        @OptionGroup var reads: ReadsFlag
         @OptionGroup var limits: SpaceLimitFlags
         @OptionGroup var postgres: PostgresFlags
         @OptionGroup var target: Target
@@ -171,13 +175,14 @@ struct SpaceCommand: ParsableCommand {
             self.limits.unitWarnings.forEach(note)
             settings.maxDisk = self.limits.diskQuota
             settings.shards = self.shards
+            settings.reads = self.reads.reads
             self.postgres.add(to: &settings)
             var requests: [SpaceRequest] = []
             if settings != SpaceSettings() { requests.append(.alter(name: self.name, settings: settings)) }
             if let protect { requests.append(.protect(name: self.name, isOn: protect)) }
             guard !requests.isEmpty else {
                 throw CommandFailure.usage(
-                    "Say what to change: --strategy, --copies, --min-copies, --max-lag, --set, --extensions, --protect, --max-disk, --maxmemory or --maxmemory-policy."
+                    "Say what to change: --strategy, --copies, --min-copies, --max-lag, --reads, --set, --extensions, --protect, --max-disk, --maxmemory or --maxmemory-policy."
                 )
             }
             var answer = SpaceList(spaces: [])
@@ -354,7 +359,9 @@ extension SpaceInfo {
     }
 
     var marks: String {
-        (self.protected == true ? "; protected" : "") + (self.replaces.map { "; unfinished restore of \($0)" } ?? "")
+        let lease = self.reads == ReadMode.lease.name ? "; reads by lease" : ""
+        let protection = self.protected == true ? "; protected" : ""
+        return lease + protection + (self.replaces.map { "; unfinished restore of \($0)" } ?? "")
     }
 
     var place: String {

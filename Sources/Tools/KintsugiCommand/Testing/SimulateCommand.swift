@@ -40,6 +40,7 @@ struct SimulateCommand: ParsableCommand {
     var nodes: String?
     @Option(help: ArgumentHelp("consensus, in-sync or primary-backup. Default: consensus.", valueName: "name"))
     var strategy: String?
+    @Option(help: ArgumentHelp("quorum or lease. Default: quorum.", valueName: "mode")) var reads: String?
     @Option(
         help: ArgumentHelp(
             "Which faults: default, elections or none, then KIND, KIND=WEIGHT, no-KIND, every=MS. 'list' shows them.",
@@ -55,8 +56,8 @@ struct SimulateCommand: ParsableCommand {
         Int?
     @Flag(
         help: """
-            Draw each run's nodes, strategy, workload and faults from its seed, except those that are given. This is the \
-            default unless --seed, --strategy, --workload, --faults or --planted is given.
+            Draw each run's nodes, strategy, reads, workload and faults from its seed, except those that are given. This \
+            is the default unless --seed, --strategy, --workload, --faults or --planted is given.
             """)
     var draw = false
     @Flag(
@@ -98,6 +99,7 @@ struct SimulateCommand: ParsableCommand {
             if let planted { try options.setBug(planted) }
             if let nodes { try options.setNodes(nodes) }
             if let strategy { try options.setStrategy(strategy) }
+            if let reads { try options.setReads(reads) }
             if let ticks { try options.setTicks(ticks) }
             if let workload { try options.setWorkload(workload) }
             if let faults { options.faults = try FaultModel(parsing: faults) }
@@ -115,7 +117,7 @@ struct SimulateCommand: ParsableCommand {
         }
         let given: [(SimulationOptions.Drawn, String?)] = [
             (.nodes, self.nodes), (.strategy, self.strategy), (.workload, self.workload), (.faults, self.faults),
-            (.ticks, self.ticks),
+            (.ticks, self.ticks), (.reads, self.reads),
         ]
         return given.filter { $0.1 == nil }.map(\.0)
     }

@@ -148,6 +148,7 @@ extension World {
         try self.invariants.check(core, of: node, maxLogBytes: self.maxLogBytes)
         try self.checkMajorities(of: core, node)
         try self.checkSuccession(node)
+        try self.checkLeases(of: core, node)
         try self.checkEvictions(of: core, node)
         self.notePledges(of: core, node)
     }

@@ -77,6 +77,11 @@ package enum FaultKind: String, Sendable, CaseIterable {
     case sharedTail = "shared-tail"
     case pauseAtRestore = "pause-at-restore"
     case cutAtSeal = "cut-at-seal"
+    // These come with leases (`World+LeaseFaults`).
+    case lateGrants = "late-grants"
+    case forgetfulVoter = "forgetful-voter"
+    case pauseInTurn = "pause-in-turn"
+    case readsChange = "reads-change"
 }
 
 /// How a kind of fault comes into a run.
@@ -266,6 +271,22 @@ extension FaultKind {
             FaultDefinition(
                 weight: 4, explanation: "a leader is cut off when it has sealed its log for a change of strategy",
                 inject: World.injectCutAtSeal, isOptional: true)
+        case .lateGrants:
+            FaultDefinition(
+                weight: 3, explanation: "a leader is cut off, and the grants of its last lease arrive late",
+                inject: World.injectLateGrants, isOptional: true)
+        case .forgetfulVoter:
+            FaultDefinition(
+                weight: 3, explanation: "the only voter that granted a lease restarts, and its leader is cut off",
+                inject: World.injectForgetfulVoter, isOptional: true)
+        case .pauseInTurn:
+            FaultDefinition(
+                weight: 4, explanation: "a process reads its clock, and stands still before it reads its sockets",
+                inject: World.injectPauseInTurn, isOptional: true)
+        case .readsChange:
+            FaultDefinition(
+                weight: 2, explanation: "a space goes back to reads by quorum for a moment",
+                inject: World.injectReadsChange, isOptional: true)
         case .pauseAtRestore:
             .standing(1000, "when restored disks rejoin, the nodes with newer ones stand still", isOptional: true)
         case .deathAtElection:

@@ -249,6 +249,16 @@ package struct FaultModel: Sendable, Equatable {
         return model
     }
 
+    /// With the faults that aim at leases, wherever nodes may be paused and cut off, and nothing watches for service.
+    func including(_ reads: ReadMode) -> FaultModel {
+        guard reads == .lease, self[.pause] > 0, self[.partialPartition] > 0 else { return self }
+        var model = self
+        for kind in [FaultKind.lateGrants, .forgetfulVoter, .pauseInTurn, .readsChange] {
+            model[kind] = max(self[kind], kind.definition.weight)
+        }
+        return model
+    }
+
     /// The model of one run.
     func drawn(_ random: inout Random) -> FaultModel {
         guard self.isSwarm else { return self }

@@ -20,8 +20,8 @@ struct FaultSchedule {
 
     init(_ options: SimulationOptions) {
         var random = Random(seed: options.seed ^ 0x6661_756c_7473)
-        self.model = options.faults.including(options.strategy, seed: options.seed).including(options.workload).drawn(
-            &random)
+        let model = options.faults.including(options.strategy, seed: options.seed).including(options.workload)
+        self.model = model.including(options.reads).drawn(&random)
         let kinds = FaultKind.allCases.filter { self.model[$0] > 0 && !$0.isStanding }
         let total = kinds.reduce(0) { $0 + self.model[$1] }
         let interval = self.model.meanInterval

@@ -34,11 +34,11 @@ extension World {
 
     private static let patience = Nanoseconds.seconds(1)
 
-    private func lieInWait(_ strike: @escaping (World, SimulatedNode) -> Bool) {
+    func lieInWait(_ strike: @escaping (World, SimulatedNode) -> Bool) {
         self.ambush = Ambush(until: self.now + Self.patience, strike: strike)
     }
 
-    private func isolate(_ node: SimulatedNode, for length: Nanoseconds) {
+    func isolate(_ node: SimulatedNode, for length: Nanoseconds) {
         for other in self.nodes where other !== node {
             self.cut(node, other, for: length)
             self.cut(other, node, for: length)

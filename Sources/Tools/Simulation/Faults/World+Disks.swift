@@ -137,6 +137,7 @@ extension World {
             return nil
         }
         if self.options.bug == .missesNoStranger, case .suspicion(_, .max, _) = message { return nil }
+        if let postdated = self.postdated(message, at: node) { return postdated }
         if let overstated = self.overstated(message, at: node) { return overstated }
         if self.options.bug == .keepsTails, case .replica(var said) = message, said.group == .default,
             case .appendReply(var reply) = said.body, case .rejected(let index, _, _) = reply.outcome

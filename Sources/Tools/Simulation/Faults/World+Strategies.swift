@@ -20,12 +20,18 @@ extension World {
     }
 
     func wish(_ next: Strategy, for space: Space, at node: SimulatedNode) {
-        guard let core = node.core else { return }
-        let command = CatalogCommand.alter(SpaceTable.Change(name: space.name, strategy: next)).encoded()
+        var change = SpaceTable.Change(name: space.name, strategy: next)
+        if self.options.reads == .lease, !next.allowsLeases { change.reads = .quorum }
         self.note(.strategyWish, node, space.group.id.rawValue, UInt64(next.rawValue))
+        self.alter(change, at: node)
+    }
+
+    func alter(_ change: SpaceTable.Change, at node: SimulatedNode) {
+        guard let core = node.core else { return }
+        let command = CatalogCommand.alter(change).encoded()
         self.begin(node)
-        self.counts.strategyWishes += 1
-        let client = Self.firstOperator + self.counts.strategyWishes
+        self.counts.alterations += 1
+        let client = Self.firstOperator + self.counts.alterations
         // Refused where another change is under way, or a copy is away.
         try? command.withUnsafeBytes { _ = try core.submit(.write, command: $0, from: client, to: .system) }
         self.scheduleTurn(node)

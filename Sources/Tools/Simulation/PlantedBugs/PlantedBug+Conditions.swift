@@ -42,6 +42,11 @@ extension PlantedBug {
             ["strategy=primary-backup", "workload=writes", "faults=ambush,every=100", "ticks=2000"]
         case .ignoresSeals: ["faults=cut-at-seal,every=100", "ticks=600"]
 
+        // Read leases.
+        case .countsLeaseFromGrant: ["reads=lease", "faults=late-grants,every=500", "ticks=600"]
+        case .forgetsPromise: ["reads=lease", "faults=forgetful-voter,every=500", "ticks=600"]
+        case .readsByOldClock: ["reads=lease", "faults=pause-in-turn,every=300", "ticks=600"]
+
         // Placement.
         case .countsPlacedCopies: ["workload=placed", "nodes=5"]
         case .balancesForEver: ["workload=zoned"]

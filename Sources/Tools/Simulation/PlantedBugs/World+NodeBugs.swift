@@ -2,7 +2,7 @@ import Formats
 import NodeCore
 import Replication
 
-/// Planted bugs of nodes that come and go: what a core hears is not what was said.
+/// Planted bugs in which what a core hears is not what was said.
 extension World {
     /// What a follower without a vote says of its log, as the leader hears it.
     func overstated(_ message: PeerMessage, at node: SimulatedNode) -> PeerMessage? {
@@ -17,6 +17,16 @@ extension World {
         default: return nil
         }
         said.body = .appendReply(reply)
+        return .replica(said)
+    }
+
+    /// A grant, as if it had been requested at the moment of its arrival.
+    func postdated(_ message: PeerMessage, at node: SimulatedNode) -> PeerMessage? {
+        guard self.options.bug == .countsLeaseFromGrant, case .replica(var said) = message,
+            case .lease(.grant, _) = said.body
+        else { return nil }
+        self.begin(node)
+        said.body = .lease(.grant, stamp: node.begunAt.nanoseconds)
         return .replica(said)
     }
 
