@@ -53,7 +53,9 @@ def test_primary_backup_has_no_leases(cluster):
 
 
 def test_shards_and_a_restore_keep_the_choice(cluster, tmp_path):
-    assert [shard["reads"] for shard in space(cluster, "create wide --shards 2 --reads lease")["shards"]] == ["lease"] * 2
+    assert [shard["reads"] for shard in space(cluster, "create wide --shards 2 --reads lease")["shards"]] == [
+        "lease"
+    ] * 2
     cluster.say("space", "export", "wide", str(tmp_path / "wide.backup"))
     cluster.say("space", "import", "restored", str(tmp_path / "wide.backup"))
     assert space(cluster, "show restored")["reads"] == "lease"

@@ -223,7 +223,9 @@ def depose(cluster: RoutedCluster, count: Count, pauses_first: bool) -> None:
 
     with contextlib.ExitStack() as sessions:
         writer, latecomer = (sessions.enter_context(count.session(node)) for node in (other, leader))
-        readers = [threading.Thread(target=keep_reading, args=[sessions.enter_context(count.session(n))]) for n in NODES]
+        readers = [
+            threading.Thread(target=keep_reading, args=[sessions.enter_context(count.session(n))]) for n in NODES
+        ]
         # Its read waits in the paused leader's socket, and was sent after the next leader's first write.
         late_read = threading.Thread(target=count.read, args=[latecomer])
         count.read(latecomer)

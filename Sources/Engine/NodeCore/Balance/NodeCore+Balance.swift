@@ -186,11 +186,10 @@ extension NodeCore {
     // MARK: A group's leader
 
     private func considerHandOvers(by rules: BalanceRules) {
-        let preferred = self.layout.preferred
         var handOvers = 0
         for group in self.groups {
             defer { group.probation.mark = group.replica.commitIndex }
-            guard group.isLeader, let node = preferred[group.id], self.isReady(node, toLead: group) else {
+            guard group.isLeader, let node = self.preferredLeader(of: group), self.isReady(node, toLead: group) else {
                 group.probation.interrupt()
                 continue
             }
@@ -202,6 +201,13 @@ extension NodeCore {
             group.isDue = true
             self.effects.events.append(.movingLeader(group.id, to: node))
         }
+    }
+
+    /// A supervised space's primary asks its group before every reply, which is cheapest if that node leads it too.
+    private func preferredLeader(of group: Group) -> NodeID? {
+        guard group.isSupervised else { return self.layout.preferred[group.id] }
+        guard self.layout.mode != .off, let space = self.supervised[group.id], space.isServing else { return nil }
+        return space.primary
     }
 
     func isReady(_ node: NodeID, toLead group: Group) -> Bool {
