@@ -104,7 +104,7 @@ extension RedisConnection {
         // Passwords are nobody's to read.
         if let slow = self.server.statistics.slowFrom, time >= slow, !arguments.mayHoldPassword {
             let words = CommandStatistics.shown((0..<arguments.count).map { arguments[$0] })
-            self.server.slowLog.add(words, microseconds: time / 1000, of: self)
+            self.server.slowLog.add(.words(words), microseconds: time / 1000, of: self)
         }
     }
 

@@ -4,11 +4,23 @@ import Glibc
 
 /// Commands of this node's clients that took long, the newest first: SLOWLOG.
 struct SlowLog {
+    enum Command {
+        case words([[UInt8]])
+        case request(CommandID, TimedRequests.KeptArguments)
+
+        var shown: [[UInt8]] {
+            switch self {
+            case .words(let words): words
+            case .request(let id, let arguments): [CommandTable.spec(id).name.withUTF8Buffer { Array($0) }] + arguments.shown
+            }
+        }
+    }
+
     struct Entry {
         var id: Int64
         var at: Int64
         var microseconds: Int64
-        var words: [[UInt8]]
+        var command: Command
         var address: String
         var name: [UInt8]
     }
@@ -17,10 +29,10 @@ struct SlowLog {
     private var nextID: Int64 = 0
     var maxLength = 128 { didSet { self.trim() } }
 
-    mutating func add(_ words: [[UInt8]], microseconds: UInt64, of connection: RedisConnection) {
+    mutating func add(_ command: Command, microseconds: UInt64, of connection: RedisConnection) {
         self.entries.prepend(
             Entry(
-                id: self.nextID, at: Int64(Glibc.time(nil)), microseconds: Int64(clamping: microseconds), words: words,
+                id: self.nextID, at: Int64(Glibc.time(nil)), microseconds: Int64(clamping: microseconds), command: command,
                 address: connection.remoteAddress, name: connection.name))
         self.nextID += 1
         self.trim()
@@ -51,8 +63,9 @@ extension RedisConnection {
                     reply.integer(entry.id)
                     reply.integer(entry.at)
                     reply.integer(entry.microseconds)
-                    reply.array(entry.words.count)
-                    for word in entry.words { reply.bulk(word) }
+                    let words = entry.command.shown
+                    reply.array(words.count)
+                    for word in words { reply.bulk(word) }
                     reply.bulk(Array(entry.address.utf8))
                     reply.bulk(entry.name)
                 }

@@ -44,7 +44,7 @@ extension RedisServer {
         switch notice {
         case .slow(let microseconds, let words):
             guard let connection = self.connections[client] else { return }
-            self.slowLog.add(words, microseconds: microseconds, of: connection)
+            self.slowLog.add(.words(words), microseconds: microseconds, of: connection)
         case .invalidated(let invalidation): self.trackers.invalidate(invalidation, in: space, by: client)
         case .scriptRead(let keys): self.connections[client]?.scriptRead(keys, in: space)
         case .message, .changed, .settled, .ready, .vanished, .forgotten:

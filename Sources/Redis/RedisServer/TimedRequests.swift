@@ -15,6 +15,26 @@ struct TimedRequests {
         fileprivate var keptBytes = 0
     }
 
+    /// They stay packed until somebody asks: under load every request is slow, and hardly any is ever shown.
+    struct KeptArguments {
+        fileprivate let count: Int
+        fileprivate let bytes: [UInt8]
+
+        /// As SLOWLOG shows them.
+        var shown: [[UInt8]] {
+            let limit = TimedRequests.maxArguments
+            let shownCount = self.count > limit ? limit - 1 : self.count
+            var kept = ByteBuffer(bytes: self.bytes)
+            let shown = (0..<shownCount).map { _ in
+                let length = Int(kept.readInteger(as: UInt32.self)!)
+                let bytes = kept.readBytes(length: min(length, CommandStatistics.maxShownBytes))!
+                return length == bytes.count ? bytes : bytes + CommandStatistics.omitted(length - bytes.count, "bytes")
+            }
+            guard shownCount < self.count else { return shown }
+            return shown + [CommandStatistics.omitted(self.count - shownCount, "arguments")]
+        }
+    }
+
     private static let maxArguments = CommandStatistics.maxShownWords - 1
 
     private var requests: Deque<Request> = []
@@ -40,17 +60,10 @@ struct TimedRequests {
 
     var first: Request? { self.requests.first }
 
-    /// The oldest request's arguments, as SLOWLOG shows them.
-    var firstArguments: [[UInt8]] {
-        let count = self.first?.argumentCount ?? 0
-        let shownCount = count > Self.maxArguments ? Self.maxArguments - 1 : count
-        var kept = self.arguments
-        let shown = (0..<shownCount).map { _ in
-            let length = Int(kept.readInteger(as: UInt32.self)!)
-            let bytes = kept.readBytes(length: min(length, CommandStatistics.maxShownBytes))!
-            return length == bytes.count ? bytes : bytes + CommandStatistics.omitted(length - bytes.count, "bytes")
-        }
-        return shownCount == count ? shown : shown + [CommandStatistics.omitted(count - shownCount, "arguments")]
+    /// Of the oldest request.
+    var firstArguments: KeptArguments {
+        let bytes = self.arguments.getBytes(at: self.arguments.readerIndex, length: self.first?.keptBytes ?? 0)
+        return KeptArguments(count: self.first?.argumentCount ?? 0, bytes: bytes ?? [])
     }
 
     mutating func removeFirst() {
@@ -76,14 +89,13 @@ extension RedisConnection {
         guard let request = self.timed.first else { return }
         defer { self.timed.removeFirst() }
         guard let id = request.id, let waited = self.count(request, hasFailed: hasFailed) else { return }
-        if CommandTable.hasSubcommands(id), let subcommand = self.timed.firstArguments.first {
+        if CommandTable.hasSubcommands(id), let subcommand = self.timed.firstArguments.shown.first {
             subcommand.withUnsafeBytes { self.server.waits.note(id, $0, waited, hasFailed: hasFailed) }
         } else {
             self.server.waits.note(id, nil, waited, hasFailed: hasFailed)
         }
         guard let slow = self.server.statistics.slowFrom, waited >= slow else { return }
-        let name = CommandTable.spec(id).name.withUTF8Buffer { Array($0) }
-        self.server.slowLog.add([name] + self.timed.firstArguments, microseconds: waited / 1000, of: self)
+        self.server.slowLog.add(.request(id, self.timed.firstArguments), microseconds: waited / 1000, of: self)
     }
 
     /// The node has refused the newest request.
