@@ -242,7 +242,7 @@ let tools = folder(
                 "NodeCore", "PageStore", "Pages", "Platform", "Replication", "Sharding",
             ] + collections),
         layer("Linearizability", ["Replication"]),
-        .executableTarget(name: "seeds", dependencies: ["Simulation"]),
+        .executableTarget(name: "seeds", dependencies: ["Replication", "Simulation"]),
     ])
 
 let examples: [Target] = [

@@ -11,7 +11,8 @@ struct SlowLog {
         var shown: [[UInt8]] {
             switch self {
             case .words(let words): words
-            case .request(let id, let arguments): [CommandTable.spec(id).name.withUTF8Buffer { Array($0) }] + arguments.shown
+            case .request(let id, let arguments):
+                [CommandTable.spec(id).name.withUTF8Buffer { Array($0) }] + arguments.shown
             }
         }
     }
@@ -32,7 +33,8 @@ struct SlowLog {
     mutating func add(_ command: Command, microseconds: UInt64, of connection: RedisConnection) {
         self.entries.prepend(
             Entry(
-                id: self.nextID, at: Int64(Glibc.time(nil)), microseconds: Int64(clamping: microseconds), command: command,
+                id: self.nextID, at: Int64(Glibc.time(nil)), microseconds: Int64(clamping: microseconds),
+                command: command,
                 address: connection.remoteAddress, name: connection.name))
         self.nextID += 1
         self.trim()

@@ -51,11 +51,13 @@ extension World {
         }
     }
 
-    /// All that arrives meanwhile becomes input of the turn that has begun.
+    /// All that arrives meanwhile becomes input of the turn that has begun. A node that is cut off as well hears of no
+    /// later leader by then.
     func injectPauseInTurn(_ draw: inout Random) {
         let node = self.anyNode(&draw)
         let length = Self.length(&draw)
         guard node.isRunning, !node.isPaused, !node.isTurnScheduled else { return }
+        if draw.chance(1, in: 2) { self.isolate(node, for: length + .milliseconds(50)) }
         self.begin(node)
         node.isTurnScheduled = true
         self.pause(node, for: length)
