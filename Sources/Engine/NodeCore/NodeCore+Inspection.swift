@@ -77,6 +77,9 @@ extension NodeCore {
     /// Whose copies count, by this node's copy of the catalog.
     package func counting(in id: GroupID) -> [MemberID] { self.catalog.records.ofAppointed(id)?.counting ?? [] }
 
+    /// Names the change of the in-sync set that this node has asked for, while its outcome is not known.
+    package func pendingSetRequest(in id: GroupID) -> UInt64? { self.groups[id]?.setRequest?.sequence }
+
     /// The log had an entry there, and its bytes are gone.
     package func isHole(_ id: GroupID, at index: LogIndex) -> Bool {
         self.groups[id]?.replica.log.holes.contains { $0.index == index } ?? false

@@ -38,6 +38,12 @@ struct Acknowledgements {
 struct LedMembers {
     var voters: [MemberID] = []
     var recordVersion: UInt64?
+    var setRequest: UInt64?
+
+    /// Whether a replica may have left the in-sync set since: by a dismissal, or because its admission came to nothing.
+    func mayHaveShrunk(since last: LedMembers) -> Bool {
+        self.recordVersion != last.recordVersion || last.setRequest != nil && self.setRequest != last.setRequest
+    }
 }
 
 /// A majority has what is committed, or all of an in-sync set. This is checked at the commit: a mistake in the counting shows at once, whereas its
@@ -47,10 +53,12 @@ extension World {
         for (at, group) in ClusterInvariants.groups.enumerated() where node.wasLeader[at] {
             guard let view = core.inspect(group) else { continue }
             let last = node.lastMembers[at]
-            let members = LedMembers(voters: view.voters, recordVersion: core.record(of: group)?.version)
+            let members = LedMembers(
+                voters: view.voters, recordVersion: core.record(of: group)?.version,
+                setRequest: core.pendingSetRequest(in: group))
             node.lastMembers[at] = members
             // A turn may dismiss a replica from the in-sync set, commit without it, and ask it in again.
-            let lastVoters = last.recordVersion == members.recordVersion ? last.voters : []
+            let lastVoters = members.mayHaveShrunk(since: last) ? [] : last.voters
             guard view.hasCommittedInTerm, view.commit > node.checkedMajority[at] else { continue }
             node.checkedMajority[at] = view.commit
             guard view.isElected || !self.mayLoseTails, let hash = core.entryHash(group, at: view.commit) else {
