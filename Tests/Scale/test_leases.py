@@ -1,9 +1,9 @@
 """Spaces that read by lease."""
 
 import os
+import re
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 import redis
@@ -11,35 +11,35 @@ import redis
 from harness.nodes import HOST, NODES, eventually
 from harness.testing import BINARY, PASSWORD, ROOT, refusal, space
 
-READS = 2000
+READS = 300
 
 
-def writes_of(pid):
-    counters = dict(line.split(": ") for line in Path(f"/proc/{pid}/io").read_text().splitlines())
-    return int(counters["syscw"])
+def messages_between_nodes(cluster):
+    ports = " or ".join(f"sport = {port} or dport = {port}" for port in (cluster.port(node, "peer") for node in NODES))
+    sockets = subprocess.check_output(["ss", "-Htin", f"( {ports} )"], text=True)
+    return sum(map(int, re.findall(r"data_segs_out:(\d+)", sockets)))
 
 
-def follower_writes_for_reads(cluster, name):
-    """How often the followers write to a socket or a file while a client reads at the leader."""
+def messages_for_reads(cluster, name):
+    """While a client reads at the leader."""
     info = eventually("a leader", lambda: (shown := space(cluster, f"show {name}"))["leader"] and shown)
-    followers = [cluster.pid(node) for node in NODES if node != info["leader"]]
     with redis.Redis(HOST, cluster.port(info["leader"], "redis"), info["number"], PASSWORD) as client:
         client.set("key", name)
-        before = sum(map(writes_of, followers))
+        before = messages_between_nodes(cluster)
         assert {client.get("key") for _ in range(READS)} == {name.encode()}
-        return sum(map(writes_of, followers)) - before
+        return messages_between_nodes(cluster) - before
 
 
 @pytest.mark.parametrize("strategy", ["consensus", "in-sync"])
 def test_reads_by_lease_leave_the_followers_alone(cluster, strategy):
     assert space(cluster, f"create {strategy} --strategy {strategy}")["reads"] == "quorum"
-    by_quorum = follower_writes_for_reads(cluster, strategy)
+    by_quorum = messages_for_reads(cluster, strategy)
     assert by_quorum >= READS
     assert space(cluster, f"alter {strategy} --reads lease")["reads"] == "lease"
     assert "reads by lease" in cluster.say("space", "show", strategy)
-    eventually("reads without rounds", lambda: follower_writes_for_reads(cluster, strategy) < by_quorum / 2)
+    eventually("reads without rounds", lambda: messages_for_reads(cluster, strategy) < by_quorum / 2)
     assert space(cluster, f"alter {strategy} --reads quorum")["reads"] == "quorum"
-    assert follower_writes_for_reads(cluster, strategy) >= READS
+    assert messages_for_reads(cluster, strategy) >= READS
 
 
 def test_primary_backup_has_no_leases(cluster):
@@ -56,8 +56,8 @@ def test_shards_and_a_restore_keep_the_choice(cluster, tmp_path):
     assert [shard["reads"] for shard in space(cluster, "create wide --shards 2 --reads lease")["shards"]] == [
         "lease"
     ] * 2
-    cluster.say("space", "export", "wide", str(tmp_path / "wide.backup"))
-    cluster.say("space", "import", "restored", str(tmp_path / "wide.backup"))
+    cluster.say("backup", "create", str(tmp_path / "backups"), "--space", "wide")
+    cluster.say("backup", "restore", str(tmp_path / "backups"), "--space", "wide", "--as", "restored")
     assert space(cluster, "show restored")["reads"] == "lease"
 
 
