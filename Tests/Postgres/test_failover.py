@@ -89,6 +89,42 @@ def test_nobody_hears_of_a_commit_that_no_standby_has(shop):
         assert [request.result().rowcount for request in requests] == [1, 0, 1]
 
 
+def test_a_large_result_is_read_on_while_it_is_held_but_not_without_limit(shop):
+    a, b, c = shop.roles()
+
+    def states(rows):
+        query = f"select state || ' ' || wait_event from pg_stat_activity where query like 'select repeat%, {rows})'"
+        return shop.run_directly(a, query)
+
+    with shop.connect(a) as writer, shop.connect(a) as near, shop.connect(b) as far, ThreadPoolExecutor() as pool:
+        with shop.without_wal(a, b, c):
+            pool.submit(writer.execute, "insert into t values (1)")
+            eventually("the local commit", lambda: shop.run_directly(a, "table t"))
+            query = "select repeat('x', 1000), generate_series(1, {})"
+            results = [pool.submit(near.execute, query.format(1200)), pool.submit(far.execute, query.format(9000))]
+            eventually("the first result to be read", lambda: states(1200) == ["idle ClientRead"], 8)
+            eventually("the second to wait", lambda: states(9000) == ["active ClientWrite"], 8)
+            assert not wait(results, timeout=0.5).done
+            assert states(9000) == ["active ClientWrite"]
+        for result, rows in zip(results, [1200, 9000], strict=True):
+            assert [number for _, number in result.result()] == list(range(1, rows + 1))
+
+
+def test_a_client_that_does_not_read_holds_up_no_other(shop):
+    a = shop.roles()[0]
+    with shop.connect(a) as slow:
+        slow.pgconn.send_query(b"select repeat('x', 1000) from generate_series(1, 50000)")
+        eventually("the wait", lambda: shop.run("select 1 from pg_stat_activity where wait_event = 'ClientWrite'", a))
+        shop.run("insert into t values (1)", a)
+        assert [result.ntuples for result in iter(slow.pgconn.get_result, None)] == [50000]
+
+
+def test_the_servers_last_error_reaches_the_client(shop):
+    for node in shop.roles()[:2]:
+        with pytest.raises(errors.AdminShutdown, match="administrator command"):
+            shop.run("select pg_terminate_backend(pg_backend_pid()), pg_sleep(10)", node)
+
+
 def test_the_standby_with_the_commit_takes_over_and_the_primary_returns(cluster, shop):
     a, b, c = shop.roles()
     with shop.connect(b) as idle, shop.connect(b) as busy, ThreadPoolExecutor() as pool, shop.without_wal(a, b):
@@ -109,6 +145,8 @@ def test_the_standby_with_the_commit_takes_over_and_the_primary_returns(cluster,
     failover = shop.failovers()[-1]
     assert (failover["from"], failover["to"], failover["writes_lost"]) == (a, c, 0)
     assert failover["recovery_ms"]
+    for node in NODES:
+        eventually("the usual settings", lambda node=node: shop.run_directly(node, "show wal_init_zero") == ["on"])
 
 
 def test_a_deposed_primary_gives_no_stale_read(cluster, shop):
@@ -126,9 +164,10 @@ def test_a_deposed_primary_gives_no_stale_read(cluster, shop):
 def test_the_simulator_passes_and_catches_each_planted_bug(cluster):
     simulate = ["simulate", "--postgres"]
     assert "passed" in cluster.run(*simulate, "--seed", "1", "--runs", "10")
+    assert "passed" in cluster.run(*simulate, "--seed", "20000", "--runs", "5")
     bugs = [line.split()[0] for line in cluster.run(*simulate, "--planted", "list").splitlines()]
     # The search begins at the first seed that catches each.
-    for bug, seed in zip(bugs, [3, 8, 4, 23, 1, 19, 1, 7, 1, 11, 3, 4], strict=True):
+    for bug, seed in zip(bugs, [3, 8, 4, 23, 1, 19, 1, 1, 7, 1, 11, 3, 4], strict=True):
         with pytest.raises(subprocess.CalledProcessError) as failure:
             cluster.run(*simulate, "--seed", str(seed), "--runs", "300", "--planted", bug)
         assert failure.value.returncode == 10, bug

@@ -25,6 +25,19 @@ import Testing
         #expect(try conversation.serverSent(self.bytes(["2", "CUPDATE 10\0", "ZT"])) == false)
     }
 
+    @Test func aStreamHasTheSameMessagesWhereverItIsCut() throws {
+        let messages = ["S", "D" + String(repeating: "x", count: 200), "CSELECT 1\0", "ZI"]
+        let stream = self.bytes(messages)
+        for cut in 0...stream.count {
+            var scanner = MessageScanner()
+            var found: [String] = []
+            for part in [stream[..<cut], stream[cut...]] {
+                try scanner.scan(Array(part)) { found.append(String($0) + String(decoding: $1, as: UTF8.self)) }
+            }
+            #expect(found == messages.map { String($0.prefix(124)) })
+        }
+    }
+
     @Test func theOutcomeIsOpenUntilTheLastByteOfTheLastReply() throws {
         var conversation = Conversation()
         for byte in self.bytes(["Qcommit", "Pparse", "Eexecute", "S"]) { try conversation.clientSent([byte]) }

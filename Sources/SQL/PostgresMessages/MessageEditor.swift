@@ -29,8 +29,7 @@ package struct MessageEditor: Sendable {
         self.remaining -= at
         while case let body = at + MessageScanner.headerBytes, body <= input.count {
             let kind = Unicode.Scalar(input[at])
-            let length = Int(input[at + 1..<body].bigEndian) - 4
-            guard length >= 0 else { throw MessageScanner.Malformed() }
+            let length = try MessageScanner.bodyBytes(ofMessageAt: at, in: input)
             var substitute: [UInt8]?
             if inspects(kind) {
                 let inspectedEnd = body + min(length, Self.maxInspectedBytes)
@@ -46,7 +45,7 @@ package struct MessageEditor: Sendable {
             self.isReplaced = substitute != nil
             at = end
         }
-        self.held = Array(input[at...])
+        self.held = at == input.count ? [] : Array(input[at...])
         return untouchedFrom == 0 && at == input.count ? input : output + input[untouchedFrom..<at]
     }
 }

@@ -20,12 +20,19 @@ package struct MessageScanner: Sendable {
     package mutating func scan(_ bytes: [UInt8], found: (Unicode.Scalar, ArraySlice<UInt8>) -> Void) throws(Malformed) {
         var at = 0
         while at < bytes.count {
+            // A message that has come whole is not copied.
+            if self.isBetweenMessages, case let body = at + Self.headerBytes, body <= bytes.count,
+                case let end = try body + Self.bodyBytes(ofMessageAt: at, in: bytes), end <= bytes.count
+            {
+                found(Unicode.Scalar(bytes[at]), bytes[body..<min(end, at + Self.keptBytes)])
+                at = end
+                continue
+            }
             if self.head.count < Self.headerBytes {
                 self.head.append(bytes[at])
                 at += 1
                 guard self.head.count == Self.headerBytes else { continue }
-                self.remaining = Int(self.head[1...].bigEndian) - 4
-                guard self.remaining >= 0 else { throw Malformed() }
+                self.remaining = try Self.bodyBytes(ofMessageAt: 0, in: self.head)
             }
             let count = min(self.remaining, bytes.count - at)
             self.head += bytes[at..<at + min(count, Self.keptBytes - self.head.count)]
@@ -35,6 +42,13 @@ package struct MessageScanner: Sendable {
             found(Unicode.Scalar(self.head[0]), self.head[Self.headerBytes...])
             self.head.removeAll(keepingCapacity: true)
         }
+    }
+
+    /// The header must be complete.
+    static func bodyBytes(ofMessageAt at: Int, in bytes: [UInt8]) throws(Malformed) -> Int {
+        let length = Int(bytes[at + 1]) << 24 | Int(bytes[at + 2]) << 16 | Int(bytes[at + 3]) << 8 | Int(bytes[at + 4])
+        guard length >= 4 else { throw Malformed() }
+        return length - 4
     }
 }
 

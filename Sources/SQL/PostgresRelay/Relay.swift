@@ -28,6 +28,7 @@ package struct Relay {
     package func run() {
         var idleRounds = 0
         var requests = [pollfd(), pollfd()]
+        var bytes: [UInt8] = []
         while true {
             requests[0] = Self.request(self.client, self.server)
             requests[1] = Self.request(self.server, self.client)
@@ -37,8 +38,10 @@ package struct Relay {
             idleRounds = poll(&requests, 2, hasWork ? 0 : idleRounds < 50 ? 25 : 250) > 0 ? 0 : idleRounds + 1
             guard self.isWanted() else { return }
             do {
-                try Self.pass(from: self.server, to: self.client, isReady: requests[1].revents != 0, self.onReply)
-                try Self.pass(from: self.client, to: self.server, isReady: requests[0].revents != 0, self.onRequest)
+                try Self.pass(
+                    from: self.server, to: self.client, isReady: requests[1].revents != 0, &bytes, self.onReply)
+                try Self.pass(
+                    from: self.client, to: self.server, isReady: requests[0].revents != 0, &bytes, self.onRequest)
             } catch { return }
         }
     }
@@ -48,13 +51,14 @@ package struct Relay {
         return pollfd(fd: events == 0 ? -1 : wire.socket, events: Int16(events), revents: 0)
     }
 
-    private static func pass(from source: Wire, to sink: Wire, isReady: Bool, _ inspect: (inout [UInt8]) throws -> Void)
-        throws
-    {
+    private static func pass(
+        from source: Wire, to sink: Wire, isReady: Bool, _ bytes: inout [UInt8],
+        _ inspect: (inout [UInt8]) throws -> Void
+    ) throws {
         if sink.hasUnsent { try sink.flush() }
-        guard isReady || source.hasUnread, !sink.hasUnsent, case var bytes = try source.receive(), !bytes.isEmpty else {
-            return
-        }
+        guard isReady || source.hasUnread, !sink.hasUnsent else { return }
+        try source.receive(into: &bytes)
+        guard !bytes.isEmpty else { return }
         try inspect(&bytes)
         try sink.send(bytes)
     }

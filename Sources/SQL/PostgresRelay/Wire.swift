@@ -7,13 +7,14 @@ package import TLS
 /// A connected socket, possibly encrypted, for one thread at a time. Only the calls that take a `KeepWaiting` block.
 package final class Wire {
     private static let bufferBytes = 128 << 10
+    private static let maxKeptBytes = 32 << 10
     package static let streamType = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
 
     package let socket: Int32
     private var ownsSocket = true
     private var tls: TLSConnection?
     private var unread: [UInt8] = []
-    private var unsent: [UInt8] = []
+    private var unsent: ArraySlice<UInt8> = []
     private let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: Wire.bufferBytes, alignment: 1)
 
     package init(socket: Int32) { self.socket = socket }
@@ -63,38 +64,57 @@ package final class Wire {
     package var hasUnread: Bool { !self.unread.isEmpty }
     package var hasUnsent: Bool { !self.unsent.isEmpty }
 
-    /// What has arrived, which may be nothing.
-    package func receive() throws -> [UInt8] {
-        if self.unread.isEmpty { try self.fill() }
-        defer { self.unread = [] }
-        return self.unread
+    /// Replaces `bytes` by what has arrived, which may be nothing. A small array keeps its storage.
+    package func receive(into bytes: inout [UInt8]) throws {
+        bytes.removeAll(keepingCapacity: bytes.capacity <= Self.maxKeptBytes)
+        if self.unread.isEmpty {
+            // The caller's storage takes the bytes, without a copy between arrays.
+            swap(&bytes, &self.unread)
+            try self.fill()
+        }
+        swap(&bytes, &self.unread)
     }
 
     /// What the socket does not take stays for `flush`.
     package func send(_ bytes: [UInt8]) throws {
-        if let tls { try bytes.withUnsafeBytes { try tls.write($0) } } else { self.unsent += bytes }
-        try self.flush()
+        try bytes.withUnsafeBytes { plain in
+            guard let tls else { return try self.sendOrKeep(plain) }
+            try tls.write(plain)
+            try tls.takeOutput(self.sendOrKeep)
+        }
     }
 
     package func flush() throws {
         self.tls?.takeOutput { self.unsent += $0 }
         guard self.hasUnsent else { return }
-        let count = Glibc.send(self.socket, self.unsent, self.unsent.count, Int32(MSG_NOSIGNAL | MSG_DONTWAIT))
+        let count = try self.unsent.withUnsafeBytes(self.transmit)
+        self.unsent = count < self.unsent.count ? self.unsent.dropFirst(count) : []
+    }
+
+    private func sendOrKeep(_ bytes: UnsafeRawBufferPointer) throws {
+        let count = self.hasUnsent || bytes.isEmpty ? 0 : try self.transmit(bytes)
+        if count < bytes.count { self.unsent += UnsafeRawBufferPointer(rebasing: bytes[count...]) }
+    }
+
+    /// Returns how many the socket has taken.
+    private func transmit(_ bytes: UnsafeRawBufferPointer) throws -> Int {
+        let count = Glibc.send(self.socket, bytes.baseAddress, bytes.count, Int32(MSG_NOSIGNAL | MSG_DONTWAIT))
         guard count >= 0 || errno == EAGAIN || errno == EINTR else { throw Failure(call: "send") }
-        self.unsent.removeFirst(max(0, count))
+        return max(0, count)
     }
 
     private func fill() throws {
         let count = recv(self.socket, self.buffer.baseAddress, self.buffer.count, Int32(MSG_DONTWAIT))
         if count < 0, errno == EAGAIN || errno == EINTR { return }
         guard count > 0 else { throw count == 0 ? Failure("the connection was closed") : Failure(call: "recv") }
-        try self.take(Array(UnsafeRawBufferPointer(rebasing: self.buffer[..<count])))
+        let arrived = UnsafeRawBufferPointer(rebasing: self.buffer[..<count])
+        // Decryption writes to the same buffer.
+        if self.tls == nil { self.unread += arrived } else { try self.decrypt(Array(arrived)) }
     }
 
-    private func take(_ bytes: [UInt8]) throws {
-        guard let tls else { return self.unread += bytes }
+    private func decrypt(_ bytes: [UInt8]) throws {
         try bytes.withUnsafeBytes {
-            tls.lend($0)
+            self.tls?.lend($0)
             try self.decryptLentBytes()
         }
     }
@@ -138,7 +158,7 @@ package final class Wire {
         self.tls = tls
         self.unread = []
         try tls.begin()
-        try self.take(early)
+        try self.decrypt(early)
         while !tls.isReady {
             try self.wait(for: POLLIN, keepWaiting)
             try self.fill()

@@ -1,7 +1,7 @@
 import PostgresFailover
 package import Replication
 
-/// One run of the real `FailoverRecord`, `Supervisor`, `Primacy` and `Triage` against a model of PostgreSQL, determined by its seed.
+/// One run of the real `FailoverRecord`, `Supervisor`, `Primacy`, `ReplyQueue` and `Triage` against a model of PostgreSQL, determined by its seed.
 ///
 /// The group's log is taken as correct, which the main simulator checks. Here its commands are delayed, reordered and lost, and
 /// each node sees it late.
@@ -35,6 +35,8 @@ package struct FailoverWorld {
     let archives: Bool
     /// The operator asks for new copies.
     let rebuilds: Bool
+    /// The questions about held replies take time.
+    let hasSlowQuestions: Bool
     package internal(set) var rebuiltCopies = 0
     /// The longest history that the continuous archive has taken.
     var archived: [ModelRecord] = []
@@ -53,6 +55,7 @@ package struct FailoverWorld {
         self.bug = bug
         self.archives = seed >= Self.firstSeedWithArchive || bug == .archivesWithLag
         self.rebuilds = seed >= Self.firstSeedWithRebuilds
+        self.hasSlowQuestions = seed >= Self.firstSeedWithSlowQuestions || bug == .joinsEarlierQuestions
         let nodes = Array(0..<self.pick([3, 3, 4, 5]))
         var specification = Specification(version: 15, copies: 3)
         specification.strategy = strategy ?? self.pick([.consensus, .consensus, .inSync, .primaryBackup])
@@ -177,44 +180,6 @@ package struct FailoverWorld {
         guard common < self.acknowledged.count else { return }
         self.acknowledged.removeLast(self.acknowledged.count - common)
         self.loss.hasHappened = true
-    }
-
-    // MARK: Clients
-
-    private mutating func serve(at node: Int) throws(Violation) {
-        guard let term = self.copies[node].primacy?.term else { return }
-        if self.copies[node].replies.count < 6 {
-            for _ in 0..<(node == self.quiet ? 0 : self.pick([0, 1, 1, 1, 2, 30])) {
-                self.append(at: node, timeline: term)
-            }
-            let reply = ModelCopy.Reply(seen: self.copies[node].wal ?? [], acknowledgedBefore: self.acknowledged.count)
-            self.copies[node].replies.append(reply)
-        }
-        let confirms = self.bug == .readsUnconfirmed || self.record.term == term && !self.cutOff.contains(node)
-        var held: [ModelCopy.Reply] = []
-        for var reply in self.copies[node].replies {
-            reply.isConfirmed = reply.isConfirmed || confirms
-            let skipsQuorum = self.bug == .repliesAtOnce || reply.seen.count <= self.copies[node].resumedAt ?? 0
-            if reply.isConfirmed, skipsQuorum || self.copies[node].primacy?.release(LSN(reply.seen.count)) == true {
-                try self.deliver(reply)
-            } else {
-                held.append(reply)
-            }
-        }
-        self.copies[node].replies = held
-        try self.archive(from: node)
-    }
-
-    /// Under `primary-backup`, the last `max-lag` of what a client hears may be lost, and no more.
-    private mutating func deliver(_ reply: ModelCopy.Reply) throws(Violation) {
-        self.replies += 1
-        guard reply.seen.count >= reply.acknowledgedBefore else { throw Violation(description: "a read was stale") }
-        let promised = reply.seen.dropLast(Int(self.record.quorum.lag))
-        let common = min(promised.count, self.acknowledged.count)
-        guard common == 0 || promised[common - 1] == self.acknowledged[common - 1] else {
-            throw Violation(description: "an acknowledged commit was lost")
-        }
-        if promised.count > common { self.acknowledged = Array(promised) }
     }
 
     mutating func append(at node: Int, timeline: Int) {

@@ -16,7 +16,14 @@ struct ModelCopy {
         var seen: [ModelRecord]
         /// How much had been acknowledged to anyone when it began.
         var acknowledgedBefore: Int
-        var isConfirmed = false
+        var ticket: ReplyQueue.Ticket
+    }
+
+    /// One of the `ReplyQueue`'s. It finds its answer at some time after it was asked, and that arrives later still.
+    enum Question<Answer> {
+        case unasked
+        case asked
+        case answered(Answer)
     }
 
     /// Of one run of the server.
@@ -61,6 +68,9 @@ struct ModelCopy {
     var run = Run()
     var primacy: Primacy?
     var replies: [Reply] = []
+    var queue = ReplyQueue()
+    var positionQuestion = Question<LSN>.unasked
+    var termQuestion = Question<Void>.unasked
     /// The record, as far as the node has applied the group's log.
     var view: FailoverRecord
     /// For `FailoverBug.restartsAsPrimary`.
@@ -87,6 +97,9 @@ struct ModelCopy {
         self.upstream = nil
         self.primacy = nil
         self.replies = []
+        self.queue = ReplyQueue()
+        self.positionQuestion = .unasked
+        self.termQuestion = .unasked
         self.resumedAt = nil
         self.run = Run()
     }

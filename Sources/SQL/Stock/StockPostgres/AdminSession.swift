@@ -1,5 +1,4 @@
 import PostgresAccess
-import PostgresFailover
 import PostgresMessages
 import PostgresRelay
 import Replication
@@ -17,7 +16,7 @@ final class AdminSession {
         "role=none",
     ].map { "-c " + $0 }.joined(separator: " ")
 
-    private let wire: Wire
+    let wire: Wire
 
     init(
         _ wire: Wire, database: String = "postgres", isReplication: Bool = false,
@@ -55,22 +54,13 @@ final class AdminSession {
         try self.wire.send(PostgresMessage(kind: "Q", body: PostgresMessage.strings([sql])).bytes)
     }
 
-    /// Calls a function that has no arguments and returns an LSN, without the parser and the planner.
-    func call(_ function: Int32) throws -> LSN {
-        let request = PostgresMessage(kind: "F", body: PostgresMessage.bytes(function) + [0, 0, 0, 0, 0, 1])
-        guard let result = try self.exchange(request.bytes, within(Self.timeout)).last, result.body.count == 12 else {
-            throw Failure("PostgreSQL returned no WAL position")
-        }
-        return result.body[4...].bigEndian
-    }
-
     private func exchange(_ request: [UInt8], _ keepWaiting: KeepWaiting) throws -> [PostgresMessage] {
         try self.wire.write(request, keepWaiting)
         var results: [PostgresMessage] = []
         while true {
             let message = try self.wire.readMessage(keepWaiting)
             switch message.kind {
-            case "D", "V": results.append(message)
+            case "D": results.append(message)
             case "E":
                 // Up to `ReadyForQuery`, unless the error has ended the session.
                 while let next = try? self.wire.readMessage(keepWaiting), next.kind != "Z" {}

@@ -66,7 +66,7 @@ struct Archive {
         // The files have changes up to here. If a failover took those back, the copy would be of no history.
         let end = try WALFeed.position("flush", in: AdminSession(self.space.directory.connect()))
         let time = WallTime(nanoseconds: realTime())
-        guard self.gate.mayArchive(end, within: CommitGate.timeout) else { throw Failure("too few standbys answer") }
+        guard self.gate.mayArchive(end, within: CommitGate.timeout) else { throw CommitGate.stalled }
         var base = Base(of: StreamID(self.space.group, isWAL: true), chain: time, time: time, position: start)
         base.tables = tables
         try self.send(PostgresMessage(kind: "d", body: base.encoded), PostgresMessage(kind: "c", body: []))
@@ -74,7 +74,9 @@ struct Archive {
 
     private func sendOutput(of tool: Wire) throws {
         while let first = try? tool.read(1, self.keepWaiting) {
-            try self.send(PostgresMessage(kind: "d", body: first + (tool.hasUnread ? tool.receive() : [])))
+            var rest: [UInt8] = []
+            if tool.hasUnread { try tool.receive(into: &rest) }
+            try self.send(PostgresMessage(kind: "d", body: first + rest))
         }
         guard self.keepWaiting() else { throw Failure("the primary has changed") }
     }

@@ -45,7 +45,7 @@ final class ChangeStream {
         relay.onReply = { try self.serverSent($0) }
         // The greeting ends like the answer to a query.
         self.pending = [.harmless]
-        self.gate.run(relay)
+        self.gate.run(blocking: relay)
     }
 
     private func consumerSent(_ bytes: [UInt8]) throws -> [UInt8] {

@@ -163,10 +163,10 @@ struct ClientSession {
             try conversation.clientSent(bytes)
         }
         relay.onReply = { bytes in
-            var next = conversation
-            if try next.serverSent(bytes) { try backend.gate?.hold() }
-            if next.isIdle, !conversation.isIdle { monitor?.record(source, since: arrival, hasFailed: next.hasFailed) }
-            conversation = next
+            let wasIdle = conversation.isIdle
+            try conversation.serverSent(bytes)
+            guard conversation.isIdle, !wasIdle else { return }
+            monitor?.record(source, since: arrival, hasFailed: conversation.hasFailed)
         }
         if let gate = backend.gate { gate.run(relay) } else { relay.run() }
         if !conversation.isIdle { monitor?.record(source, since: arrival, hasFailed: true) }

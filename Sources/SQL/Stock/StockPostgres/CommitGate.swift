@@ -1,23 +1,12 @@
 import Platform
-import PostgresAccess
 import PostgresFailover
 import PostgresRelay
 import Replication
 import Synchronization
 
 /// Holds the primary's replies until the quorum has all the WAL that they could depend on, and the group has confirmed the term
-/// (rules 5 and 6). It lasts for one term.
-final class CommitGate: @unchecked Sendable {
-    // @unchecked: `session` is used only by the thread that runs the current round.
-
-    /// A round asks both questions once, for all replies that were waiting when it began.
-    private struct Rounds {
-        var begun = 0
-        var ended = 0
-        /// What the last one found. Nil if the term was not confirmed.
-        var flushed: LSN?
-    }
-
+/// (rules 5 and 6). It lasts for one term, and its `GateLoop` moves the bytes.
+final class CommitGate: Sendable {
     private struct State {
         var primacy: Primacy
         var isOpen = true
@@ -27,30 +16,42 @@ final class CommitGate: @unchecked Sendable {
         /// Of each standby: counts its connections, as only the latest speaks for it.
         var streams: [Int: Int] = [:]
         var refusedUntil: [Int: Instant] = [:]
-        var progress: (lsn: [Int: LSN], count: Int) = ([:], 0)
+        var flushed: [Int: LSN] = [:]
+        /// When one of those last changed.
+        var progressedAt = Instant.now
+        /// Of the record that `primacy` follows.
+        var revision = 0
     }
 
     /// For how long a reply waits while no standby makes progress.
     static let timeout = Nanoseconds.seconds(10)
+    static let closed = Failure("this node is no longer the primary")
+    static let stalled = Failure("too few standbys answer")
     /// Long enough for the checkpoint that deletes a straggler's WAL.
     private static let stragglerPause = Nanoseconds.seconds(30)
 
     let term: Int
     private let space: PostgresSpace
-    private let session: AdminSession
-    private let flushedFunction: Int32
-    private let rounds = Watched(Rounds())
+    private let inbox: Inbox<GateLoop.Message>
     private let state: Watched<State>
     private let isRefusingGrowth = Atomic(false)
-    private let hasCancelled = Atomic(false)
+    private let hasCancelledStatements = Atomic(false)
 
+    /// It must be closed, or its thread stays.
     init(_ primacy: Primacy, _ space: PostgresSpace, _ session: AdminSession) throws {
-        let row = try session.run("SELECT 'pg_current_wal_flush_lsn'::regproc::oid")
         self.term = primacy.term
         self.space = space
-        self.session = session
-        self.flushedFunction = row.first.flatMap { Int32($0) } ?? 0
+        self.inbox = try Inbox()
         self.state = Watched(State(primacy: primacy))
+        do {
+            let loop = try GateLoop(self, space, self.inbox, session)
+            let thread = JoinableThread()
+            thread.start(name: "pg-gate") { loop.run() }
+            thread.detach()
+        } catch {
+            _ = self.inbox.close()
+            throw error
+        }
     }
 
     var isOpen: Bool { self.state.quietly { $0.isOpen } }
@@ -67,6 +68,7 @@ final class CommitGate: @unchecked Sendable {
         self.state.change { $0.isOpen = false }
         self.space.shared.change { if $0.gate === self { $0.gate = nil } }
         self.space.attention.raise()
+        self.inbox.post(.look)
     }
 
     /// Gives the open transactions a second to end, then closes.
@@ -76,7 +78,14 @@ final class CommitGate: @unchecked Sendable {
     }
 
     func next(_ record: FailoverRecord, in surroundings: Surroundings) -> FailoverCommand? {
-        self.state.change { $0.primacy.next(record, in: surroundings, now: .now) }
+        var isNews = false
+        defer { if isNews { self.inbox.post(.look) } }
+        return self.state.change { state in
+            // A quorum that was to come may be given up without a change of the record.
+            isNews = state.revision != record.revision || state.primacy.isChanging
+            state.revision = record.revision
+            return state.primacy.next(record, in: surroundings, now: .now)
+        }
     }
 
     var acknowledged: WALPosition? { self.state.quietly { $0.primacy.acknowledged } }
@@ -95,73 +104,82 @@ final class CommitGate: @unchecked Sendable {
     /// See `GrowthGuard`.
     func setGrowth(isRefused: Bool, hasCancelled: Bool) {
         self.isRefusingGrowth.store(isRefused, ordering: .relaxed)
-        self.hasCancelled.store(hasCancelled, ordering: .relaxed)
+        self.hasCancelledStatements.store(hasCancelled, ordering: .relaxed)
+    }
+
+    var refusesGrowth: Bool { self.isRefusingGrowth.load(ordering: .relaxed) }
+    var hasCancelled: Bool { self.hasCancelledStatements.load(ordering: .relaxed) }
+
+    // MARK: Sessions
+
+    /// Relays a session whose startup packet has passed, and holds its replies. Its closures must not block.
+    func run(_ session: Relay) {
+        self.counting { self.runInLoop(GatedRelay(session, filter: SessionFilter(self, self.space))) }
+    }
+
+    /// The same on the caller's thread, for a session whose `onReply` calls `hold`.
+    func run(blocking session: Relay) {
+        let filter = SessionFilter(self, self.space)
+        var filtered = session
+        filtered.onRequest = { bytes in
+            filter.catchUpWithAccounts()
+            try session.onRequest(&bytes)
+            try filter.clientSent(&bytes)
+        }
+        filtered.onReply = { bytes in
+            try filter.serverSent(&bytes)
+            try session.onReply(&bytes)
+        }
+        self.counting(filtered.run)
+    }
+
+    private func counting(_ session: () -> Void) {
+        self.state.quietly { $0.sessions += 1 }
+        session()
+        self.state.change { $0.sessions -= 1 }
+    }
+
+    private func runInLoop(_ relay: GatedRelay) {
+        guard self.inbox.post(.adopt(relay)) else { return }
+        relay.sleep { self.inbox.post(.resume(relay)) }
     }
 
     // MARK: Replies
-
-    /// Relays a session whose startup packet has passed.
-    func run(_ session: Relay) {
-        var growth = GrowthGuard()
-        var hints = RefusalHints(allowsRoles: self.space.record.specification?.rolesRule == true)
-        var guarded = session
-        guarded.onRequest = { bytes in
-            self.space.roles.catchUpWithAccounts(self.space)
-            try session.onRequest(&bytes)
-            bytes = try growth.clientSent(bytes, isRefusing: self.isRefusingGrowth.load(ordering: .relaxed))
-        }
-        guarded.onReply = { bytes in
-            // The reply may be held for longer than the node remembers.
-            let hasCancelled = self.hasCancelled.load(ordering: .relaxed)
-            try session.onReply(&bytes)
-            bytes = try hints.serverSent(growth.serverSent(bytes, hasCancelled: hasCancelled))
-        }
-        self.state.quietly { $0.sessions += 1 }
-        guarded.run()
-        self.state.change { $0.sessions -= 1 }
-    }
 
     /// Returns when all that PostgreSQL has said so far may be passed on.
     ///
     /// - Parameter allowsLag: false waits for the whole quorum under `primary-backup` too, as the archive does.
     func hold(allowsLag: Bool = true) throws {
-        guard let lsn = self.flushedInConfirmedTerm() else { throw Failure("the term was not confirmed") }
-        func mayPass(_ primacy: inout Primacy) -> Bool { allowsLag ? primacy.release(lsn) : primacy.mayArchive(lsn) }
-        var progress: Int?
-        while case let current = self.state.quietly({ $0.progress.count }), current != progress {
-            progress = current
-            switch self.state.wait(
-                atMost: Self.timeout, for: { !$0.isOpen ? false : mayPass(&$0.primacy) ? true : nil })
-            {
-            case true?: return
-            case false?: throw Failure("this node is no longer the primary")
-            case nil: continue
-            }
+        let waiter = GateLoop.Waiter(nil)
+        guard self.inbox.post(.hold(waiter)) else { throw Self.closed }
+        var outcome: Result<LSN, Failure>?
+        // The loop answers each: it has the timeouts.
+        while outcome == nil { outcome = waiter.wait(atMost: Self.timeout) { $0 } }
+        guard let lsn = try outcome?.get(), !allowsLag else { return }
+        while !self.mayArchive(lsn, within: Self.timeout) {
+            guard self.isOpen else { throw Self.closed }
+            guard !self.givesUp(on: lsn) else { throw Self.stalled }
         }
-        self.state.quietly { $0.unmet = lsn }
-        throw Failure("too few standbys answer")
+    }
+
+    func release(_ queue: inout ReplyQueue) {
+        self.state.quietly { state in
+            if state.isOpen { queue.release { state.primacy.release($0) } }
+        }
+    }
+
+    /// For a reply that has waited for `timeout`: whether no standby has made progress meanwhile. The gate is then stalled.
+    func givesUp(on lsn: LSN) -> Bool {
+        self.state.quietly { state in
+            guard .now - state.progressedAt >= Self.timeout else { return false }
+            state.unmet = lsn
+            return true
+        }
     }
 
     /// Whether no failover can take back the WAL up to there.
     func mayArchive(_ lsn: LSN, within limit: Nanoseconds) -> Bool {
         self.state.wait(atMost: limit) { !$0.isOpen ? false : $0.primacy.mayArchive(lsn) ? true : nil } ?? false
-    }
-
-    private func flushedInConfirmedTerm() -> LSN? {
-        let round = self.rounds.quietly { $0.begun + 1 }
-        let isMine = self.rounds.wait(atMost: 4 * Self.timeout) { rounds -> Bool? in
-            if rounds.ended >= round { return false }
-            guard rounds.begun == rounds.ended else { return nil }
-            rounds.begun = round
-            return true
-        }
-        guard let isMine else { return nil }
-        guard isMine else { return self.rounds.value.flushed }
-        let isConfirmed = self.space.confirm(self.term)
-        var flushed = self.isOpen ? try? self.session.call(self.flushedFunction) : nil
-        if flushed == nil { self.close() } else if !isConfirmed() { flushed = nil }
-        self.rounds.change { ($0.ended, $0.flushed) = (round, flushed) }
-        return flushed
     }
 
     // MARK: Standbys
@@ -188,7 +206,7 @@ final class CommitGate: @unchecked Sendable {
             guard stream.isOnTimeline, let status = stream.status else { return }
             self.acknowledge(node, number, status.flushed, status.replayed)
         }
-        relay.run()
+        self.runInLoop(GatedRelay(relay, filter: nil))
         self.state.quietly { if $0.streams[node] == number { $0.primacy.standbyLeft(node) } }
         self.space.attention.raise()
     }
@@ -197,7 +215,7 @@ final class CommitGate: @unchecked Sendable {
         let mayChangeQuorum = self.state.change { state in
             guard state.streams[node] == stream else { return false }
             defer { state.primacy.standby(node, flushed: flushed, replayed: replayed) }
-            if state.progress.lsn.updateValue(flushed, forKey: node) != flushed { state.progress.count += 1 }
+            if state.flushed.updateValue(flushed, forKey: node) != flushed { state.progressedAt = .now }
             return state.primacy.isChanging || !state.primacy.counts(node)
         }
         if mayChangeQuorum { self.space.attention.raise() }

@@ -61,6 +61,10 @@ final class LocalServer {
             return self.kill()
         }
         if finding == .stalled { try self.reload(running) }
+        if running.isHurried, self.space.record.phase != .gathering {
+            running.isHurried = false
+            try self.reload(running)
+        }
         if running.state == .replaying, running.needsRestart { return self.kill() }
         let hasSettled = wasReplaying && running.state != .replaying
         if hasSettled { self.failedStarts = 0 }
@@ -150,7 +154,10 @@ final class LocalServer {
 
     func follow(_ record: FailoverRecord, from end: WALPosition) throws {
         guard let running else { return }
+        let logOffset = self.directory.logBytes
         try self.directory.writeHistory(after: end.timeline, from: record)
+        if end.timeline < record.term { running.findTimeline(record.term, writtenAfter: logOffset) }
+        running.isHurried = record.phase == .gathering
         running.follow(try Uplink(self.space, .stream, record))
         try self.reload(running)
     }
@@ -175,8 +182,9 @@ final class LocalServer {
     private func configure(primary: Uplink?) throws {
         // The primary keeps no slot for a rewound copy that only fetches the WAL to become consistent.
         let follower = primary?.purpose == .stream ? self.space.node.me : nil
-        let settings = self.specification.serverSettings(
+        var settings = self.specification.serverSettings(
             database: self.space.name, limits: self.limits, follower: follower)
+        if self.running?.isHurried == true { settings["wal_init_zero"] = "off" }
         try self.directory.configure(settings, primary: primary)
     }
 

@@ -99,7 +99,7 @@ final class PostgresSpace: Sendable {
     private func reply(_ answer: Watched<SpaceAnswer?>, _ keepWaiting: KeepWaiting = { true }) -> [UInt8]? {
         repeat {
             guard let outcome = answer.wait(atMost: .milliseconds(100), for: { $0 }) else { continue }
-            return if case .reply(let bytes) = outcome { bytes } else { nil }
+            return outcome.bytes
         } while !self.isEnded && keepWaiting()
         return nil
     }
@@ -139,4 +139,9 @@ final class PostgresSpace: Sendable {
         self.shared.quietly { $0.hasStandbyClients = true }
         return try self.directory.connect()
     }
+}
+
+extension SpaceAnswer {
+    /// Nil unless the group has replied.
+    var bytes: [UInt8]? { if case .reply(let bytes) = self { bytes } else { nil } }
 }

@@ -8,6 +8,7 @@ import PostgresFailover
 import PostgresRelay
 import Replication
 import SQLText
+import Synchronization
 
 /// Keeps the roles of one space in agreement with the cluster's users, and chooses the role of each login.
 ///
@@ -30,7 +31,7 @@ final class RoleKeeper: Sendable {
     private let session = SharedSession()
     private let progress = Watched(Progress())
     /// The last generation for which a request has waited.
-    private let awaitedGeneration = Watched<UInt64?>(nil)
+    private let awaitedGeneration = Atomic(UInt64.max)
 
     // MARK: All roles
 
@@ -60,9 +61,14 @@ final class RoleKeeper: Sendable {
     /// Before each request, so that SQL can name a user as soon as `user add` has returned.
     func catchUpWithAccounts(_ space: PostgresSpace) {
         let generation = space.node.authenticator.table.generation
-        guard self.awaitedGeneration.value != generation else { return }
+        guard self.awaitedGeneration.load(ordering: .acquiring) != generation else { return }
         self.catchUp(space)
-        self.awaitedGeneration.quietly { $0 = generation }
+        self.awaitedGeneration.store(generation, ordering: .releasing)
+    }
+
+    /// Whether that has nothing to do. Never blocks.
+    func hasCaughtUpWithAccounts(_ space: PostgresSpace) -> Bool {
+        self.awaitedGeneration.load(ordering: .acquiring) == space.node.authenticator.table.generation
     }
 
     func isSetUp(in term: Int) -> Bool { self.progress(in: term).mark != nil }

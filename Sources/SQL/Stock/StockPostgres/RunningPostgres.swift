@@ -25,8 +25,11 @@ struct ClusterOutlook: Equatable {
 
 /// The service on the core loop: it tells the spaces' threads what the core knows, and deposes a primary whose node has failed.
 final class RunningPostgres {
-    /// A failover ends all sessions, so a node that is only silent gets this long beyond the suspicion.
-    private static let silenceGrace = Nanoseconds.milliseconds(400)
+    /// A failover ends all sessions, so a node whose process may be alive gets some time beyond the suspicion. Lost packets can
+    /// stall a connection for several retransmissions, but hardly take all heartbeats.
+    private static let grace = (silent: Nanoseconds.milliseconds(100), beating: Nanoseconds.milliseconds(400))
+    /// An idle node ticks only every 40 ms. After a sign that the primary is lost, it looks more often for a while.
+    private static let closeWatch = (length: Nanoseconds.milliseconds(200), interval: TimeAmount.milliseconds(3))
     private static let lostAfter = Nanoseconds.seconds(3)
     private static let handOverTimeout = Nanoseconds.seconds(5)
 
@@ -41,6 +44,11 @@ final class RunningPostgres {
     /// The spaces that had a directory at the start. They may have been dropped while the node was down.
     private var stored: [GroupID]
     private var absentSince: [NodeID: Instant] = [:]
+    /// Of the absent nodes whose heartbeats are missing.
+    private var silentSince: [NodeID: Instant] = [:]
+    private var closelyWatchedUntil: [GroupID: Instant] = [:]
+    /// Of each space's latest `CommitGate`.
+    private var bells: [GroupID: (term: Int, bell: Bell)] = [:]
     /// The spaces for which a command of the core loop is under way.
     private var proposing: Set<GroupID> = []
     private var triages: [GroupID: Triage] = [:]
@@ -75,6 +83,7 @@ final class RunningPostgres {
             self.spaces[group] = nil
             self.supervised[group] = nil
             self.triages[group] = nil
+            self.bells[group] = nil
             self.node.onCoreLoop {
                 $0.host.supervise(group, as: nil)
                 $0.incidents.closeAll(of: group, action: "\(space.name) was dropped")
@@ -120,6 +129,9 @@ final class RunningPostgres {
             space.attention.raise()
             self.node.onCoreLoop { $0.supervise(space) }
         }
+        if let since = self.absentSince[NodeID(UInt32(clamping: record.primary))], .now - since < Self.grace.silent {
+            self.watchClosely(space)
+        }
         // Only the leader judges, because it reaches a majority. Two nodes with a broken link would depose each other in turn.
         let hasLostPrimary =
             topology.leader == topology.me && record.phase != .fencing && record.primary != self.node.me
@@ -131,6 +143,32 @@ final class RunningPostgres {
         self.host.gateway.write(FailoverMachine.encode(command), to: space.group) { _ in
             self.proposing.remove(space.group)
         }
+    }
+
+    func watchClosely(_ space: PostgresSpace) {
+        let wasWatched = self.closelyWatchedUntil.updateValue(.now + Self.closeWatch.length, forKey: space.group) != nil
+        if !wasWatched { self.lookAgain(at: space) }
+    }
+
+    private func lookAgain(at space: PostgresSpace) {
+        guard let end = self.closelyWatchedUntil[space.group], .now < end, !space.isEnded,
+            space.record.phase != .fencing
+        else { return self.closelyWatchedUntil[space.group] = nil }
+        self.node.context.loop.scheduleTask(in: Self.closeWatch.interval) { [node] in
+            node.onCoreLoop { service in
+                service.refresh(space)
+                service.lookAgain(at: space)
+            }
+        }
+    }
+
+    /// Nil if that term's gate has closed, or is about to.
+    func bell(of group: GroupID, term: Int) -> Bell? {
+        guard self.spaces[group] != nil else { return nil }
+        if let known = self.bells[group], known.term >= term { return known.term == term ? known.bell : nil }
+        let bell = Bell()
+        self.bells[group] = (term, bell)
+        return bell
     }
 
     private func triage(
@@ -157,7 +195,13 @@ final class RunningPostgres {
         for node in topology.nodes {
             self.absentSince[node.id] = node.isAvailable ? nil : self.absentSince[node.id] ?? now
             let (number, absence) = (Int(node.id.rawValue), now - (self.absentSince[node.id] ?? now))
-            if node.isConnected, absence < Self.silenceGrace { view.surroundings.available.append(number) }
+            let isInGrace = !node.isAvailable && absence < Self.grace.beating
+            let isSilent = isInGrace && self.host.peers.contains { $0.node == node.id && !$0.isUp }
+            self.silentSince[node.id] = isSilent ? self.silentSince[node.id] ?? now : nil
+            let silence = now - (self.silentSince[node.id] ?? now)
+            if node.isConnected, absence < Self.grace.beating, silence < Self.grace.silent {
+                view.surroundings.available.append(number)
+            }
             if node.isAvailable, !self.host.takesWrites(node.id, for: .contents) {
                 view.surroundings.full.append(number)
             }
@@ -235,6 +279,7 @@ final class RunningPostgres {
         for space in self.spaces.values { space.shared.wait(atMost: .seconds(20)) { $0.hasLeft ? true : nil } }
         self.node.context.serverLoop.execute { [node] in node.port.close() }
         self.spaces = [:]
+        self.bells = [:]
         self.stopping = nil
     }
 }

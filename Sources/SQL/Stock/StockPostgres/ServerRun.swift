@@ -35,6 +35,7 @@ final class ServerRun {
         """
     /// Before it takes connections it syncs all its files, and one of them may take long.
     private static let startTimeout = Nanoseconds.seconds(30)
+    private static let timelineTimeout = Nanoseconds.milliseconds(40)
 
     let process: ChildProcess
     let logOffset: Int
@@ -49,6 +50,8 @@ final class ServerRun {
     /// It was lately seen to work on its replay.
     private(set) var isAdvancing = true
     var needsRestart = false
+    /// A failover waits for this standby's first segment of the new timeline, so that is not filled with zeros first.
+    var isHurried = false
 
     private let number: Int
     private let space: PostgresSpace
@@ -76,6 +79,17 @@ final class ServerRun {
     func follow(_ uplink: Uplink) {
         self.uplink = uplink
         self.enter(.following(term: uplink.term))
+    }
+
+    /// Has it read the history files, and waits a moment for that. A receiver that starts earlier asks for the old timeline, fails
+    /// to create its temporary slot a second time, and has to be started again.
+    func findTimeline(_ timeline: Int, writtenAfter logOffset: Int) {
+        self.process.signal(SIGHUP)
+        let keepWaiting = within(Self.timelineTimeout)
+        func hasFound() -> Bool {
+            self.directory.logTail(after: logOffset).contains { $0.hasSuffix("new target timeline is \(timeline)") }
+        }
+        while !hasFound(), keepWaiting() { usleep(1000) }
     }
 
     func fence() {

@@ -1,5 +1,4 @@
 import PostgresFailover
-import PostgresMessages
 import PostgresRelay
 import Replication
 
@@ -32,7 +31,7 @@ struct TunnelGuest {
     }
 
     func serve(_ client: Wire) throws {
-        var relay = Relay(client: client, server: self.server, isWanted: self.isWanted)
+        let relay = Relay(client: client, server: self.server, isWanted: self.isWanted)
         switch (self.request.purpose, self.gate) {
         case (.cancel, _): self.server.requestCancel(of: self.request.key ?? [])
         case (.standby, _):
@@ -49,8 +48,6 @@ struct TunnelGuest {
             }
         case (.session, let gate?):
             try self.refusing(client) { try self.logIn(client) }
-            var conversation = Conversation()
-            relay.onReply = { if try conversation.serverSent($0) { try gate.hold() } }
             gate.run(relay)
         }
     }

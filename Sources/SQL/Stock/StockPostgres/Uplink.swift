@@ -76,6 +76,7 @@ final class Uplink: Sendable {
             }
             relay.run()
             self.state.quietly { $0.progress.keepsUp = false }
+            if self.state.value.isOpen { space.node.onCoreLoop { $0.watchClosely(space) } }
         } catch {
             // A standby tries again at once, with a new process.
             withExtendedLifetime(client) { self.pause() }

@@ -1,5 +1,6 @@
 import Accounts
 import Authentication
+import Platform
 import PostgresRelay
 
 extension PostgresSession {
@@ -20,8 +21,9 @@ extension PostgresSession {
             throw PostgresError("22023", "invalid value for parameter \"kintsugi.read\": it is linearizable, or stale")
         }
         try self.flush()
+        var renewedFor: UInt64?
         var client = RoutedClient(connection: self.stream.lend(), database: name, parameters: parameters) {
-            !self.cancellation.isGone && self.renewLogin()
+            !self.cancellation.isGone && (account == nil || self.renewLogin(knowing: &renewedFor))
         }
         client.readsStale = mode == "stale"
         guard let account else { return client }
@@ -32,9 +34,17 @@ extension PostgresSession {
     }
 
     /// A right that the user gains reaches its role in PostgreSQL, and so this session, which must end when that right goes again.
-    private func renewLogin() -> Bool {
+    ///
+    /// - Parameter known: the generation of the accounts at the last renewal. While that stays, only the lease can end a login.
+    private func renewLogin(knowing known: inout UInt64?) -> Bool {
+        let authenticator = self.server.options.authenticator
+        // In this order, so that a lease that came with newer accounts never vouches for older ones.
+        let leaseEnd = authenticator.leaseEnd
+        let generation = authenticator.table.generation
+        guard generation != known else { return monotonicNow() < leaseEnd }
         guard let login = self.login.value else { return true }
-        guard let renewed = self.server.options.authenticator.renewed(login) else { return false }
+        guard let renewed = authenticator.renewed(login) else { return false }
+        known = generation
         if renewed.account.grants != login.account.grants { self.login.value = renewed }
         return true
     }

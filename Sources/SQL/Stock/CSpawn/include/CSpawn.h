@@ -1,4 +1,6 @@
 #pragma once
+// For the `Poller`: Swift's Glibc lacks it.
+#include <sys/epoll.h>
 #include <sys/types.h>
 
 /// Starts a program in a session of its own. It gets SIGQUIT when the calling thread ends.

@@ -1,0 +1,94 @@
+/// Which of the primary's held replies may leave (rules 5 and 6).
+///
+/// A reply needs the answers to two questions, both asked after it was complete: how far has the primary flushed, and does the
+/// term still hold? One question of each kind is under way at a time, for all replies that came before it. Neither kind waits
+/// for the other, nor for the standbys.
+package struct ReplyQueue: Sendable {
+    /// Replies between which no question was asked share one. Tickets are released in ascending order.
+    package typealias Ticket = Int
+
+    private struct Question {
+        /// The last ticket that was asked for.
+        var covers: Ticket = 0
+        var isUnderWay = false
+
+        mutating func ask(for last: Ticket) -> Bool {
+            guard !self.isUnderWay, self.covers < last else { return false }
+            self.covers = last
+            self.isUnderWay = true
+            return true
+        }
+    }
+
+    /// The tickets after `after`, up to `through`, wait for the quorum to have `lsn`.
+    private struct Batch {
+        var after: Ticket
+        var through: Ticket
+        var lsn: LSN
+    }
+
+    /// Beyond it the last batch grows, and so waits for more than it needs.
+    private static let maxBatches = 256
+
+    package private(set) var released: Ticket = 0
+    /// What the last released ticket has waited for.
+    package private(set) var releasedAt: LSN = 0
+    private var last: Ticket = 0
+    private var confirmed: Ticket = 0
+    private var position = Question()
+    private var term = Question()
+    private var batches: [Batch] = []
+
+    package init() {}
+
+    /// For a reply that is complete now.
+    package mutating func hold() -> Ticket {
+        self.last = max(self.position.covers, self.term.covers) + 1
+        return self.last
+    }
+
+    /// Whether to ask the primary now. It is then owed `primaryFlushed`.
+    package mutating func asksForPosition() -> Bool { self.position.ask(for: self.last) }
+
+    /// Whether to begin a read through the group now. It is then owed `termConfirmed` or `termUnconfirmed`.
+    package mutating func asksForTerm() -> Bool { self.term.ask(for: self.last) }
+
+    package mutating func primaryFlushed(_ lsn: LSN) {
+        guard self.position.isUnderWay else { return }
+        self.position.isUnderWay = false
+        var batch = Batch(after: self.batches.last?.through ?? self.released, through: self.position.covers, lsn: lsn)
+        if self.batches.last?.lsn == lsn || self.batches.count == Self.maxBatches {
+            batch.after = self.batches.removeLast().after
+        }
+        self.batches.append(batch)
+    }
+
+    package mutating func termConfirmed() {
+        guard self.term.isUnderWay else { return }
+        self.term.isUnderWay = false
+        self.confirmed = self.term.covers
+    }
+
+    /// Returns the tickets whose replies are to be given up.
+    package mutating func termUnconfirmed() -> Range<Ticket> {
+        self.term.isUnderWay = false
+        return self.confirmed + 1..<self.term.covers + 1
+    }
+
+    /// The position for which the oldest reply waits, if only the standbys hold it up.
+    package var awaited: LSN? { self.released < self.confirmed ? self.batches.first?.lsn : nil }
+
+    /// Advances `released`.
+    ///
+    /// - Parameter mayPass: `Primacy.release`. It hears of every position that a confirmed reply waits for.
+    package mutating func release(where mayPass: (LSN) -> Bool) {
+        var isBlocked = false
+        for batch in self.batches where max(batch.after, self.released) < self.confirmed {
+            if !mayPass(batch.lsn) { isBlocked = true }
+            guard !isBlocked else { continue }
+            self.released = min(batch.through, self.confirmed)
+            self.releasedAt = batch.lsn
+        }
+        self.batches.removeAll { [released] in $0.through <= released }
+    }
+}

@@ -1,0 +1,48 @@
+import PostgresFailover
+import PostgresMessages
+import PostgresRelay
+import Replication
+
+/// Asks the primary how far it has flushed its WAL, without waiting for the answer, and without the parser and the planner.
+final class FlushQuery {
+    /// No arguments, and a binary result.
+    private static let callFormat: [UInt8] = [0, 0, 0, 0, 0, 1]
+    /// A length, and the position.
+    private static let resultBytes = 12
+
+    private let session: AdminSession
+    private let request: [UInt8]
+    private var scanner = MessageScanner()
+    private var input: [UInt8] = []
+    private var askedAt: Instant?
+
+    init(_ session: AdminSession) throws {
+        let row = try session.run("SELECT 'pg_current_wal_flush_lsn'::regproc::oid")
+        let function = row.first.flatMap { Int32($0) } ?? 0
+        self.session = session
+        self.request = PostgresMessage(kind: "F", body: PostgresMessage.bytes(function) + Self.callFormat).bytes
+    }
+
+    var socket: Int32 { self.session.wire.socket }
+
+    func isOverdue(now: Instant) -> Bool { self.askedAt.map { now - $0 >= AdminSession.timeout } ?? false }
+
+    func ask(now: Instant) throws {
+        self.askedAt = now
+        try self.session.wire.send(self.request)
+    }
+
+    /// When the socket is readable. Nil if the answer is not complete yet.
+    func answer() throws -> LSN? {
+        var position: LSN?
+        var hasFailed = false
+        try self.session.wire.receive(into: &self.input)
+        try self.scanner.scan(self.input) { kind, body in
+            if kind == "V", body.count == Self.resultBytes { position = body.dropFirst(4).bigEndian }
+            if kind == "E" { hasFailed = true }
+        }
+        guard !hasFailed else { throw Failure("PostgreSQL returned no WAL position") }
+        if position != nil { self.askedAt = nil }
+        return position
+    }
+}

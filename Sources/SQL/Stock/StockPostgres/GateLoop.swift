@@ -1,0 +1,196 @@
+import Node
+import PostgresFailover
+import PostgresRelay
+import Replication
+
+/// The thread of a `CommitGate`. It relays all of the primary's sessions and standbys, and asks the `ReplyQueue`'s questions.
+///
+/// With a thread for each session, a reply cost three switches between threads. Here one turn serves all sockets that are ready,
+/// and a standby's acknowledgement releases replies on the thread that reads it. Nothing in a turn blocks.
+final class GateLoop: @unchecked Sendable {
+    // @unchecked: it is handed to its thread, and then used by no other.
+
+    /// A thread that waits as a reply would. It is told the position that it has waited for.
+    typealias Waiter = Watched<Result<LSN, Failure>?>
+
+    enum Message: Sendable {
+        case adopt(GatedRelay)
+        case resume(GatedRelay)
+        case hold(Waiter)
+        case term(isConfirmed: Bool)
+        /// The gate or the record has changed.
+        case look
+    }
+
+    private struct Hold {
+        let waiter: Waiter
+        let ticket: ReplyQueue.Ticket
+        let since: Instant
+    }
+
+    /// Between looks at what no socket reports: within a second of a client's last bytes, and otherwise.
+    private static let lookInterval = (busy: Nanoseconds.milliseconds(25), idle: Nanoseconds.milliseconds(250))
+
+    private let gate: CommitGate
+    private let space: PostgresSpace
+    private let inbox: Inbox<Message>
+    private let poller: Poller
+    /// Nil once the gate has closed.
+    private var flushQuery: FlushQuery?
+    private var queue = ReplyQueue()
+    /// By both their sockets.
+    private var relays: [Int32: GatedRelay] = [:]
+    private var holding: [GatedRelay] = []
+    private var holds: [Hold] = []
+    private var now = Instant.now
+    private var lookedAt = Instant.now
+    private var activeAt = Instant.now
+
+    init(_ gate: CommitGate, _ space: PostgresSpace, _ inbox: Inbox<Message>, _ session: AdminSession) throws {
+        let flushQuery = try FlushQuery(session)
+        self.gate = gate
+        self.space = space
+        self.inbox = inbox
+        self.poller = try Poller()
+        self.flushQuery = flushQuery
+        for socket in [inbox.descriptor, flushQuery.socket] {
+            try self.poller.change(socket, from: .nothing, to: .reading)
+        }
+    }
+
+    /// Until the gate has closed, and the standbys have had the last WAL.
+    func run() {
+        self.inbox.open()
+        var messages: [Message] = []
+        while self.flushQuery != nil || !self.relays.isEmpty || !self.inbox.close() {
+            let isBusy = self.isAwaited || self.now - self.activeAt < .seconds(1)
+            let interval = isBusy ? Self.lookInterval.busy : Self.lookInterval.idle
+            let count = self.poller.wait(atMost: self.inbox.fallAsleep() ? interval : 0)
+            self.inbox.take(into: &messages)
+            self.now = .now
+            for index in 0..<count { self.serve(self.poller[index]) }
+            for message in messages { self.take(message) }
+            messages.removeAll(keepingCapacity: true)
+            if self.isAwaited {
+                self.ask()
+                self.release()
+            }
+            if self.now - self.lookedAt >= Self.lookInterval.busy { self.look() }
+        }
+    }
+
+    private var isAwaited: Bool { !self.holding.isEmpty || !self.holds.isEmpty }
+
+    private func serve(_ socket: Int32) {
+        if let relay = self.relays[socket] {
+            self.step(relay) { try relay.advance(ready: socket, &self.queue, now: self.now) }
+        } else if socket == self.inbox.descriptor {
+            self.inbox.silence()
+        } else if let flushQuery, socket == flushQuery.socket {
+            do { if let lsn = try flushQuery.answer() { self.queue.primaryFlushed(lsn) } } catch { self.closeGate() }
+        }
+    }
+
+    private func take(_ message: Message) {
+        switch message {
+        case .adopt(let relay):
+            guard self.flushQuery != nil || !relay.isSession else { return relay.end(in: self.poller) }
+            self.relays[relay.relay.client.socket] = relay
+            self.relays[relay.relay.server.socket] = relay
+            self.step(relay) { try relay.advance(ready: nil, &self.queue, now: self.now) }
+        case .resume(let relay): self.step(relay, relay.resume)
+        case .hold(let waiter):
+            guard self.flushQuery != nil else { return waiter.change { $0 = .failure(CommitGate.closed) } }
+            self.holds.append(Hold(waiter: waiter, ticket: self.queue.hold(), since: self.now))
+        case .term(isConfirmed: true): self.queue.termConfirmed()
+        case .term(isConfirmed: false):
+            let tickets = self.queue.termUnconfirmed()
+            for relay in self.holding where relay.holds(tickets) { self.end(relay) }
+            self.answerHolds(.failure(Failure("the term was not confirmed"))) { tickets.contains($0.ticket) }
+        case .look: self.look()
+        }
+    }
+
+    // MARK: Relays
+
+    private func step(_ relay: GatedRelay, _ body: () throws -> Void) {
+        guard !relay.isEnded else { return }
+        let wasHolding = relay.isHolding
+        do {
+            try body()
+            try relay.watch(with: self.poller)
+        } catch { return self.end(relay) }
+        if relay.isSession { self.activeAt = self.now }
+        if relay.isHolding, !wasHolding { self.holding.append(relay) }
+    }
+
+    private func end(_ relay: GatedRelay) {
+        guard !relay.isEnded else { return }
+        self.relays[relay.relay.client.socket] = nil
+        self.relays[relay.relay.server.socket] = nil
+        if relay.isHolding { self.holding.removeAll { $0 === relay } }
+        relay.end(in: self.poller)
+    }
+
+    // MARK: Held replies
+
+    private func ask() {
+        if self.queue.asksForTerm() { self.confirmTerm() }
+        guard self.queue.asksForPosition() else { return }
+        do { try self.flushQuery?.ask(now: self.now) } catch { self.closeGate() }
+    }
+
+    private func confirmTerm() {
+        self.space.node.onCoreLoop { [inbox, group = self.space.group, term = self.gate.term] service in
+            service.host.gateway.read([], in: group) { answer in
+                let isConfirmed = answer.bytes == FailoverMachine.reply(forTerm: term)
+                guard let bell = service.bell(of: group, term: term) else { return }
+                inbox.post(.term(isConfirmed: isConfirmed), ringing: bell)
+            }
+        }
+    }
+
+    private func release() {
+        guard self.queue.awaited != nil else { return }
+        let before = self.queue.released
+        self.gate.release(&self.queue)
+        let released = self.queue.released
+        guard released > before else { return }
+        for relay in self.holding { self.step(relay) { try relay.release(through: released) } }
+        self.holding.removeAll { !$0.isHolding }
+        self.answerHolds(.success(self.queue.releasedAt)) { $0.ticket <= released }
+    }
+
+    private func answerHolds(_ outcome: Result<LSN, Failure>, where isMeant: (Hold) -> Bool) {
+        guard !self.holds.isEmpty else { return }
+        self.holds.removeAll { hold in
+            guard isMeant(hold) else { return false }
+            hold.waiter.change { $0 = outcome }
+            return true
+        }
+    }
+
+    // MARK: What no socket reports
+
+    private func look() {
+        self.lookedAt = self.now
+        if let flushQuery, flushQuery.isOverdue(now: self.now) || !self.gate.isOpen { self.closeGate() }
+        for (socket, relay) in self.relays where socket == relay.relay.client.socket {
+            if !relay.isEnded, !relay.relay.isWanted() { self.end(relay) }
+        }
+        guard let lsn = self.queue.awaited else { return }
+        func isInVain(since: Instant) -> Bool {
+            self.now - since >= CommitGate.timeout && self.gate.givesUp(on: lsn)
+        }
+        for relay in self.holding where relay.heldSince.map(isInVain) == true { self.end(relay) }
+        self.answerHolds(.failure(CommitGate.stalled)) { isInVain(since: $0.since) }
+    }
+
+    private func closeGate() {
+        guard let flushQuery = self.flushQuery.take() else { return }
+        try? self.poller.change(flushQuery.socket, from: .reading, to: .nothing)
+        self.gate.close()
+        for relay in self.relays.values where relay.isSession { self.end(relay) }
+        self.answerHolds(.failure(CommitGate.closed)) { _ in true }
+    }
+}

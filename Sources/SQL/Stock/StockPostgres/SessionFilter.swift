@@ -1,0 +1,36 @@
+import PostgresAccess
+import PostgresFailover
+import PostgresMessages
+
+/// What the primary's node does to the bytes of one client's session: it refuses growth, adds hints to errors, and finds the
+/// replies that must be held.
+final class SessionFilter {
+    private let gate: CommitGate
+    private let space: PostgresSpace
+    private var growth = GrowthGuard()
+    private var hints: RefusalHints
+    private var conversation = Conversation()
+
+    init(_ gate: CommitGate, _ space: PostgresSpace) {
+        self.gate = gate
+        self.space = space
+        self.hints = RefusalHints(allowsRoles: space.record.specification?.rolesRule == true)
+    }
+
+    /// If not, a request has to wait for `catchUpWithAccounts`.
+    var knowsAccounts: Bool { self.space.roles.hasCaughtUpWithAccounts(self.space) }
+
+    func catchUpWithAccounts() { self.space.roles.catchUpWithAccounts(self.space) }
+
+    func clientSent(_ bytes: inout [UInt8]) throws {
+        bytes = try self.growth.clientSent(bytes, isRefusing: self.gate.refusesGrowth)
+    }
+
+    /// As the bytes arrive: they may be held for longer than the node remembers its cancellations.
+    func serverSent(_ bytes: inout [UInt8]) throws {
+        bytes = try self.hints.serverSent(self.growth.serverSent(bytes, hasCancelled: self.gate.hasCancelled))
+    }
+
+    /// Takes what `serverSent` has left.
+    func mustHold(_ bytes: [UInt8]) throws -> Bool { try self.conversation.serverSent(bytes) }
+}
