@@ -20,11 +20,13 @@ internal import Replication
 //     v key ~rank(8)               HistoryEntry: its file, and since when it is noncurrent
 //     x key                        rank of the null version, if that is in the key's history
 //     t                            Sweep
+//     t 0                          sweeps have the effect of Feature.sharedFiles
 //     z                            the bucket is closed
 //     k snapshot(8) file(8)        key of a file that lost its name when this was the newest snapshot, which names it
 //     q snapshot(8)                one that was dropped: files noted for the first or later ones, below the third, that are younger
 //                                  than the second are still to go
 //     d ~directory(8)              DirectoryStatus
+//     d ~directory(8) 0            DirectoryAttributes of an object that the directory has lost
 //     N inode(8) file(8)           place (directory, name) of a link of a tracked inode
 //     P directory(8)               place of a directory that has had such a link below it
 //     S lease(8)                   end of the current period, periods left, number of holds
@@ -69,9 +71,11 @@ enum Key {
     static func setting(_ name: [UInt8]) -> [UInt8] { [0x62] + name }
     static func nullRank(_ key: [UInt8]) -> [UInt8] { [0x78] + key }
     static let sweep: [UInt8] = [0x74]
+    static let sweepSharesFiles = Self.sweep + [0]
     static let closed: [UInt8] = [0x7a]
 
     static func directoryStatus(_ directory: UInt64) -> [UInt8] { Self.entries(~directory) }
+    static func directoryAttributes(_ directory: UInt64) -> [UInt8] { Self.directoryStatus(directory) + [0] }
     static func links(of inode: UInt64) -> [UInt8] { [0x4e] + bigEndian(inode) }
     static func link(_ inode: UInt64, _ file: UInt64) -> [UInt8] { Self.links(of: inode) + bigEndian(file) }
     static func parent(_ directory: UInt64) -> [UInt8] { [0x50] + bigEndian(directory) }
@@ -222,7 +226,10 @@ extension InodeRecord {
 
 struct FileRecord {
     var size: UInt64 = 0
+    /// When the contents were written.
     var modified = WallTime(nanoseconds: 0)
+    /// When a rename or a link brought them to this key, if that was later.
+    var arrived: WallTime?
     var tag = EntityTag.none
     /// The multipart upload that it comes from: a client that missed the answer completes it again.
     var upload: UInt64 = 0
@@ -233,6 +240,8 @@ struct FileRecord {
     var isDeleteMarker = false
     /// A mount wrote it into a bucket with versioning, and may still have the file open.
     var isDraft = false
+    /// A handle's copy of a whole object. Sources may name it by its number, whatever has the key by then.
+    var isPinned = false
     var inode = InodeRecord()
 
     /// They share a word with the tag's parts. None is set before version 7.
@@ -241,6 +250,8 @@ struct FileRecord {
         static let deleteMarker: UInt64 = 1 << 33
         static let draft: UInt64 = 1 << 34
         static let hasInode: UInt64 = 1 << 35
+        static let hasArrival: UInt64 = 1 << 36
+        static let pinned: UInt64 = 1 << 37
     }
 
     init() {}
@@ -257,13 +268,27 @@ struct FileRecord {
         let flags = bytes.word(at: 32)
         self.isDeleteMarker = flags & Flag.deleteMarker != 0
         self.isDraft = flags & Flag.draft != 0
+        self.isPinned = flags & Flag.pinned != 0
         if flags & Flag.hasVersion != 0 { self.version = VersionID(number: bytes.word(at: 64)) }
         var offset = self.version == .null ? 64 : 72
         if flags & Flag.hasInode != 0 {
             self.inode = InodeRecord(bytes, at: offset)
             offset += InodeRecord.byteCount
         }
+        if flags & Flag.hasArrival != 0 {
+            self.arrived = WallTime(nanoseconds: bytes.word(at: offset))
+            offset += 8
+        }
         self.metadata = Array(bytes[offset...])
+    }
+
+    /// As S3 and lifecycle rules see it: an object is no older than its key.
+    ///
+    /// - Parameter moved: when a directory of the key was last renamed.
+    func asObject(moved: WallTime = .never) -> FileRecord {
+        var object = self
+        object.modified = max(self.modified, self.arrived ?? .never, moved)
+        return object
     }
 
     /// Whether both are commits of one opening of a file. Only the last stays as a version, or a database would leave millions.
@@ -275,6 +300,8 @@ struct FileRecord {
         var flags = self.version == .null ? 0 : Flag.hasVersion
         if self.isDeleteMarker { flags |= Flag.deleteMarker }
         if self.isDraft { flags |= Flag.draft }
+        if self.isPinned { flags |= Flag.pinned }
+        if self.arrived != nil { flags |= Flag.hasArrival }
         if self.inode != InodeRecord() { flags |= Flag.hasInode }
         var out = [UInt8](
             words: self.size, self.modified.nanoseconds, self.tag.md5.low, self.tag.md5.high,
@@ -282,6 +309,7 @@ struct FileRecord {
         out += (self.extent ?? Extent(chunk: 0, start: 0, length: 0)).encoded
         if self.version != .null { out.append(littleEndian: self.version.number) }
         if flags & Flag.hasInode != 0 { out += self.inode.encoded }
+        if let arrived { out.append(littleEndian: arrived.nanoseconds) }
         out += self.metadata
         return out
     }

@@ -122,6 +122,8 @@ package enum ContentSource: Hashable, Sendable {
 package enum ContentDestination: Hashable, Sendable {
     /// The new object takes the place of an old one.
     case object(key: [UInt8], Condition)
+    /// The same for a copy. It has its source's tag, by which `object` could take it for a mount's commit to the file in place.
+    case copy(key: [UInt8], Condition)
     case part(upload: UInt64, key: [UInt8], number: UInt16)
     case handle(Handle)
 }
@@ -143,6 +145,9 @@ package enum FilesCommand: Hashable, Sendable {
     /// A member has all that was named when this version came.
     case whole(MemberID, version: UInt64)
     case discard(Handle)
+    /// Has the handle hold whatever the name leads to. The reply is that of `FilesQuery.object` without pieces, `withAccess`. Its
+    /// number is the handle's own file, which sources may name under the object's key.
+    case pin(ObjectName, by: Handle)
     /// - metadata: kept as it is, and given back with the object.
     case write(ContentSource, to: ContentDestination, EntityTag, metadata: [UInt8])
     /// Replaces an object's metadata, while it is still the one with that number.
@@ -192,6 +197,7 @@ package enum FilesCommand: Hashable, Sendable {
         case .pack: Feature.packs.version
         case .relocate: Feature.relocations.version
         case .spread, .locate: Feature.spreadChunks.version
+        case .pin, .write(_, .copy, _, _): Feature.sharedFiles.version
         case .leased: Feature.inodes.version
         case .write(let source, _, _, _) where source.needsInodes: Feature.inodes.version
         case .unlink, .rename, .write(.parts, _, _, _), .write(.several, _, _, _): Feature.mounts.version
@@ -257,6 +263,8 @@ package enum FilesQuery: Hashable, Sendable {
     /// Adds the bucket's policy and ACL of the same instant to the reply. These are not nested.
     indirect case withAccess(FilesQuery)
     case inode(InodeQuery, snapshot: UInt64 = 0)
+    /// As `InodeQuery.directory`, with each file as a `RestoredEntry` has it.
+    case savedDirectory(key: [UInt8], snapshot: UInt64 = 0, after: [UInt8], limit: UInt32)
 
     package struct Listing: Hashable, Sendable {
         package var prefix: [UInt8]

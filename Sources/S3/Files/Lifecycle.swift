@@ -94,5 +94,8 @@ package struct Lifecycle: Hashable, Sendable {
 }
 
 extension WallTime {
+    /// Before everything that has happened.
+    static let never = WallTime(nanoseconds: 0)
+
     var wholeSeconds: UInt64 { self.nanoseconds / 1_000_000_000 }
 }

@@ -1,3 +1,5 @@
+internal import Replication
+
 /// The names of files, in directories: what a key is looked up in, and what listings go through. It holds numbers of files, not
 /// the files. A copy costs nothing and stays as it is: a snapshot is one.
 struct NameTree {
@@ -56,29 +58,46 @@ struct NameTree {
         return self.map.first(from: prefix)?.key.starts(with: prefix) ?? false
     }
 
+    /// When one of the key's directories was last renamed. All that is below it is new to S3 since, without having been visited.
+    func lastMove(along key: [UInt8]) -> WallTime {
+        var directory = Self.root
+        var moved = WallTime.never
+        for name in Self.names(in: key) {
+            guard name.last == Self.slash, let entry = self.entry(directory, name) else { break }
+            directory = entry.directory
+            moved = max(moved, self.lastMove(of: directory))
+        }
+        return moved
+    }
+
     // MARK: In order
 
     /// A way through the tree, from directory to directory; it holds while the tree does not change.
     struct Walk {
-        fileprivate var levels: [(directory: UInt64, prefixLength: Int, from: [UInt8])] = []
+        fileprivate var levels: [(directory: UInt64, prefixLength: Int, from: [UInt8], moved: WallTime)] = []
         fileprivate var key: [UInt8] = []
+
+        /// As `lastMove(along:)`, of the key that was returned last.
+        var moved: WallTime { self.levels.last?.moved ?? .never }
     }
 
     /// Before the first key that is `bound` or comes after it.
     func walk(from bound: [UInt8]) -> Walk {
         var walk = Walk()
         var directory = Self.root
+        var moved = WallTime.never
         var rest = bound[...]
         // Down to where the bound's last name would stand; on each level it goes on after the directory that was taken.
         while let slash = rest.firstIndex(of: Self.slash), slash + 1 < rest.endIndex,
             let entry = self.entry(directory, rest[...slash])
         {
-            walk.levels.append((directory, walk.key.count, Array(rest[...slash]) + [0]))
+            walk.levels.append((directory, walk.key.count, Array(rest[...slash]) + [0], moved))
             walk.key += rest[...slash]
             directory = entry.directory
+            moved = max(moved, self.lastMove(of: directory))
             rest = rest[(slash + 1)...]
         }
-        walk.levels.append((directory, walk.key.count, Array(rest)))
+        walk.levels.append((directory, walk.key.count, Array(rest), moved))
         return walk
     }
 
@@ -94,7 +113,10 @@ struct NameTree {
             walk.levels[walk.levels.count - 1].from = Array(name) + [0]
             walk.key += name
             let entry = DirectoryEntry(value, name: name)
-            if entry.directory != 0 { walk.levels.append((entry.directory, walk.key.count, [])) }
+            if entry.directory != 0 {
+                let moved = max(level.moved, self.lastMove(of: entry.directory))
+                walk.levels.append((entry.directory, walk.key.count, [], moved))
+            }
             if entry.file != 0 { return (walk.key, entry.file) }
         }
         return nil

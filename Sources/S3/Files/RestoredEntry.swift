@@ -2,13 +2,15 @@ import Formats
 import Replication
 
 /// A file or a directory as a backup has it. Unlike a write, it keeps its time.
+///
+/// The file's `modified` is the time that S3 shows. If that comes of a rename, its status has the mounts' time in `touched`.
 package struct RestoredEntry: Hashable, Sendable {
     /// In one command.
     package static let maxCount = 256
 
     /// It may exceed S3's limit, because a mount can rename the directories above it.
     package var key: [UInt8]
-    /// For a directory that is not an object: nil, or only a status under the number 0.
+    /// For a directory that is not an object: nil, or only a status and attributes under the number 0.
     package var file: FileDescription?
     package var contents = ContentSource.bytes([])
 
@@ -66,10 +68,15 @@ extension FilesMachine {
             }
             guard let file = entry.file, file.number != 0 || file.status == nil else {
                 _ = self.makeDirectories(above: entry.key + [0])
+                self.keepAttributes(in: entry.file?.metadata ?? [], at: entry.key)
                 continue
             }
             var record = FileRecord()
             record.modified = file.modified
+            if self.sharesFiles, entry.key.last != NameTree.slash, let written = file.status?.touched, written != 0 {
+                record.modified = WallTime(nanoseconds: written)
+                record.arrived = file.modified
+            }
             record.tag = file.tag
             record.metadata = file.metadata
             record.inode.changed = file.status?.changed

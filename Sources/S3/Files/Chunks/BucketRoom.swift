@@ -37,7 +37,7 @@ extension FilesCommand {
         case .leased(_, .link), .beginUpload: ContentsDemand()
         case .leased, .claim, .settle, .pack, .relocate, .spread, .locate, .place, .whole, .discard, .describe, .remove,
             .unlink, .rename, .completeUpload, .abortUpload, .setting, .snapshot, .dropSnapshot, .release, .dismiss,
-            .openSession, .closeSession, .amend, .configure, .removeVersions, .close:
+            .openSession, .closeSession, .amend, .configure, .removeVersions, .close, .pin:
             nil
         }
     }

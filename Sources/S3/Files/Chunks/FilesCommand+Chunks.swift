@@ -10,7 +10,7 @@ extension FilesCommand {
         case .numbered(_, let command): command.newChunks
         case .claim, .settle, .spread, .locate, .place, .whole, .discard, .describe, .remove, .unlink, .rename,
             .beginUpload, .completeUpload, .abortUpload, .setting, .snapshot, .dropSnapshot, .release, .dismiss,
-            .openSession, .closeSession, .amend, .configure, .removeVersions, .close, .leased:
+            .openSession, .closeSession, .amend, .configure, .removeVersions, .close, .leased, .pin:
             []
         }
     }

@@ -2,6 +2,8 @@ package import Formats
 import Replication
 
 extension FilesQuery {
+    private static let savedDirectoryKind: UInt8 = 40
+
     package var encoded: [UInt8] {
         var out: [UInt8] = []
         switch self {
@@ -62,6 +64,12 @@ extension FilesQuery {
             out.append(littleEndian: snapshot)
         case .directory(let key, let snapshot, let after, let limit):
             out.append(13)
+            out.append(string: key)
+            out.append(littleEndian: snapshot)
+            out.append(string: after)
+            out.append(littleEndian: limit)
+        case .savedDirectory(let key, let snapshot, let after, let limit):
+            out.append(Self.savedDirectoryKind)
             out.append(string: key)
             out.append(littleEndian: snapshot)
             out.append(string: after)
@@ -141,6 +149,10 @@ extension FilesQuery {
             let snapshot = try reader.read(UInt64.self)
             let after = try reader.string()
             self = .directory(key: key, snapshot: snapshot, after: after, limit: try reader.read(UInt32.self))
+        case Self.savedDirectoryKind:
+            self = try .savedDirectory(
+                key: reader.string(), snapshot: reader.read(UInt64.self), after: reader.string(),
+                limit: reader.read(UInt32.self))
         case 14:
             let source = try FilesCommand.source(&reader)
             self = .contents(source, limit: try reader.read(UInt32.self))

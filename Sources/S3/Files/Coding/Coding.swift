@@ -193,6 +193,7 @@ extension FilesCommand {
     private static let restoreKind: UInt8 = 22
     private static let configureKind: UInt8 = 23
     static let amendKind: UInt8 = 26
+    private static let pinKind: UInt8 = 27
     private static let relocateKind: UInt8 = 103
 
     /// The first byte of the command, or of the one inside it if it is numbered.
@@ -339,6 +340,10 @@ extension FilesCommand {
             out.append(all: names) { $0.append(name: $1) }
             out.append(condition)
         case .close: out.append(25)
+        case .pin(let name, let handle):
+            out.append(Self.pinKind)
+            out.append(name: name)
+            out.append(handle)
         case .leased(let lease, let command): command.encode(lease: lease, into: &out)
         case .amend(let key, let number, let old, let new):
             out.append(Self.amendKind)
@@ -400,6 +405,10 @@ extension FilesCommand {
         case .handle(let handle):
             out.append(2)
             out.append(handle)
+        case .copy(let key, let condition):
+            out.append(3)
+            out.append(string: key)
+            out.append(condition)
         }
     }
 
@@ -480,6 +489,7 @@ extension FilesCommand {
             let names = try reader.all { reader throws(MalformedBytes) in try reader.objectName() }
             self = .removeVersions(names, try reader.condition())
         case 25: self = .close
+        case Self.pinKind: self = .pin(try reader.objectName(), by: try reader.handle())
         case Self.amendKind:
             let (key, number) = (try reader.string(), try reader.read(UInt64.self))
             self = .amend(key: key, number: number, from: try reader.string(), to: try reader.string())
@@ -554,6 +564,7 @@ extension FilesCommand {
             let key = try reader.string()
             return .part(upload: upload, key: key, number: try reader.read(UInt16.self))
         case 2: return .handle(try reader.handle())
+        case 3: return .copy(key: try reader.string(), try reader.condition())
         default: throw MalformedBytes("an unknown destination")
         }
     }

@@ -11,6 +11,7 @@ extension FilesMachine {
         case .lifecycle:
             guard let lifecycle = Lifecycle(encoded: value ?? Lifecycle().encoded) else { throw .malformed }
             self.sweep = lifecycle.rules.contains(where: \.isEnabled) ? Sweep(due: time) : nil
+            self.map[Key.sweepSharesFiles] = nil
         }
         self.map[Key.setting(setting.name)] = value
         self.decodeSettings()
@@ -41,10 +42,14 @@ extension FilesMachine {
         }
     }
 
+    func withAccess(_ reply: FilesReply) -> FilesReply {
+        .withAccess(policy: self.value(of: .policy) ?? [], acl: self.value(of: .acl) ?? [], reply)
+    }
+
     /// Adds to a reply about a file what the bucket's settings say of it, if anything.
     func noting(_ reply: FilesReply, of file: UInt64, at key: [UInt8], isCurrent: Bool = true) -> FilesReply {
         guard self.versioning != nil || !self.lifecycle.rules.isEmpty else { return reply }
-        let record = self.record(file)
+        let record = self.record(file).asObject(moved: self.names.lastMove(along: key))
         let notes = ObjectNotes(
             version: self.versioning == nil ? nil : record.version, isDeleteMarker: record.isDeleteMarker,
             expiry: isCurrent ? self.lifecycle.expiry(of: record, at: key) : nil)

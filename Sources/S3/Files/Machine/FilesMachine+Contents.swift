@@ -226,7 +226,7 @@ extension FilesMachine {
             return [(file, offset, length)]
         case .chunks, .several: throw .malformed
         case .file(let key, let snapshot, let number, let offset, let length):
-            if snapshot != 0 || !self.isNoncurrentVersion(number, of: key) {
+            if snapshot != 0 || !(self.isNoncurrentVersion(number, of: key) || self.isPinned(number)) {
                 guard let file = try self.tree(snapshot).file(at: key) else { throw .noSuchKey }
                 guard file == number else { throw .changed }
             }
@@ -261,7 +261,8 @@ extension FilesMachine {
         return pieces
     }
 
-    func hold(_ source: ContentSource, by handle: Handle, _ record: FileRecord) throws(FilesReply.Refusal) -> FilesReply
+    func hold(_ source: ContentSource, by handle: Handle, _ record: FileRecord) throws(FilesReply.Refusal)
+        -> FileDescription
     {
         guard self.holder(handle.node)?.run == handle.run, self.map[Key.handle(handle)] == nil else { throw .notHeld }
         // A reader of a range is soon done, and no reason for a survey.
@@ -270,6 +271,9 @@ extension FilesMachine {
         let extents = try self.take(source)
         let file = self.newFile()
         self.map[Key.handle(handle)] = [UInt8](words: file)
-        return .written(self.store(record, extents, as: file).description(file))
+        return self.store(record, extents, as: file).description(file)
     }
+
+    /// - Parameter file: any number.
+    private func isPinned(_ file: UInt64) -> Bool { self.map[Key.file(file)].map(FileRecord.init)?.isPinned ?? false }
 }

@@ -5,12 +5,34 @@ struct DirectoryStatus {
     var touched: UInt64 = 0
     /// Two, and one for each subdirectory. 1 means "not counted": the directory is older than the counting.
     var links: UInt64
+    /// When it was last renamed.
+    var moved = WallTime.never
+
+    var encoded: [UInt8] {
+        [UInt8](words: self.touched, self.links) + (self.moved == .never ? [] : [UInt8](words: self.moved.nanoseconds))
+    }
+}
+
+extension DirectoryStatus {
+    init(_ bytes: [UInt8]) {
+        self.init(touched: bytes.word(at: 0), links: bytes.word(at: 8))
+        if bytes.count > 16 { self.moved = WallTime(nanoseconds: bytes.word(at: 16)) }
+    }
 }
 
 extension NameTree {
     func status(of directory: UInt64) -> DirectoryStatus {
-        self.map[Key.directoryStatus(directory)].map { DirectoryStatus(touched: $0.word(at: 0), links: $0.word(at: 8)) }
+        self.map[Key.directoryStatus(directory)].map { DirectoryStatus($0) }
             ?? DirectoryStatus(links: self.holdsAnything(directory) ? 1 : 2)
+    }
+
+    func lastMove(of directory: UInt64) -> WallTime {
+        self.map[Key.directoryStatus(directory)].map { DirectoryStatus($0).moved } ?? .never
+    }
+
+    /// Those of objects that the directory has lost.
+    func keptAttributes(of directory: UInt64) -> DirectoryAttributes {
+        DirectoryAttributes(in: self.map[Key.directoryAttributes(directory)] ?? [])
     }
 }
 
@@ -32,17 +54,40 @@ extension FilesMachine {
     }
 
     func setTouched(_ time: UInt64, of directory: UInt64) {
-        self.setStatus(DirectoryStatus(touched: time, links: self.names.status(of: directory).links), of: directory)
+        var status = self.names.status(of: directory)
+        status.touched = time
+        self.setStatus(status, of: directory)
+    }
+
+    func setMoved(_ time: WallTime, of directory: UInt64) {
+        var status = self.names.status(of: directory)
+        status.moved = time
+        self.setStatus(status, of: directory)
+    }
+
+    /// Leaves the attributes in an object's metadata to the directory of that key, if there is one.
+    func keepAttributes(in metadata: [UInt8], at key: [UInt8]) {
+        guard self.sharesFiles, key.last == NameTree.slash, let directory = self.names.directory(at: key) else {
+            return
+        }
+        let all = DirectoryAttributes(in: self.names.keptAttributes(of: directory).filling(metadata))
+        if let encoded = all.encoded { self.setName(Key.directoryAttributes(directory), encoded) }
+    }
+
+    func forgetAttributes(of directory: UInt64) {
+        let key = Key.directoryAttributes(directory)
+        if self.names.map[key] != nil { self.setName(key, nil) }
     }
 
     private func setStatus(_ status: DirectoryStatus, of directory: UInt64) {
-        self.setName(Key.directoryStatus(directory), [UInt8](words: status.touched, status.links))
+        self.setName(Key.directoryStatus(directory), status.encoded)
     }
 
     /// - Parameter directory: one that was removed, or 0.
     func forgetDirectory(_ directory: UInt64) {
         guard directory != 0, self.inodeTime != nil else { return }
         self.setName(Key.directoryStatus(directory), nil)
+        self.forgetAttributes(of: directory)
         self.map[Key.parent(directory)] = nil
     }
 

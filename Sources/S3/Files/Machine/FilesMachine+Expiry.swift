@@ -34,8 +34,15 @@ extension FilesMachine {
         }
     }
 
+    /// Only commands have a version, and a step also comes with entries that have none. So the state notes what commands have shown.
+    func noteVersionForSweeps() {
+        guard self.sharesFiles, !self.lifecycle.rules.isEmpty, self.map[Key.sweepSharesFiles] == nil else { return }
+        self.map[Key.sweepSharesFiles] = [1]
+    }
+
     func expire(at now: WallTime) {
         guard !self.lifecycle.rules.isEmpty, var sweep = self.sweep, sweep.due <= now else { return }
+        self.sharesFiles = self.map[Key.sweepSharesFiles] != nil
         var work = 0
         while work < Self.sweepWork {
             let entriesBefore = self.map.count
@@ -65,7 +72,8 @@ extension FilesMachine {
     private func examineObject(from position: [UInt8], at now: WallTime) -> [UInt8]? {
         var walk = self.names.walk(from: position)
         guard let (key, file) = self.names.next(&walk) else { return nil }
-        if let expiry = self.lifecycle.expiry(of: self.record(file), at: key), expiry.time <= now.wholeSeconds {
+        let object = self.record(file).asObject(moved: walk.moved)
+        if let expiry = self.lifecycle.expiry(of: object, at: key), expiry.time <= now.wholeSeconds {
             _ = self.delete(ObjectName(key), .none, at: now)
         }
         return key

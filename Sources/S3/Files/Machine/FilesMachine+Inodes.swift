@@ -117,6 +117,7 @@ extension FilesMachine {
     private func status(ofDirectory directory: UInt64, file: UInt64, in names: NameTree) -> FileDescription {
         var description =
             file == 0 ? FileDescription(number: 0, size: 0, modified: self.created, tag: .none) : self.status(of: file)
+        description.metadata = names.keptAttributes(of: directory).filling(description.metadata)
         let own = names.status(of: directory)
         let changed = max(own.touched, description.status?.changed ?? self.created.nanoseconds)
         description.status = InodeStatus(inode: directory, links: own.links, changed: changed, touched: own.touched)

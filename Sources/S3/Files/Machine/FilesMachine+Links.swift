@@ -79,6 +79,7 @@ extension FilesMachine {
         var record = self.record(links[0].file)
         record.inode.number = address.inode
         record.isDraft = false
+        if self.sharesFiles { record.arrived = time }
         let file = self.publish(self.share(links[0].file, from: 0, length: record.size), record, at: key, time: time)
             .number
         for link in [links[0], Link(file: file, key: key)] { self.track(link, of: address.inode) }
@@ -86,7 +87,8 @@ extension FilesMachine {
         return .written(self.status(of: file))
     }
 
-    private func countLinks(of inode: UInt64, at time: WallTime) {
+    /// Gives all names of a tracked inode their number, and a new ctime.
+    func countLinks(of inode: UInt64, at time: WallTime) {
         let links = self.links(of: inode)
         for link in links {
             self.amend(link) {

@@ -17,7 +17,8 @@ extension FilesMachine {
                 guard let next = Self.end(of: prefix) else { break }
                 walk = names.walk(from: next)
             } else {
-                page.items.append(.object(key: key, self.record(file).description(file, withMetadata: false)))
+                let object = self.record(file).asObject(moved: walk.moved)
+                page.items.append(.object(key: key, object.description(file, withMetadata: false)))
                 last = key
             }
         }
@@ -74,7 +75,8 @@ extension FilesMachine {
             if isOlder { files.insert(latest.file, at: 0) }
         }
         return files.map { file in
-            let record = self.record(file)
+            let isInTree = latest.isCurrent && file == latest.file
+            let record = self.record(file).asObject(moved: isInTree ? self.names.lastMove(along: key) : .never)
             return VersionPage.Version(
                 key: key, id: record.version, isLatest: file == latest.file, isDeleteMarker: record.isDeleteMarker,
                 file: record.description(file, withMetadata: false))

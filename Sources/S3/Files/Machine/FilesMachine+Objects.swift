@@ -36,6 +36,7 @@ extension FilesMachine {
         let record = self.record(file)
         self.fileBytes &-= record.size
         self.removeLink(file, record)
+        self.keepAttributes(in: record.metadata, at: key)
         if !self.leaveToSnapshots(file, key) { self.drop(file) }
     }
 
@@ -87,10 +88,12 @@ extension FilesMachine {
         _ source: ContentSource, to destination: ContentDestination, _ record: FileRecord
     ) throws(FilesReply.Refusal) -> FilesReply {
         switch destination {
-        case .object(let key, let condition):
+        case .object(let key, let condition), .copy(let key, let condition):
             guard Self.isKey(key) else { throw .malformed }
             try self.check(condition, at: key)
-            if let file = try self.rewriteTracked(key, with: source, record) { return .written(file) }
+            if case .object = destination, let file = try self.rewriteTracked(key, with: source, record) {
+                return .written(file)
+            }
             return .written(self.publish(try self.take(source), record, at: key, time: record.modified))
         case .part(let upload, let key, let number):
             guard (1...Self.maxPartNumber).contains(number) else { throw .invalidPart }
@@ -100,7 +103,7 @@ extension FilesMachine {
             let file = self.newFile()
             self.map[Key.part(upload, number)] = [UInt8](words: file)
             return .written(self.store(record, extents, as: file).description(file))
-        case .handle(let handle): return try self.hold(source, by: handle, record)
+        case .handle(let handle): return .written(try self.hold(source, by: handle, record))
         }
     }
 
@@ -130,11 +133,25 @@ extension FilesMachine {
         guard let (file, isCurrent) = self.file(at: name.key, version: name.version) else {
             throw name.version == nil || self.versioning == nil && name.version == .null ? .noSuchKey : .noSuchVersion
         }
-        return self.noting(try self.object(file, range, limit: limit), of: file, at: name.key, isCurrent: isCurrent)
+        let moved = isCurrent ? self.names.lastMove(along: name.key) : .never
+        let reply = try self.object(file, moved: moved, range, limit: limit)
+        return self.noting(reply, of: file, at: name.key, isCurrent: isCurrent)
     }
 
-    func object(_ file: UInt64, _ range: FileRange, limit: UInt32) throws(FilesReply.Refusal) -> FilesReply {
-        let record = self.record(file)
+    func pin(_ name: ObjectName, by handle: Handle) throws(FilesReply.Refusal) -> FilesReply {
+        let found = try self.object(name, .all, limit: 0)
+        guard case .object(var object, _, _, _) = found.withoutNotes else { return found }
+        var record = FileRecord()
+        record.isPinned = true
+        let whole = ContentSource.file(key: name.key, number: object.number, offset: 0, length: object.size)
+        object.number = try self.hold(whole, by: handle, record).number
+        return .noted(found.notes, .object(object, offset: 0, length: object.size, []))
+    }
+
+    func object(_ file: UInt64, moved: WallTime, _ range: FileRange, limit: UInt32) throws(FilesReply.Refusal)
+        -> FilesReply
+    {
+        let record = self.record(file).asObject(moved: moved)
         guard !record.isDeleteMarker else { return .refused(.noSuchKey) }
         let (offset, length) = try range.resolved(in: record.size)
         let pieces = self.pieces(of: file, record, from: offset, length: length, limit: Int(limit))

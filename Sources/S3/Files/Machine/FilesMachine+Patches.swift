@@ -26,7 +26,7 @@ extension FilesMachine {
     func rewriteTracked(_ key: [UInt8], with source: ContentSource, _ new: FileRecord) throws(FilesReply.Refusal)
         -> FileDescription?
     {
-        // A copy by S3 keeps the tag too.
+        // A copy by S3 keeps the tag too. One from another bucket has the destination `copy`, and does not come here.
         if case .file = source { return nil }
         guard new.tag.parts == EntityTag.mountParts, let file = self.names.file(at: key),
             self.record(file).description(file).inode == new.tag.md5.low,
@@ -58,7 +58,11 @@ extension FilesMachine {
             record.tag = EntityTag(md5: Hash128(low: directory, high: 0), parts: EntityTag.mountParts)
             file = self.publish([], record, at: key, time: time).number
         }
-        self.amend(Link(file: file, key: key)) { $0.takeAttributes(of: patch) }
+        self.amend(Link(file: file, key: key)) {
+            $0.metadata = old.metadata
+            $0.takeAttributes(of: patch)
+        }
+        self.forgetAttributes(of: directory)
         if patch.lines.contains(where: { $0.name.elementsEqual(MetadataLine.modificationTime.utf8) }) {
             self.setTouched(0, of: directory)
         }
@@ -99,6 +103,7 @@ extension FilesMachine {
                 next.tag, next.modified, next.isDraft, next.version
             )
             record.upload = 0
+            if patch.tag != nil { record.arrived = nil }
             record.takeAttributes(of: patch)
             var editor = ExtentEditor(self, record)
             if let size = patch.truncation { editor.truncate(to: size) }

@@ -89,6 +89,7 @@ extension FilesMachine {
             // A file has one name for as long as it lives, which is what snapshots go by: this makes another, with its contents.
             var record = self.record(entry.file)
             record.isDraft = false
+            if self.sharesFiles { record.arrived = time }
             let inode = self.inode(of: entry.file)
             // As in POSIX, both names stay if they are links of one inode.
             guard self.names.file(at: newKey).map(self.inode(of:)) != inode else { return .done }
@@ -99,6 +100,7 @@ extension FilesMachine {
             self.markDeleted(key, at: time)
             self.lose(entry.file, key)
             self.setEntry(directory, name, nil)
+            if self.sharesFiles, record.inode.links > 1 { self.countLinks(of: inode, at: time) }
             return .written(file)
         }
         guard !newKey.starts(with: key) else { throw .insideItself }
@@ -114,6 +116,7 @@ extension FilesMachine {
         self.setEntry(directory, name, nil)
         let (newDirectory, newName) = self.makeDirectories(above: newKey)
         self.setEntry(newDirectory, newName, entry)
+        if self.sharesFiles { self.setMoved(time, of: entry.directory) }
         if self.map[Key.parent(entry.directory)] != nil { self.notePlaces(along: newKey) }
         if self.inodeTime != nil, entry.file != 0 {
             self.amend(Link(file: entry.file, key: newKey)) { $0.inode.changed = time.nanoseconds }

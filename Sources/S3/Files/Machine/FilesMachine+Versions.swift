@@ -105,6 +105,9 @@ extension FilesMachine {
             if !successor.continues(record), !(isSuspended && record.version == .null) {
                 record.isDraft = false
                 record.inode = InodeRecord()
+                if case let moved = self.names.lastMove(along: key), moved > record.asObject().modified {
+                    record.arrived = moved
+                }
                 self.addToHistory(self.share(file, from: 0, length: record.size), record, at: key, time: time)
             }
         } else if var marker = self.history(of: key, limit: 1).first {
@@ -141,14 +144,14 @@ extension FilesMachine {
         let found = self.file(at: key, version: version)
         let isMarker = found.map { self.record($0.file).isDeleteMarker } ?? false
         try self.check(condition, of: isMarker ? nil : found?.file)
-        if found?.isCurrent == true {
-            self.removeName(key)
-        } else if let entry = self.historyEntry(version, of: key) {
-            self.drop(self.detach(entry))
-        }
-        if self.names.file(at: key) == nil, let newest = self.history(of: key, limit: 1).first {
-            let record = self.record(newest.file)
-            if !record.isDeleteMarker { _ = self.put(self.forget(self.detach(newest)), record, at: key) }
+        let isCurrent = found?.isCurrent == true
+        if !isCurrent, let entry = self.historyEntry(version, of: key) { self.drop(self.detach(entry)) }
+        let heir = self.history(of: key, limit: 1).first.flatMap { self.record($0.file).isDeleteMarker ? nil : $0 }
+        // Removing the name first would take its directories along, and bring them back as others, without their attributes.
+        if isCurrent, heir == nil || !self.sharesFiles { self.removeName(key) }
+        if let heir, isCurrent || self.names.file(at: key) == nil {
+            let record = self.record(heir.file)
+            _ = self.put(self.forget(self.detach(heir)), record, at: key)
         }
         return ObjectNotes(version: version, isDeleteMarker: isMarker)
     }

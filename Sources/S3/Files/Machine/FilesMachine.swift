@@ -27,6 +27,8 @@ package final class FilesMachine: StateMachine {
     var lifecycle = Lifecycle()
     /// The time of the change that is being applied; nil if its version has no inodes. Not part of the state.
     var inodeTime: WallTime?
+    /// Whether the version of that change has `Feature.sharedFiles`. Not part of the state.
+    var sharesFiles = false
     /// The sum of the lengths of the chunks in `map`.
     package internal(set) var chunkBytes = 0
     package internal(set) var wear = ChunkWear()
@@ -110,9 +112,12 @@ package final class FilesMachine: StateMachine {
         var reply = FilesReply.refused(.malformed)
         if let command = try? FilesCommand(command), command.version <= call.version {
             self.inodeTime = call.version >= Feature.inodes.version ? call.time : nil
+            self.sharesFiles = call.version >= Feature.sharedFiles.version
             reply = self.outcome(of: command, at: call.time, version: call.version)
+            self.noteVersionForSweeps()
             switch (command, reply) {
             case (.write(_, .object(let key, _), _, _), .written(let file)),
+                (.write(_, .copy(let key, _), _, _), .written(let file)),
                 (.completeUpload(_, let key, _, _, _, _), .written(let file)):
                 reply = self.noting(reply, of: file.number, at: key)
             default: break
@@ -175,6 +180,7 @@ package final class FilesMachine: StateMachine {
                 self.drop(file)
             }
             return .done
+        case .pin(let name, let handle): return self.withAccess(try self.pin(name, by: handle))
         case .write(let source, let destination, let tag, let metadata):
             var record = FileRecord()
             record.modified = time
@@ -249,14 +255,15 @@ package final class FilesMachine: StateMachine {
         switch query {
         case .object(let key, 0, let range, let limit): return try self.object(ObjectName(key), range, limit: limit)
         case .object(let key, let snapshot, let range, let limit):
-            guard let file = try self.tree(snapshot).file(at: key) else { throw .noSuchKey }
-            return try self.object(file, range, limit: limit)
+            let names = try self.tree(snapshot)
+            guard let file = names.file(at: key) else { throw .noSuchKey }
+            return try self.object(file, moved: names.lastMove(along: key), range, limit: limit)
         case .version(let key, let version, let range, let limit):
             return try self.object(ObjectName(key, version: version), range, limit: limit)
         case .versions(let listing, let version): return .versions(self.versionPage(listing, after: version))
-        case .withAccess(let query):
-            return .withAccess(
-                policy: self.value(of: .policy) ?? [], acl: self.value(of: .acl) ?? [], self.reply(to: query))
+        case .withAccess(let query): return self.withAccess(self.reply(to: query))
+        case .savedDirectory(let key, let snapshot, let after, let limit):
+            return try self.savedEntries(of: key, snapshot: snapshot, after: after, limit: limit)
         case .handle(let handle, let offset, let limit):
             guard let file = self.map[Key.handle(handle)]?.word(at: 0) else { throw .notHeld }
             return .pieces(self.pieces(of: file, self.record(file), from: offset, length: .max, limit: Int(limit)))
@@ -303,7 +310,7 @@ package final class FilesMachine: StateMachine {
 }
 
 extension FileRange {
-    func resolved(in size: UInt64) throws(FilesReply.Refusal) -> (offset: UInt64, length: UInt64) {
+    package func resolved(in size: UInt64) throws(FilesReply.Refusal) -> (offset: UInt64, length: UInt64) {
         switch self {
         case .all: return (0, size)
         case .from(let first, let last):
