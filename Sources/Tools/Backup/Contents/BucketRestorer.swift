@@ -1,6 +1,7 @@
 import AdminAPI
 import BackupFormat
 import Files
+import Replication
 
 /// Writes the objects of a backup into a bucket, then reads them back and compares them.
 struct BucketRestorer {
@@ -32,7 +33,7 @@ struct BucketRestorer {
         var loader = BucketLoader(self.bucket, lastNumber: stream.lastNumber)
         try self.forEachEntry { try loader.add($0, from: self.reader) }
         try loader.commit()
-        try self.forEachEntry(self.compare)
+        try self.forEachEntry { try self.compare($0, hasTime: ==) }
     }
 
     /// Into a live bucket, whose settings and other objects stay.
@@ -56,7 +57,8 @@ struct BucketRestorer {
             try loader.add(unlinked, from: self.reader)
         }
         try loader.commit()
-        try self.forEachEntry { if !untouched.contains($0.key) { try self.compare($0) } }
+        // Below a directory that was renamed, no object is older than the rename.
+        try self.forEachEntry { if !untouched.contains($0.key) { try self.compare($0, hasTime: >=) } }
         return differing
     }
 
@@ -67,15 +69,16 @@ struct BucketRestorer {
         if let cause = found.cause, !found.keys.isEmpty || found.endsAfter != self.losses.endsAfter { throw cause }
     }
 
-    private func compare(_ entry: RestoredEntry) throws {
-        guard try !self.matches(entry) else { return }
+    private func compare(_ entry: RestoredEntry, hasTime: (_ found: UInt64, _ wanted: UInt64) -> Bool) throws {
+        guard try !self.matches(entry, hasTime) else { return }
         throw BackupError("\(listed(keys: [entry.key])) differs from the backup after it was restored")
     }
 
-    private func matches(_ entry: RestoredEntry) throws -> Bool {
+    private func matches(_ entry: RestoredEntry, _ hasTime: (UInt64, UInt64) -> Bool) throws -> Bool {
         guard let wanted = entry.object else { return try self.bucket.hasDirectory(entry.key) }
         guard let (file, beginning) = try self.bucket.object(entry.key, limit: BucketLoader.smallBytes),
-            file.size == wanted.size, file.tag == wanted.tag, file.modified == wanted.modified,
+            file.size == wanted.size, file.tag == wanted.tag,
+            hasTime(file.modified.nanoseconds, wanted.modified.nanoseconds),
             file.metadata == wanted.metadata, try self.reader.read(beginning.count) == beginning
         else { return false }
         var offset = UInt64(beginning.count)

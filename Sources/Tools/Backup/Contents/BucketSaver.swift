@@ -22,11 +22,7 @@ struct BucketSaver {
         let hasInodes = try self.snapshot.hasInodes()
         var pending: [(directory: [UInt8], after: [UInt8])] = [([], [])]
         while let (directory, after) = pending.popLast() {
-            let query: FilesQuery =
-                hasInodes
-                ? .inode(.directory(key: directory, after: after, limit: 256))
-                : .directory(key: directory, after: after, limit: 256)
-            let reply = try self.snapshot.call(.ask(query))
+            let reply = try self.entries(of: directory, after: after, hasInodes: hasInodes)
             guard case .entries(let entries, let isTruncated) = reply else { throw BucketClient.unexpectedReply }
             if isTruncated, let last = entries.last { pending.append((directory, last.name)) }
             for entry in entries {
@@ -35,6 +31,15 @@ struct BucketSaver {
                 if key.last == UInt8(ascii: "/") { pending.append((key, [])) }
             }
         }
+    }
+
+    private func entries(of key: [UInt8], after: [UInt8], hasInodes: Bool) throws -> FilesReply {
+        let limit = UInt32(RestoredEntry.maxCount)
+        guard hasInodes else { return try self.snapshot.call(.ask(.directory(key: key, after: after, limit: limit))) }
+        let reply = try self.snapshot.reply(to: .ask(.savedDirectory(key: key, after: after, limit: limit)), [])
+        if case .entries = reply { return reply }
+        // While a node does not know that query, S3 and mounts have the same times.
+        return try self.snapshot.call(.ask(.inode(.directory(key: key, after: after, limit: limit))))
     }
 
     private mutating func omit(_ key: [UInt8]) throws {
