@@ -75,10 +75,11 @@ import Testing
             "GetBucketPolicy": "getPolicy", "PutBucketPolicy": "putPolicy", "DeleteBucketPolicy": "deletePolicy",
             "GetBucketVersioning": "getVersioning", "PutBucketVersioning": "putVersioning",
             "PutBucketAcl": "putBucketACL", "PutObjectAcl": "putObjectACL",
-            "GetObjectLockConfiguration": "getAbsentSetting",
+            "GetObjectLockConfiguration": "getAbsentSetting", "GetBucketEncryption": "getEncryption",
+            "PutBucketEncryption": "putEncryption", "DeleteBucketEncryption": "deleteAbsentSetting",
         ]
         for name in [
-            "BucketEncryption", "BucketWebsite", "BucketReplication",
+            "BucketWebsite", "BucketReplication",
             "PublicAccessBlock", "BucketOwnershipControls",
         ] {
             (served["Get" + name], served["Delete" + name]) = ("getAbsentSetting", "deleteAbsentSetting")
@@ -92,7 +93,7 @@ import Testing
 
     /// In the names of options that these calls do not have here.
     private static let lacking = [
-        "server-side-encryption", "x-amz-object-lock", "x-amz-grant-", "xxhash", "write-offset", "x-amz-if-match-",
+        "server-side-encryption-", "x-amz-object-lock", "x-amz-grant-", "xxhash", "write-offset", "x-amz-if-match-",
         "bucket-namespace", "max-directory-buckets",
     ]
 

@@ -19,6 +19,8 @@ final class LocalSpaces: SpaceGateway, SpaceDirectory {
     private let delay: TimeAmount
     private let loop: any EventLoop
     private let version: UInt16
+    /// Stands for another client.
+    var afterRead: (FilesMachine) -> Void = { _ in }
 
     init(_ loop: any EventLoop, delay: TimeAmount, version: UInt16) {
         self.version = version
@@ -36,14 +38,17 @@ final class LocalSpaces: SpaceGateway, SpaceDirectory {
 
     func read(_ query: [UInt8], in group: GroupID, _ answer: @escaping (SpaceAnswer) -> Void) {
         var call = self.call()
-        _ = query.withUnsafeBytes { self.machines[group]!.read($0, &call) }
+        guard let machine = self.machines[group] else { return answer(.refused(.unknownGroup)) }
+        _ = query.withUnsafeBytes { machine.read($0, &call) }
+        self.afterRead(machine)
         answer(.reply(call.reply))
     }
 
     func write(_ command: [UInt8], to group: GroupID, _ answer: @escaping (SpaceAnswer) -> Void) {
         var call = self.call()
-        _ = command.withUnsafeBytes { self.machines[group]!.apply($0, &call) }
-        self.machines[group]!.advance(&call)
+        guard let machine = self.machines[group] else { return answer(.refused(.unknownGroup)) }
+        _ = command.withUnsafeBytes { machine.apply($0, &call) }
+        machine.advance(&call)
         guard self.delay > .zero else { return answer(.reply(call.reply)) }
         self.loop.assumeIsolated().scheduleTask(in: self.delay) { answer(.reply(call.reply)) }
     }
@@ -57,6 +62,9 @@ final class LocalSpaces: SpaceGateway, SpaceDirectory {
         self.groups[name] = group
         answer(.success(group))
     }
+
+    /// As one that is deleted just after each listing.
+    func listDeletedBucket(_ name: String) { self.groups[name] = GroupID(space: 1000, shard: 0) }
 
     var contentsView: ContentsView {
         ContentsView(
@@ -77,7 +85,8 @@ final class LocalSpaces: SpaceGateway, SpaceDirectory {
 /// A server for one test, with the bucket "photos".
 func withServer(
     idleTimeout: TimeAmount = .seconds(60), delay: TimeAmount = .zero, memory: Int = 64 << 20, domain: String? = nil,
-    version: UInt16 = Feature.bucketSettings.version,
+    version: UInt16 = Feature.bucketSettings.version, hasEncryptedVolume: Bool = false,
+    prepare: @escaping @Sendable (LocalSpaces) -> Void = { _ in },
     _ body: (S3Client) async throws -> Void
 ) async throws {
     let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
@@ -88,16 +97,16 @@ func withServer(
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let cluster = ClusterID(high: 1, low: 1)
     let disk = try ChunkDisk(directory: directory, key: HashKey(cluster), segmentBytes: 8 << 20) { 0 }
+    var storage = ChunkStoreOptions(
+        cluster: cluster, member: LocalSpaces.member, run: 1, key: [1], host: "127.0.0.1", memory: memory)
+    storage.hasEncryptedVolume = hasEncryptedVolume
     let chunks = ChunkStore(
-        ChunkStoreOptions(
-            cluster: cluster, member: LocalSpaces.member, run: 1, key: [1], host: "127.0.0.1",
-            memory: memory),
-        disk: disk,
-        loop: loop, chunkLoop: serverLoop, logger: Logger(label: "chunks"))
+        storage, disk: disk, loop: loop, chunkLoop: serverLoop, logger: Logger(label: "chunks"))
     defer { chunks.close() }
     let server = try await loop.submit {
         let spaces = LocalSpaces(loop, delay: delay, version: version)
         spaces.create("photos", .files) { _ in }
+        prepare(spaces)
         var options = S3ServerOptions(node: 1, run: 1, accessKey: S3Client.accessKey, secretKey: S3Client.secret)
         options.idleTimeout = idleTimeout
         options.domain = domain

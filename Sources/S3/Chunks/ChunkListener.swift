@@ -213,8 +213,7 @@ enum ChunkQuestion {
     case ask(GroupID, [ChunkName])
 
     init(_ frame: ChunkFrame) throws(MalformedBytes) {
-        let bytes = Array(frame.body.readableBytesView)
-        let result: Result<ChunkQuestion, MalformedBytes> = bytes.withUnsafeBytes { bytes in
+        let result: Result<ChunkQuestion, MalformedBytes> = frame.body.withUnsafeReadableBytes { bytes in
             do throws(MalformedBytes) { return .success(try Self.parse(frame.kind, bytes)) } catch {
                 return .failure(error)
             }

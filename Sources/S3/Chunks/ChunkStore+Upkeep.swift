@@ -99,6 +99,8 @@ extension ChunkStore {
 
     private func keepUp(_ space: FilesSpace) async {
         let upkeep = self.upkeep(of: space.group)
+        let declaration = Task { await self.declareVolume(in: space.group) }
+        defer { declaration.cancel() }
         while let pause = try? await self.reconcile(space, upkeep) {
             await upkeep.alarm.sleep(for: .nanoseconds(pause))
         }

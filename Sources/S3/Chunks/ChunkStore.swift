@@ -18,6 +18,8 @@ package struct ChunkStoreOptions: Sendable {
     /// Bytes that contents may take on their way, all transfers together.
     package var memory: Int
     package var encryption = PeerEncryption.auto
+    /// By the operator's word.
+    package var hasEncryptedVolume = false
     /// Looks after its spaces by itself; tests take each step when it is its turn.
     package var keepsUp = true
 

@@ -14,14 +14,20 @@ package struct FilesService: Service {
     package let ports: [ServicePort]
     private let domain: String?
     private let memory: Int?
+    private let hasEncryptedVolume: Bool
 
     /// - Parameters:
     ///   - domain: in lower case. Hosts under it name a bucket.
     ///   - memory: bytes that contents may take in transit. By default an eighth of the node's limit, within bounds.
-    package init(s3: (host: String, port: Int), chunks: (host: String, port: Int), domain: String?, memory: Int?) {
+    ///   - hasEncryptedVolume: the operator declares that the data directory is on one.
+    package init(
+        s3: (host: String, port: Int), chunks: (host: String, port: Int), domain: String?, memory: Int?,
+        hasEncryptedVolume: Bool = false
+    ) {
         self.ports = [ServicePort("files", chunks, for: .peers), ServicePort("s3", s3, for: .clients)]
         self.domain = domain
         self.memory = memory
+        self.hasEncryptedVolume = hasEncryptedVolume
     }
 
     package func open(_ context: ServiceContext) throws -> OpenService {
@@ -55,6 +61,7 @@ package struct FilesService: Service {
             cluster: identity.cluster, member: identity.member, run: identity.run, key: context.directory.seed.key,
             host: context.advertisedHost,
             memory: self.memory ?? min(max(configuration.maxMemory / 8, 32 << 20), 512 << 20))
+        options.hasEncryptedVolume = self.hasEncryptedVolume
         options.keys = context.peerKeys
         options.encryption = configuration.peerEncryption
         return ChunkStore(

@@ -8,6 +8,7 @@ enum Operation: Equatable {
     case listObjects, listVersions, listUploads, deleteObjects, mount
     case getBucketACL, putBucketACL, getPolicy, putPolicy, deletePolicy
     case getLifecycle, putLifecycle, deleteLifecycle, getVersioning, putVersioning
+    case getEncryption, putEncryption
     case getCORS, putCORS, deleteCORS, getBucketTags, putBucketTags, deleteBucketTags
     /// Of a setting that no bucket has here: the error that says so.
     case getAbsentSetting(code: String, message: String)
@@ -77,13 +78,17 @@ struct Route {
             .putPolicy, .PUT, .bucket, ["policy"], headers: Self.checksums + ["x-amz-confirm-remove-self-bucket-access"]
         ),
         Route(.deletePolicy, .DELETE, .bucket, ["policy"]),
-        Route(.getLifecycle, .GET, .bucket, ["lifecycle"]),
+        // MinIO's clients ask for the time of the last change too, and do without it.
+        Route(.getLifecycle, .GET, .bucket, ["lifecycle"], parameters: ["withUpdatedAt"]),
         Route(
             .putLifecycle, .PUT, .bucket, ["lifecycle"],
             headers: Self.checksums + ["x-amz-transition-default-minimum-object-size"]),
         Route(.deleteLifecycle, .DELETE, .bucket, ["lifecycle"]),
         Route(.getVersioning, .GET, .bucket, ["versioning"]),
         Route(.putVersioning, .PUT, .bucket, ["versioning"], headers: Self.checksums),
+        Route(.getEncryption, .GET, .bucket, ["encryption"]),
+        Route(.putEncryption, .PUT, .bucket, ["encryption"], headers: Self.checksums),
+        Route(.deleteAbsentSetting, .DELETE, .bucket, ["encryption"]),
         Route(.getCORS, .GET, .bucket, ["cors"]),
         Route(.putCORS, .PUT, .bucket, ["cors"], headers: Self.checksums),
         Route(.deleteCORS, .DELETE, .bucket, ["cors"]),
@@ -100,13 +105,14 @@ struct Route {
             ]
         } + Self.defaultSettings.map { name, document in Route(.getDefaultSetting(document), .GET, .bucket, [name]) }
 
-    static let putObject = Route(.putObject, .PUT, .object, headers: Self.writeConditions + Self.checksums)
+    static let putObject = Route(
+        .putObject, .PUT, .object, headers: Self.writeConditions + Self.checksums + Self.encryption)
 
     private static let ofObjects = [
         Route(.getObject, .GET, .object, parameters: Self.reading, headers: Self.readConditions + ["if-range"]),
         Route(.getObject, .HEAD, .object, parameters: Self.reading, headers: Self.readConditions + ["if-range"]),
         Self.putObject,
-        Route(.copyObject, .PUT, .object, headers: Self.writeConditions + Self.copying),
+        Route(.copyObject, .PUT, .object, headers: Self.writeConditions + Self.copying + Self.encryption),
         Route(.deleteObject, .DELETE, .object, parameters: ["versionId"], headers: Self.writeConditions),
         Route(
             .describeObject, .GET, .object, ["attributes"], parameters: ["versionId"],
@@ -116,7 +122,7 @@ struct Route {
         Route(.getObjectTags, .GET, .object, ["tagging"], parameters: ["versionId"]),
         Route(.putObjectTags, .PUT, .object, ["tagging"], parameters: ["versionId"], headers: Self.checksums),
         Route(.deleteObjectTags, .DELETE, .object, ["tagging"], parameters: ["versionId"]),
-        Route(.beginUpload, .POST, .object, ["uploads"]),
+        Route(.beginUpload, .POST, .object, ["uploads"], headers: Self.encryption),
         Route(.putPart, .PUT, .object, ["uploadId", "partNumber"], headers: Self.checksums),
         Route(
             .copyPart, .PUT, .object, ["uploadId", "partNumber"], headers: Self.copying + ["x-amz-copy-source-range"]),
@@ -141,15 +147,12 @@ struct Route {
     private static let writeConditions = ["if-match", "if-none-match"]
     private static let readConditions = Self.writeConditions + ["if-modified-since", "if-unmodified-since"]
     private static let checksums = ChecksumAlgorithm.allCases.map(\.header) + ["x-amz-trailer"]
+    private static let encryption = [Exchange.encryptionHeader]
     private static let copying =
         ["x-amz-copy-source", "x-amz-source-expected-bucket-owner"]
         + Self.readConditions.map { "x-amz-copy-source-\($0)" }
 
     private static let absentSettings = [
-        (
-            "encryption", "ServerSideEncryptionConfigurationNotFoundError",
-            "The server side encryption configuration was not found."
-        ),
         ("website", "NoSuchWebsiteConfiguration", "The specified bucket does not have a website configuration."),
         (
             "object-lock", "ObjectLockConfigurationNotFoundError",

@@ -62,9 +62,7 @@ struct S3Error: Error {
             )
         case .conditionFailed: self = .preconditionFailed
         case .changed:
-            self.init(
-                .conflict, "OperationAborted",
-                "The object was replaced while the request was carried out. Please try again.")
+            self = .slowDown("The object changed too often while the request was carried out. Please try again.")
         case .moved: self = .slowDown("The cluster's nodes have just changed. Please try again.")
         case .notHeld:
             self = .slowDown("The node was restarted meanwhile, or has only just joined. Please try again.")

@@ -49,7 +49,9 @@ extension S3Server {
     private static func usage(_ node: FilesClient, _ chunks: ChunkStore) async throws -> FilesUsage {
         var rows: [FilesUsage.Space] = []
         for space in try await node.spaces() {
-            guard case .usage(let files, let bytes, _) = try await node.ask(.usage, in: space.group) else { continue }
+            guard case .usage(let files, let bytes, _)? = try await space.unlessDeleted(.usage, through: node) else {
+                continue
+            }
             let here = chunks.usage(of: space.group)
             let kept = try await Self.kept(in: space, node).bytes
             rows.append(
@@ -97,8 +99,8 @@ extension S3Server {
         var all: [(Bucket, String, AccessKey)] = []
         for bucket in try await node.spaces() {
             guard
-                case .settings(let settings) = try await node.ask(
-                    .settings(prefix: AccessKey.settingPrefix), in: bucket.group)
+                case .settings(let settings)? = try await bucket.unlessDeleted(
+                    .settings(prefix: AccessKey.settingPrefix), through: node)
             else { continue }
             for setting in settings {
                 let id = String(decoding: setting.name.dropFirst(AccessKey.settingPrefix.count), as: UTF8.self)

@@ -103,6 +103,8 @@ package final class S3Server: SpaceServer {
         self.serverLoop.execute { listener.close() }
     }
 
+    package func spacesChanged() { self.listener?.service.buckets.forget() }
+
     package func outageChanged(_ outage: Outage) {
         self.listener?.isFenced.store(outage.isFenced, ordering: .relaxed)
         self.listener?.isCutOff.store(outage.isCutOff, ordering: .relaxed)
@@ -130,7 +132,7 @@ extension S3Server: CountingServer {
 final class S3Listener: Sendable {
     private typealias Connection = NIOAsyncChannel<HTTPServerRequestPart, HTTPServerResponsePart>
 
-    private let service: S3Service
+    let service: S3Service
     private let options: S3ServerOptions
     /// The port's, and those of the connections.
     private let channels = Mutex<[ObjectIdentifier: any Channel]>([:])

@@ -9,10 +9,26 @@ import Synchronization
 /// A space as S3 shows it.
 typealias Bucket = FilesSpace
 
+extension Bucket {
+    /// For those who go through all buckets: nil if this one was deleted since they were listed.
+    func unlessDeleted(_ query: FilesQuery, through node: FilesClient) async throws -> FilesReply? {
+        do {
+            return try await node.ask(query, in: self.group)
+        } catch FilesFailure.declined(.unknownGroup) {
+            return nil
+        } catch {
+            // A question that is under way when its group ends gets no answer.
+            guard try await node.spaces().contains(where: { $0.group == self.group }) else { return nil }
+            throw error
+        }
+    }
+}
+
 /// What all connections share.
 final class S3Service: Sendable {
     let node: FilesClient
     let chunks: ChunkStore
+    let buckets: BucketList
     let keys: AccessKeys
     let logger: Logger
     let domain: String?
@@ -28,6 +44,7 @@ final class S3Service: Sendable {
     init(_ options: S3ServerOptions, node: FilesClient, chunks: ChunkStore, logger: Logger) {
         self.node = node
         self.chunks = chunks
+        self.buckets = BucketList(node)
         self.keys = AccessKeys(S3Key(id: options.accessKey, secret: options.secretKey), options.authenticator)
         self.logger = logger
         self.domain = options.domain

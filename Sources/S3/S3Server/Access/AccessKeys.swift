@@ -78,8 +78,8 @@ final class AccessKeys: Sendable {
         }
         for bucket in bucket.map({ [$0] }) ?? buckets {
             guard
-                case .settings(let settings) = try await node.ask(
-                    .settings(prefix: AccessKey.setting(id)), in: bucket.group),
+                case .settings(let settings)? = try await bucket.unlessDeleted(
+                    .settings(prefix: AccessKey.setting(id)), through: node),
                 let setting = settings.first(where: { $0.name == AccessKey.setting(id) }),
                 let key = AccessKey(setting: setting.value, bucket: bucket.name)
             else { continue }

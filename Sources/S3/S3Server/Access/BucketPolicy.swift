@@ -17,6 +17,8 @@ struct BucketPolicy {
 
     /// Patterns of keys. The bucket itself has the empty key.
     private var grants: [Action: Set<[UInt8]>] = [:]
+    /// One for each statement that grants `listBucket`.
+    private var listings: [PrefixCondition] = []
 
     init(parsing bytes: [UInt8], bucket: String) throws(S3Error) {
         guard bytes.count <= Self.maxBytes, let document = JSONValue(parsing: bytes) else {
@@ -27,11 +29,12 @@ struct BucketPolicy {
             throw Self.malformed("its Version must be 2012-10-17")
         }
         for statement in policy["Statement"]?.list ?? [] { try self.add(statement, bucket: bucket) }
-        guard !self.grants.isEmpty else { throw Self.malformed("it has no Statement") }
+        guard !self.grants.isEmpty || !self.listings.isEmpty else { throw Self.malformed("it has no Statement") }
     }
 
     private mutating func add(_ value: JSONValue, bucket: String) throws(S3Error) {
-        let statement = try Self.members(of: value, among: ["Sid", "Effect", "Principal", "Action", "Resource"])
+        let statement = try Self.members(
+            of: value, among: ["Sid", "Effect", "Principal", "Action", "Resource", "Condition"])
         guard statement["Effect"] == .string("Allow") else {
             throw Self.malformed("only the Effect Allow is supported")
         }
@@ -46,6 +49,10 @@ struct BucketPolicy {
         guard let names = statement["Action"]?.list, !names.isEmpty else {
             throw Self.malformed("an Action is missing")
         }
+        guard let condition = statement["Condition"].map({ PrefixCondition($0) }) ?? PrefixCondition() else {
+            throw Self.malformed(
+                "the only Condition is StringEquals or StringLike on s3:prefix, without variables and ?")
+        }
         for name in names {
             guard let action = Action.allCases.first(where: { $0.rawValue.lowercased() == name.text?.lowercased() })
             else {
@@ -56,7 +63,13 @@ struct BucketPolicy {
             guard !fitting.isEmpty else {
                 throw Self.malformed("\(action.rawValue) applies to no Resource of its statement")
             }
-            self.grants[action, default: []].formUnion(fitting)
+            if action == .listBucket {
+                self.listings.append(condition)
+            } else if statement["Condition"] == nil {
+                self.grants[action, default: []].formUnion(fitting)
+            } else {
+                throw Self.malformed("a Condition applies only to \(Action.listBucket.rawValue)")
+            }
         }
     }
 
@@ -88,12 +101,16 @@ struct BucketPolicy {
         S3Error(.badRequest, "MalformedPolicy", "The policy is refused: \(reason).")
     }
 
+    /// - Parameter prefix: of a listing that has one.
+    func allowsListing(prefix: [UInt8]?) -> Bool { self.listings.contains { $0.holds(for: prefix) } }
+
+    /// For the other actions.
     func allows(_ action: Action, key: [UInt8]) -> Bool {
         self.grants[action]?.contains { Self.matches($0, key) } ?? false
     }
 
     /// Each `*` stands for any bytes. It never backtracks.
-    private static func matches(_ pattern: [UInt8], _ key: [UInt8]) -> Bool {
+    static func matches(_ pattern: [UInt8], _ key: [UInt8]) -> Bool {
         let literals = pattern.split(separator: UInt8(ascii: "*"), omittingEmptySubsequences: false)
         guard literals.count > 1, let first = literals.first, let last = literals.last else { return pattern == key }
         guard key.starts(with: first) else { return false }

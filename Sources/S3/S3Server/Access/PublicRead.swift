@@ -11,6 +11,8 @@ struct PublicRead {
     private let action: BucketPolicy.Action
     private let bucket: String
     private let key: [UInt8]
+    /// Of a listing that has one.
+    private let prefix: [UInt8]?
 
     /// Nil for a call that is never public.
     init?(_ operation: Operation, _ request: S3Request) {
@@ -22,12 +24,13 @@ struct PublicRead {
         }
         self.bucket = request.bucket
         self.key = request.key
+        self.prefix = operation == .listObjects ? request.bytes("prefix") : nil
     }
 
     func maySee(_ reply: FilesReply, policy: [UInt8], acl: [UInt8]) -> Bool {
         // The policy of a bucket that was restored under another name does not parse, and grants nothing.
         let policy = policy.isEmpty ? nil : try? BucketPolicy(parsing: policy, bucket: self.bucket)
-        let mayList = CannedACL(setting: acl) == .publicRead || policy?.allows(.listBucket, key: []) == true
+        let mayList = CannedACL(setting: acl) == .publicRead || policy?.allowsListing(prefix: self.prefix) == true
         let isGranted = policy?.allows(self.action, key: self.key) == true
         switch (self.action, reply.withoutNotes) {
         case (.listBucket, _), (.getObject, .refused(.noSuchKey)): return mayList

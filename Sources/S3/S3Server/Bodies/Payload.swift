@@ -92,7 +92,7 @@ struct AnswerParts {
         self.watch = watch
     }
 
-    func write(_ parts: HTTPServerResponsePart...) async throws {
+    func write(_ parts: [HTTPServerResponsePart]) async throws {
         self.watch.begin()
         defer { self.watch.end() }
         try await self.outbound.write(contentsOf: parts)
@@ -103,7 +103,10 @@ struct AnswerParts {
         // In pieces, so that the watch sees a client that is slow and not gone.
         for start in stride(from: 0, to: contents.count, by: Self.sliceBytes) {
             let slice = ByteBuffer(bytes: contents[start..<min(start + Self.sliceBytes, contents.count)])
-            try await self.writeThrough(.body(.byteBuffer(slice)))
+            let part = HTTPServerResponsePart.body(.byteBuffer(slice))
+            guard start + Self.sliceBytes < contents.count else { return try await self.writeThrough(part) }
+            let written: EventLoopFuture<Void> = self.channel.writeAndFlush(part)
+            written.whenSuccess { [watch] in watch.begin() }
         }
     }
 

@@ -22,7 +22,9 @@ extension Exchange {
         let (prefix, after) = (self.request.value("prefix") ?? "", self.request.value("continuation-token") ?? "")
         let wanted = buckets.filter { self.mayRead($0) && $0.name.utf8.starts(with: prefix.utf8) && $0.name > after }
         for bucket in wanted.prefix(limit) {
-            guard case .usage(_, _, let created) = try await self.node.ask(.usage, in: bucket.group) else { continue }
+            guard case .usage(_, _, let created)? = try await bucket.unlessDeleted(.usage, through: self.node) else {
+                continue
+            }
             // Nobody has written to it yet.
             shown.append((bucket.name, created.nanoseconds == 0 ? .now : Timestamp(created)))
         }
@@ -134,6 +136,7 @@ extension Exchange {
     private func change(
         _ change: @escaping @Sendable (any SpaceDirectory, @escaping (SpaceRefusal?) -> Void) -> Void
     ) async throws {
+        defer { self.server.buckets.forget() }
         do { try await self.node.change(change) } catch let refusal as SpaceRefusal {
             switch refusal.kind {
             case .refused: throw S3Error(.conflict, "BucketAlreadyExists", "The space is not changed: \(refusal).")

@@ -73,6 +73,9 @@ extension Exchange {
     private func find(_ name: ObjectName, _ range: FileRange, limit: UInt32, in bucket: Bucket) async throws
         -> FilesReply
     {
+        if let pinned, pinned.name == name, pinned.group == bucket.group {
+            return try await pinned.reply(for: range, limit: limit, through: self.node)
+        }
         if let version = name.version {
             let query = FilesQuery.version(key: name.key, version, range, limit: limit)
             if bucket.snapshot == 0, let reply = try await Self.ifUnderstood({ try await self.ask(query, in: bucket) })

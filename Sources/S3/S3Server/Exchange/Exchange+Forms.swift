@@ -30,6 +30,7 @@ extension Exchange {
         (self.request.key, self.request.headers) = (form.key, try form.headers())
         try Route.putObject.checkHeaders(of: self.request)
         try self.request.checkTarget()
+        try await self.settleEncryption()
         self.payload = try Payload(self.request, self.parts, payload: form.payload, signatures: nil, proceed: {})
         try self.payload!.readFile(of: decoder)
         try await self.confirm(form, try await self.receiveObject(in: bucket))

@@ -26,21 +26,21 @@ extension Exchange {
     }
 
     func getObject(in bucket: Bucket) async throws {
-        for _ in 0..<5 {
-            do { return try await self.tryToGetObject(in: bucket) } catch FilesFailure.refused(.changed) {
-                // Replaced since it was found: the new one is what the client wants.
-            }
+        try await self.withStableObject(try self.request.object(), in: bucket) {
+            try await self.tryToGetObject(in: bucket)
         }
-        try await self.tryToGetObject(in: bucket)
     }
 
     private func tryToGetObject(in bucket: Bucket) async throws {
         let isHead = self.request.method == .HEAD
         var range = S3Request.range(self.request.header("range"))
         var (part, partCount): (Int?, Int?) = (nil, nil)
+        // The file for which the range was chosen.
+        var ranged: UInt64?
         if self.request.has("partNumber") {
             let number = try self.request.number("partNumber", default: 1, 1...Int(FilesMachine.maxPartNumber))
             let whole = try await self.lookAtTarget(in: bucket)
+            ranged = whole.file.number
             let sizes = ObjectMetadata(whole.file.metadata)[ObjectMetadata.parts]
             guard let place = UploadedParts.place(of: number, in: sizes ?? "\(whole.file.size)") else {
                 throw S3Error(.badRequest, "InvalidPart", "The object has no part \(number).")
@@ -48,7 +48,6 @@ extension Exchange {
             if sizes != nil { (part, partCount) = (number, place.count) }
             if place.size > 0 { range = .from(place.offset, last: place.offset + place.size - 1) }
         }
-        var ranged: UInt64?
         if part == nil, range != .all, self.request.header("if-range") != nil {
             let file = try await self.lookAtTarget(in: bucket).file
             if self.request.wantsRange(of: file) { ranged = file.number } else { range = .all }
@@ -94,6 +93,9 @@ extension Exchange {
             }
             if !self.hasAnswered { try await self.begin(status, headers, length: found.length) }
             try await self.write(contents: bytes)
+        }
+        if found.pieces.count == 1, case .bytes(let bytes) = found.pieces[0], bytes.count == found.length {
+            return try await self.answer(status, headers, bytes)
         }
         // Nobody holds on to a small object: where its contents are gone it was replaced, or no copy can be read.
         if found.pieces.count == 1, found.pieces[0].length == found.length,
@@ -149,9 +151,12 @@ extension Exchange {
         try await self.answer(tags == nil ? .noContent : .ok)
     }
 
+    /// Attempts to change an object's metadata.
+    private static let maxAmendments = 20
+
     func changeMetadata(_ name: String, to value: String?, in bucket: Bucket) async throws {
         let key = self.request.key
-        for _ in 0..<5 {
+        for _ in 0..<Self.maxAmendments {
             let file = try await self.lookAtTarget(in: bucket).file
             self.notes.expiry = nil
             var metadata = ObjectMetadata(file.metadata)
@@ -163,8 +168,8 @@ extension Exchange {
                         .describe(key: key, number: file.number, metadata: metadata.encoded), to: bucket.group)
                 }
                 return
-            } catch FilesFailure.refused(.conditionFailed) {
-                // Another request has changed the metadata.
+            } catch FilesFailure.refused(.conditionFailed), FilesFailure.refused(.changed) {
+                // Another request has changed the metadata, or the object.
             }
         }
         throw S3Error(.changed)
@@ -172,8 +177,17 @@ extension Exchange {
 
     // MARK: Copies
 
-    /// The object that `x-amz-copy-source` names, with its space.
-    func copySource(_ range: FileRange) async throws -> (bucket: Bucket, found: FoundObject) {
+    /// Calls `body` with the object that `x-amz-copy-source` names, as `withStableObject` does.
+    func withCopySource(_ range: FileRange, _ body: (Bucket, FoundObject) async throws -> Void) async throws {
+        let (bucket, name) = try await self.copySource()
+        try await self.withStableObject(name, in: bucket) {
+            let found = try await self.look(name, range, limit: S3Service.pieceBytes, in: bucket)
+            try self.request.checkRead(of: found.file, prefix: "x-amz-copy-source-")
+            try await body(bucket, found)
+        }
+    }
+
+    private func copySource() async throws -> (bucket: Bucket, name: ObjectName) {
         let text = self.request.header("x-amz-copy-source") ?? ""
         let (source, query) = text.cut(at: "?") ?? (text, "")
         guard let version = query.isEmpty ? "" : query.removing(prefix: "versionId=") else {
@@ -188,11 +202,7 @@ extension Exchange {
             throw S3Error.noSuchBucket
         }
         guard self.mayRead(bucket) else { throw S3Error.accessDenied }
-        let found = try await self.look(
-            ObjectName(Array(path[(slash + 1)...]), version: try S3Request.version(version)), range,
-            limit: S3Service.pieceBytes, in: bucket)
-        try self.request.checkRead(of: found.file, prefix: "x-amz-copy-source-")
-        return (bucket, found)
+        return (bucket, ObjectName(Array(path[(slash + 1)...]), version: try S3Request.version(version)))
     }
 
     func store(
@@ -207,7 +217,14 @@ extension Exchange {
 
     func copyObject(in bucket: Bucket) async throws {
         let condition = try self.request.writeCondition()
-        let (source, found) = try await self.copySource(.all)
+        try await self.withCopySource(.all) { source, found in
+            try await self.copyObject(found, from: source, if: condition, to: bucket)
+        }
+    }
+
+    private func copyObject(_ found: FoundObject, from source: Bucket, if condition: Condition, to bucket: Bucket)
+        async throws
+    {
         var metadata = ObjectMetadata(found.file.metadata)
         if let algorithm = try ChecksumAlgorithm(namedIn: self.request), metadata[algorithm.header] == nil {
             throw S3Error.notImplemented("way to give a copy a checksum that its source lacks")
@@ -229,8 +246,13 @@ extension Exchange {
         if try self.replaces("x-amz-tagging-directive") {
             metadata["x-amz-tagging"] = new["x-amz-tagging"]
         }
-        let file = try await self.store(
-            found, from: source, to: .object(key: self.request.key, condition), metadata.encoded, in: bucket)
+        var destination = ContentDestination.object(key: self.request.key, condition)
+        if source.group != bucket.group, found.tag.parts == EntityTag.mountParts,
+            try await self.node.hasAgreed(on: .sharedFiles)
+        {
+            destination = .copy(key: self.request.key, condition)
+        }
+        let file = try await self.store(found, from: source, to: destination, metadata.encoded, in: bucket)
         try await self.answerCopy("CopyObjectResult", file, of: found)
     }
 

@@ -51,10 +51,11 @@ extension Exchange {
         guard text == nil || range != .all else {
             throw S3Error.invalidArgument("The x-amz-copy-source-range value must be of the form bytes=first-last.")
         }
-        let (source, found) = try await self.copySource(range)
-        if case .from(_, let last) = range, last >= found.file.size { throw S3Error(.rangeOutside) }
-        let file = try await self.store(found, from: source, to: destination, [], in: bucket)
-        try await self.answerCopy("CopyPartResult", file, of: found)
+        try await self.withCopySource(range) { source, found in
+            if case .from(_, let last) = range, last >= found.file.size { throw S3Error(.rangeOutside) }
+            let file = try await self.store(found, from: source, to: destination, [], in: bucket)
+            try await self.answerCopy("CopyPartResult", file, of: found)
+        }
     }
 
     func putPart(in bucket: Bucket) async throws {

@@ -28,6 +28,10 @@ final class Exchange {
     var publicRead: PublicRead?
     /// About the request's object, for the headers of a successful answer.
     var notes = ObjectNotes()
+    /// More headers of such an answer.
+    var successHeaders: [(String, String)] = []
+    /// Set during `withStableObject`, once the object has proved to change.
+    var pinned: PinnedObject?
     var client: SocketAddress?
     /// Called when a signature has been verified, with nil if its key is no user's.
     var onLogin: (Login?) -> Void = { _ in }
@@ -63,11 +67,11 @@ final class Exchange {
     }
 
     private func carryOut() async throws {
-        var buckets = try await self.node.spaces()
+        var buckets = try await self.server.buckets.known()
         self.request.locate(under: self.server.domain) { name in buckets.contains { $0.name == name } }
         var found = try await self.bucket(self.request.bucket, of: buckets)
         if found == nil {
-            buckets = try await self.node.currentSpaces()
+            buckets = try await self.server.buckets.current()
             self.request.locate(under: self.server.domain) { name in buckets.contains { $0.name == name } }
             found = try await self.bucket(self.request.bucket, of: buckets)
         }
@@ -143,6 +147,7 @@ final class Exchange {
                 return found
             }
         }
+        if operation.reportsEncryption, found != nil { try await self.settleEncryption() }
         switch operation {
         case .listBuckets: try await self.listBuckets(buckets)
         case .createBucket: try await self.createBucket(found)
@@ -163,6 +168,8 @@ final class Exchange {
         case .deleteLifecycle: try await self.delete(.lifecycle, of: bucket)
         case .getVersioning: try await self.getVersioning(of: bucket)
         case .putVersioning: try await self.putVersioning(of: bucket)
+        case .getEncryption: try await self.getEncryption(of: bucket)
+        case .putEncryption: try await self.putEncryption(of: bucket)
         case .getCORS: try await self.getCORS(of: bucket)
         case .putCORS: try await self.putCORS(of: bucket)
         case .deleteCORS: try await self.change(setting: CORSRules.setting, to: nil, of: bucket)
@@ -231,7 +238,7 @@ final class Exchange {
     func proceed() async throws {
         guard self.isAwaited else { return }
         self.isAwaited = false
-        try await self.outbound.write(.head(HTTPResponseHead(version: self.version, status: .continue)))
+        try await self.outbound.write([.head(HTTPResponseHead(version: self.version, status: .continue))])
     }
 
     /// Answers without looking at the request, and ends the connection.
@@ -272,18 +279,28 @@ final class Exchange {
     }
 
     func answer(_ status: HTTPResponseStatus, _ headers: [(String, String)] = [], _ body: [UInt8] = []) async throws {
-        try await self.begin(status, headers, length: UInt64(body.count), body)
-        try await self.end()
+        guard self.isKeptAlive, !self.isAwaited else {
+            try await self.begin(status, headers, length: UInt64(body.count), body)
+            return try await self.end()
+        }
+        // In one write: each takes a turn of the sockets' thread.
+        try await self.outbound.write(self.opening(status, headers, length: UInt64(body.count), body) + [.end(nil)])
     }
 
     /// The head of an answer of `length` bytes, and its first ones. HEAD gets the head alone.
     func begin(
         _ status: HTTPResponseStatus, _ headers: [(String, String)], length: UInt64, _ first: [UInt8] = []
     ) async throws {
+        try await self.outbound.write(self.opening(status, headers, length: length, first))
+    }
+
+    private func opening(_ status: HTTPResponseStatus, _ headers: [(String, String)], length: UInt64, _ first: [UInt8])
+        -> [HTTPServerResponsePart]
+    {
         self.hasAnswered = true
         if self.isAwaited { self.isKeptAlive = false }
         var fields = HTTPHeaders(headers + self.commonHeaders)
-        if status.code < 400 { fields.add(contentsOf: self.notes.headers) }
+        if status.code < 400 { fields.add(contentsOf: self.notes.headers + self.successHeaders) }
         fields.add(name: "content-length", value: "\(length)")
         fields.add(name: "x-amz-request-id", value: self.request.id)
         fields.add(name: "date", value: Timestamp.now.http)
@@ -294,17 +311,14 @@ final class Exchange {
             fields.add(name: "connection", value: "keep-alive")
         }
         let head = HTTPServerResponsePart.head(HTTPResponseHead(version: self.version, status: status, headers: fields))
-        if first.isEmpty || self.request.method == .HEAD {
-            try await self.outbound.write(head)
-        } else {
-            try await self.outbound.write(head, .body(.byteBuffer(ByteBuffer(bytes: first))))
-        }
+        guard !first.isEmpty, self.request.method != .HEAD else { return [head] }
+        return [head, .body(.byteBuffer(ByteBuffer(bytes: first)))]
     }
 
     func write(contents: [UInt8]) async throws { try await self.outbound.write(contents: contents) }
 
     func end() async throws {
-        guard !self.isKeptAlive else { return try await self.outbound.write(.end(nil)) }
+        guard !self.isKeptAlive else { return try await self.outbound.write([.end(nil)]) }
         // The connection is closed next. What a slow client has yet to read would go with it, and the object end early.
         try await self.outbound.writeLast()
     }

@@ -31,7 +31,9 @@ struct BucketContents: SpaceContents {
         // A reply holds no more.
         guard settings.count < 10_000 else { throw BackupError("the bucket has too many keys: drop some") }
         try writer.write(record: Array("\(snapshot.number)".utf8))
-        for record in settings.flatMap({ [$0.name, $0.value] }) + [[]] { try writer.write(record: record) }
+        // What nodes say of their volumes is no property of the bucket.
+        let saved = settings.filter { !$0.name.starts(with: VolumeDeclaration.settingPrefix) }
+        for record in saved.flatMap({ [$0.name, $0.value] }) + [[]] { try writer.write(record: record) }
         try writer.cut()
         var saver = try BucketSaver(BucketClient("\(self.name)_\(label)", key: key, in: self.cluster), to: writer)
         try saver.saveTree()

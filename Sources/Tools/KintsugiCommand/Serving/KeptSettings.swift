@@ -13,7 +13,8 @@ enum KeptSettings {
             .node, .redisListen, .redisAdvertise, .peerListen, .postgresListen, .s3Listen, .consoleListen,
             .sentinelListen, .clusterListen, .passwordFile, .zone,
         ] + Self.ofTLS
-    private static let never: [Setting] = [.dir, .seed, .config]
+    /// What was declared of the volume would follow a directory that is copied to another.
+    private static let never: [Setting] = [.dir, .seed, .config, .encryptedVolume]
     private static let ofTLS: [Setting] = [.tls, .tlsCertificate, .tlsKey, .tlsAuthority, .tlsClientAuthority]
 
     private static let files: [Setting] = [

@@ -200,7 +200,7 @@ struct ServeCommand: AsyncParsableCommand {
                 chunks: settings.text(.filesListen).flatMap(HostPort.init).map { ($0.host, $0.port) }
                     ?? (peer.host, LocalNode.contentsPort(beside: peer.port)),
                 domain: settings.text(.s3Domain).flatMap { $0 == "none" ? nil : $0 },
-                memory: settings.bytes(.filesMemory)),
+                memory: settings.bytes(.filesMemory), hasEncryptedVolume: settings.text(.encryptedVolume) == "on"),
         ]
         var configuration = ServerConfiguration(
             node: node, directory: directory, seed: seed, redisAdvertised: advertised,

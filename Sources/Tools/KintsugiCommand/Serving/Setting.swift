@@ -49,6 +49,7 @@ enum Setting: String, CaseIterable, Sendable {
     case sickAfter = "sick-after"
     case replaceAfter = "replace-after"
     case zone
+    case encryptedVolume = "encrypted-volume"
     case balanceAfter = "balance-after"
     case scrubInterval = "scrub.interval"
     case logLevel = "log.level"
@@ -96,6 +97,7 @@ enum Setting: String, CaseIterable, Sendable {
             .postgresBin:
             .text
         case .peerEncryption: .choice(PeerEncryption.allCases.map(\.rawValue))
+        case .encryptedVolume: .choice(["on", "off"])
         case .tls: .choice(["required", "optional", "off"])
         case .redisListen, .redisAdvertise, .peerListen, .peerAdvertise, .postgresListen, .s3Listen,
             .filesListen, .consoleListen, .postgresPeerListen:
@@ -129,6 +131,7 @@ enum Setting: String, CaseIterable, Sendable {
         case .sentinelName: "mymaster"
         case .sentinelMaster: "sticky"
         case .peerEncryption: "auto"
+        case .encryptedVolume: "off"
         case .maxClients: "10000"
         case .requestTimeout: "5s"
         case .segmentBytes: "16mb"
@@ -210,6 +213,8 @@ enum Setting: String, CaseIterable, Sendable {
         case .heartbeat: "Time between heartbeats."
         case .zone:
             "Where this node stands, largest unit first (eu-b/rack2). Replicas are spread over zones. Kept for later starts; `none` clears it."
+        case .encryptedVolume:
+            "on: you declare that the data directory is on an encrypted volume, such as LUKS. Kintsugi does not check it. If every node has it, S3 accepts and reports AES256. Give it at every start."
         case .balanceAfter:
             "Time that nodes must be healthy before leaders or replicas move to them. Use the same value on all nodes."
         case .replaceAfter:

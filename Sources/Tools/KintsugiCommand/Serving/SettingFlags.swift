@@ -78,6 +78,7 @@ struct SettingFlags: ParsableArguments {
     @Option(name: Setting.peerEncryption.flag, help: Setting.peerEncryption.help) var peerEncryption: String?
     @Option(name: Setting.replaceAfter.flag, help: Setting.replaceAfter.help) var replaceAfter: String?
     @Option(name: Setting.zone.flag, help: Setting.zone.help) var zone: String?
+    @Option(name: Setting.encryptedVolume.flag, help: Setting.encryptedVolume.help) var encryptedVolume: String?
     @Option(name: Setting.balanceAfter.flag, help: Setting.balanceAfter.help) var balanceAfter: String?
     @Option(name: Setting.scrubInterval.flag, help: Setting.scrubInterval.help) var scrubInterval: String?
     @Option(name: Setting.logLevel.flag, help: Setting.logLevel.help) var logLevel: String?
@@ -102,7 +103,7 @@ struct SettingFlags: ParsableArguments {
             .checkpointSeconds: self.checkpointSeconds, .heartbeat: self.heartbeat, .sickAfter: self.sickAfter,
             .peerFind: self.peerFind, .peerEncryption: self.peerEncryption, .replaceAfter: self.replaceAfter,
             .scrubInterval: self.scrubInterval, .zone: self.zone, .balanceAfter: self.balanceAfter,
-            .logLevel: self.logLevel, .logFormat: self.logFormat,
+            .encryptedVolume: self.encryptedVolume, .logLevel: self.logLevel, .logFormat: self.logFormat,
         ]
         return all.compactMapValues { $0 }
     }
