@@ -79,7 +79,7 @@ final class FilesProcess {
     func answered(_ client: ClientID, _ answer: SpaceAnswer) {
         guard let done = self.questions.removeValue(forKey: client) else { return }
         var reply: FilesReply?
-        if case .reply(let bytes) = answer { reply = try? FilesReply(bytes) }
+        if case .reply(let bytes) = answer { reply = try? FilesReply(bytes).withoutNotes }
         self.after(20_000) { [reply] in try done(reply) }
     }
 

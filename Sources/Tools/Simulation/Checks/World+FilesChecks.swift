@@ -9,7 +9,7 @@ extension World {
         guard let group = self.files?.group, let machine = node.core?.machine(of: group) else { return nil }
         var call = Call()
         _ = query.encoded.withUnsafeBytes { machine.read($0, &call) }
-        return try? FilesReply(call.reply)
+        return try? FilesReply(call.reply).withoutNotes
     }
 
     private func namedChunks(at node: SimulatedNode) -> [Chunk] {
@@ -59,6 +59,7 @@ extension World {
     var areFilesSettled: Bool {
         guard let load = self.files else { return true }
         guard let group = load.group, self.nodesWithoutPut.isEmpty, !self.needsBucketRoom,
+            load.mixed?.isSettled ?? true,
             !self.hasMountSessions || load.mounts.allSatisfy(\.unserved.isEmpty)
         else { return false }
         return self.present.allSatisfy { node in
@@ -77,6 +78,7 @@ extension World {
         try self.checkSmallObjects(at: first)
         let named = self.namedChunks(at: first)
         for node in self.present {
+            try load.mixed?.check(at: node)
             guard self.namedChunks(at: node) == named else {
                 throw Violation(.equalStates, "node \(node.number) names other chunks than node \(first.number)")
             }

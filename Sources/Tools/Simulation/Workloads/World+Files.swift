@@ -38,6 +38,7 @@ final class FilesLoad {
     /// The disks that have ever had each chunk.
     var stored: [Chunk: Set<MemberID>] = [:]
     var mounts: [SimulatedMount] = []
+    var mixed: MixedClient?
     /// Nodes that have taken a PUT since the healing.
     var served: Set<Int> = []
     private var lastClient = FilesLoad.clients.lowerBound
@@ -123,6 +124,12 @@ extension World {
         self.smallObjectClientActs()
         self.spreadingOperatorActs()
         self.cleanerActs()
+        if self.hasMixedClient { self.files!.mixed = MixedClient(self) }
+    }
+
+    /// In an eighth of the runs.
+    private var hasMixedClient: Bool {
+        self.options.seed % 8 == 3 && self.options.bug == nil && self.options.archive == nil
     }
 
     private func objectClientActs() {
