@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
 """Compares S3 and mounts with SeaweedFS, in alternating turns. Needs boto3, wrk, git and FUSE.
 
-Both keep three copies on loopback. SeaweedFS acknowledges from the page cache.
+Both keep three copies on loopback. SeaweedFS acknowledges from the page cache. Each measurement takes SECONDS (10),
+so three turns of S3 alone take five minutes.
 """
 
 import argparse
 import contextlib
+import http.client
 import json
 import os
 import re
@@ -33,7 +35,9 @@ def running(*words: object) -> Iterator[None]:
             process.kill()
 
 
-def start_seaweed(stack: contextlib.ExitStack, weed: Path, folder: Path, port: int) -> objects.Server:
+def start_seaweed(
+    stack: contextlib.ExitStack, weed: Path, folder: Path, port: int, mounts: bool = True
+) -> objects.Server:
     def start(role: str, offset: int, *flags: str) -> None:
         stack.enter_context(running(weed, f"-logdir={folder}", role, f"-ip={HOST}", f"-port={port + offset}", *flags))
 
@@ -47,15 +51,21 @@ def start_seaweed(stack: contextlib.ExitStack, weed: Path, folder: Path, port: i
     s3 = ["-s3", f"-s3.port={port + 5}", f"-s3.config={folder}/s3.json"]
     start("filer", 4, master, f"-defaultStoreDir={folder}", *s3)
     eventually("SeaweedFS", lambda: objects.listens(port + 5))
-    stack.enter_context(running(weed, "mount", f"-filer={HOST}:{port + 4}", f"-dir={folder}/mount"))
+    if mounts:
+        stack.enter_context(running(weed, "mount", f"-filer={HOST}:{port + 4}", f"-dir={folder}/mount"))
     return objects.Server(f"{HOST}:{port + 5}", "key", "secret")
 
 
-def start_kintsugi(stack: contextlib.ExitStack, binary: Path, folder: Path, port: int) -> objects.Server:
+def start_kintsugi(
+    stack: contextlib.ExitStack, binary: Path, folder: Path, port: int, mounts: bool = True
+) -> objects.Server:
     cluster = stack.enter_context(Cluster(binary, folder, port))
     cluster.start(*NODES)
-    cluster.ask("space", "create", "tree", "--kind", "files")
-    subprocess.run([binary, "mount", "tree", folder / "mount", "--connect", cluster.address(1, "redis")], check=True)
+    if mounts:
+        cluster.ask("space", "create", "tree", "--kind", "files")
+        subprocess.run(
+            [binary, "mount", "tree", folder / "mount", "--connect", cluster.address(1, "redis")], check=True
+        )
     key = cluster.ask("files", "env")
     return objects.Server(cluster.address(1, "s3"), key["access_key"], key["secret_key"])
 
@@ -64,11 +74,14 @@ def git(tree: Path, *words: str) -> None:
     subprocess.run(["git", "-C", tree, *words], check=True, stdout=subprocess.DEVNULL)
 
 
-def prepare(server: objects.Server, tree: Path) -> None:
+def fill_bucket(server: objects.Server) -> None:
     server.s3.create_bucket(Bucket=objects.BUCKET)
     server.s3.put_object(Bucket=objects.BUCKET, Key="large", Body=os.urandom(LARGE_BYTES))
     for key in SMALL_KEYS:
         server.s3.put_object(Bucket=objects.BUCKET, Key=key, Body=b"x" * 4096)
+
+
+def fill_tree(tree: Path) -> None:
     for number in range(TREE_FILES):
         (tree / str(number % 25)).mkdir(parents=True, exist_ok=True)
         (tree / str(number % 25) / str(number)).write_text("text")
@@ -92,15 +105,35 @@ def call_rate(call: Callable[[], None]) -> float:
     return count / (time.monotonic() - began)
 
 
-def measure(server: objects.Server, tree: Path) -> dict[str, float]:
+def large_put_rate(server: objects.Server) -> float:
+    """Not by wrk, which would drop the unfinished last one of a few requests."""
+    contents, (path,) = os.urandom(LARGE_BYTES), objects.paths(server, "PUT", ["upload"])
+    connection = http.client.HTTPConnection(server.address, timeout=120)
+
+    def put() -> None:
+        connection.request("PUT", path, body=contents)
+        with connection.getresponse() as answer:
+            if (text := answer.read()) or answer.status != http.HTTPStatus.OK:
+                raise SystemExit(f"PUT: {answer.status} {text!r}")
+
+    with contextlib.closing(connection):
+        return call_rate(put)
+
+
+def measure(server: objects.Server, tree: Path | None) -> dict[str, float]:
     listing = server.s3.generate_presigned_url("list_objects_v2", Params={"Bucket": objects.BUCKET, "Prefix": "small/"})
-    return {
+    rates = {
         "PUT of 4 KiB": request_rate(server, "PUT", objects.paths(server, "PUT", SMALL_KEYS), 32),
         "GET of 4 KiB": request_rate(server, "GET", objects.paths(server, "GET", SMALL_KEYS), 32),
         "listing of 1,000": request_rate(server, "GET", [listing.split(server.address, 1)[1]], 1),
         "GET of 64 MiB": request_rate(server, "GET", objects.paths(server, "GET", ["large"]), 1),
-        "git status": call_rate(lambda: git(tree, "status", "--short")),
+        "PUT of 64 MiB": large_put_rate(server),
     }
+    if tree is not None:
+        rates["git status"] = call_rate(lambda: git(tree, "status", "--short"))
+    # SeaweedFS leaves its writes to the kernel, which would flush them in the other system's turn.
+    os.sync()
+    return rates
 
 
 def main() -> None:
@@ -109,23 +142,29 @@ def main() -> None:
     parser.add_argument("--weed", required=True, type=Path)
     parser.add_argument("--base-port", type=int, default=15000)
     parser.add_argument("--turns", type=int, default=3)
+    parser.add_argument("--only-s3", action="store_true", help="mount nothing")
     options = parser.parse_args()
     os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
     with contextlib.ExitStack() as stack:
-        systems = []
+        systems: list[tuple[objects.Server, Path | None]] = []
         for at, binary in enumerate([options.weed, *options.kintsugi]):
             folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
             mount = folder / "mount"
             mount.mkdir()
-            server = (start_kintsugi if at else start_seaweed)(stack, binary, folder, options.base_port + 10 * at)
+            start = start_kintsugi if at else start_seaweed
+            server = start(stack, binary, folder, options.base_port + 10 * at, not options.only_s3)
+            fill_bucket(server)
+            if options.only_s3:
+                systems.append((server, None))
+                continue
             eventually("the mount", mount.is_mount)
             stack.callback(subprocess.call, ["fusermount3", "-uz", str(mount)])
-            prepare(server, mount / "tree")
+            fill_tree(mount / "tree")
             systems.append((server, mount / "tree"))
         turns = [[measure(*system) for system in systems] for _ in range(options.turns)]
     for name in turns[0][0]:
         theirs, *ours = (statistics.median(turn[at][name] for turn in turns) for at in range(len(systems)))
-        print(f"{name}: SeaweedFS {theirs:.1f}/s", *(f"{rate:.1f}/s ({rate / theirs:.2f})" for rate in ours), sep="; ")
+        print(f"{name}: SeaweedFS {theirs:.2f}/s", *(f"{rate:.2f}/s ({rate / theirs:.2f})" for rate in ours), sep="; ")
 
 
 if __name__ == "__main__":
