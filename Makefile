@@ -34,7 +34,7 @@ SUBMAKE := $(MAKE) --no-print-directory
 
 .PHONY: help check test long demo build install setup lint format clean package release workflows docs example containers
 .PHONY: debug-build test-build units processes simulation console backups postgres differential fuzz
-.PHONY: apps clients drill drill-broken rot kills alter eviction soak postgres-soak leases zones upgrade bench bars
+.PHONY: apps clients drill drill-broken rot kills alter eviction soak postgres-soak leases zones upgrade bench bars peers
 
 help:
 	@echo "make check        lint, build incrementally and run the unit tests (ONLY=SwiftSuite, Tests/PythonFolder or test_name)"
@@ -77,6 +77,7 @@ help:
 	@echo "  workflows       check the GitHub Actions workflows (needs actionlint)"
 	@echo "  containers      check the container files, and run their command lines in namespaces (needs root)"
 	@echo "  bench           compare throughput and latency with Redis"
+	@echo "  peers           compare with PostgreSQL, Valkey (VALKEY=PATH) and a minimal log, and count instructions (ONLY=ROW)"
 	@echo "  bars            measure the cache's failover, throughput, memory and restart time"
 	@echo "  lint, format    check the code's style and the manual's links; format the Swift code"
 
@@ -335,6 +336,9 @@ docs:
 
 bench: $(NEEDS_FAST)
 	@Benchmarks/bench.py --program '$(abspath $(FAST_PROGRAM))'
+
+peers: $(NEEDS_FAST) $(PYTHON)
+	$(HARNESS) Benchmarks/peers.py --kintsugi '$(FAST_PROGRAM)' $(if $(VALKEY),--valkey '$(VALKEY)') $(if $(ONLY),--only $(ONLY))
 
 bars: $(NEEDS_FAST)
 	@Benchmarks/bars.py --program '$(abspath $(FAST_PROGRAM))'

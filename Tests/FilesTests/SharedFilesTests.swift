@@ -2,9 +2,9 @@ import Files
 import Replication
 import Testing
 
-/// Where S3 meets mounts, with entries that have `Feature.sharedFiles` and with earlier ones.
+/// Where S3 meets mounts, with entries that have `Feature.agreeingFiles` and with earlier ones.
 @Suite struct SharedFilesTests {
-    private static let versions = [Feature.inodes.version, Feature.sharedFiles.version]
+    private static let versions = [Feature.inodes.version, Feature.agreeingFiles.version]
     private static let secret = bytes("x-amz-meta-mode:16832\nx-amz-meta-uid:1234\n")
     private static let mountTag = EntityTag(md5: Hash128(low: 77, high: 1), parts: EntityTag.mountParts)
 
@@ -34,7 +34,7 @@ import Testing
         }
         self.machine.setRule(at: 10 * day) { $0.days = 7 }
         self.machine.idle(from: 10 * day)
-        guard version == Feature.sharedFiles.version else { return #expect(self.machine.keys() == []) }
+        guard version == Feature.agreeingFiles.version else { return #expect(self.machine.keys() == []) }
         #expect(self.machine.keys() == ["trash/file", "trash/folder/", "trash/folder/file"])
         for directory in ["trash/", "trash/folder/"] {
             #expect(self.status("file", in: directory)?.modified.nanoseconds == .seconds(1))
@@ -58,11 +58,11 @@ import Testing
         self.machine.send(command, at: 10 * day, version: version)
         self.machine.idle(from: 10 * day)
         #expect(self.machine.keys().contains("home/") == (cause == "replace"))
-        #expect(self.status("home")?.metadata == (version == Feature.sharedFiles.version ? Self.secret : []))
+        #expect(self.status("home")?.metadata == (version == Feature.agreeingFiles.version ? Self.secret : []))
     }
 
     @Test func keptAttributesGoWithTheirDirectory() {
-        let (version, empty) = (Feature.sharedFiles.version, FilesMachine.fresh())
+        let (version, empty) = (Feature.agreeingFiles.version, FilesMachine.fresh())
         self.create("home/", metadata: Self.secret, version: version)
         for machine in [self.machine, empty] {
             machine.upload("home/a")
@@ -72,7 +72,7 @@ import Testing
     }
 
     @Test func aCopyReplacesOneLinkAndAMountsCommitChangesAll() throws {
-        let version = Feature.sharedFiles.version
+        let version = Feature.agreeingFiles.version
         self.create("a", version: version)
         let inode = try #require(self.status("a")?.status?.inode)
         self.mount(.link(InodeAddress(inode, key: bytes("a")), to: bytes("b")), version: version)

@@ -24,7 +24,7 @@ import Testing
     @Test func anObjectThatIsAlwaysReplacedCanBeReadAndCopied() async throws {
         let body = Array(Array(repeating: Array(UInt8(0)...250), count: 5000).joined())
         let copying = ["x-amz-copy-source": "photos/a"]
-        try await withServer(version: Feature.sharedFiles.version, prepare: Self.keepReplacing) {
+        try await withServer(version: Feature.agreeingFiles.version, prepare: Self.keepReplacing) {
             (client) async throws in
             _ = try await client.send("PUT", "/photos/a", headers: ["x-amz-acl": "public-read"], body: body)
             try await client.store("/other")

@@ -20,7 +20,7 @@ internal import Replication
 //     v key ~rank(8)               HistoryEntry: its file, and since when it is noncurrent
 //     x key                        rank of the null version, if that is in the key's history
 //     t                            Sweep
-//     t 0                          sweeps have the effect of Feature.sharedFiles
+//     t 0                          sweeps have the effect of Feature.agreeingFiles
 //     z                            the bucket is closed
 //     k snapshot(8) file(8)        key of a file that lost its name when this was the newest snapshot, which names it
 //     q snapshot(8)                one that was dropped: files noted for the first or later ones, below the third, that are younger

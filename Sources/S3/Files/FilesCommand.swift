@@ -197,7 +197,7 @@ package enum FilesCommand: Hashable, Sendable {
         case .pack: Feature.packs.version
         case .relocate: Feature.relocations.version
         case .spread, .locate: Feature.spreadChunks.version
-        case .pin, .write(_, .copy, _, _): Feature.sharedFiles.version
+        case .pin, .write(_, .copy, _, _): Feature.agreeingFiles.version
         case .leased: Feature.inodes.version
         case .write(let source, _, _, _) where source.needsInodes: Feature.inodes.version
         case .unlink, .rename, .write(.parts, _, _, _), .write(.several, _, _, _): Feature.mounts.version

@@ -27,7 +27,7 @@ package final class FilesMachine: StateMachine {
     var lifecycle = Lifecycle()
     /// The time of the change that is being applied; nil if its version has no inodes. Not part of the state.
     var inodeTime: WallTime?
-    /// Whether the version of that change has `Feature.sharedFiles`. Not part of the state.
+    /// Whether the version of that change has `Feature.agreeingFiles`. Not part of the state.
     var sharesFiles = false
     /// The sum of the lengths of the chunks in `map`.
     package internal(set) var chunkBytes = 0
@@ -112,7 +112,7 @@ package final class FilesMachine: StateMachine {
         var reply = FilesReply.refused(.malformed)
         if let command = try? FilesCommand(command), command.version <= call.version {
             self.inodeTime = call.version >= Feature.inodes.version ? call.time : nil
-            self.sharesFiles = call.version >= Feature.sharedFiles.version
+            self.sharesFiles = call.version >= Feature.agreeingFiles.version
             reply = self.outcome(of: command, at: call.time, version: call.version)
             self.noteVersionForSweeps()
             switch (command, reply) {

@@ -248,7 +248,7 @@ extension Exchange {
         }
         var destination = ContentDestination.object(key: self.request.key, condition)
         if source.group != bucket.group, found.tag.parts == EntityTag.mountParts,
-            try await self.node.hasAgreed(on: .sharedFiles)
+            try await self.node.hasAgreed(on: .agreeingFiles)
         {
             destination = .copy(key: self.request.key, condition)
         }

@@ -24,7 +24,7 @@ extension Exchange {
     private func withPinnedObject(_ name: ObjectName, in bucket: Bucket, _ body: () async throws -> Void) async throws
         -> Bool
     {
-        guard bucket.snapshot == 0, try await self.node.hasAgreed(on: .sharedFiles) else { return false }
+        guard bucket.snapshot == 0, try await self.node.hasAgreed(on: .agreeingFiles) else { return false }
         defer { self.pinned = nil }
         do {
             return try await self.server.withHandle(in: bucket.group) { handle in

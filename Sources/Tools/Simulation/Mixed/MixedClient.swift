@@ -15,13 +15,13 @@ final class MixedClient {
 
     init(_ world: World) {
         self.world = world
-        self.workload = MixedWorkload(seed: world.options.seed, version: Feature.sharedFiles.version)
+        self.workload = MixedWorkload(seed: world.options.seed, version: Feature.agreeingFiles.version)
         self.pause()
     }
 
     /// Older nodes show the same names otherwise.
     private var mayBegin: Bool {
-        self.world.present.allSatisfy { $0.core?.agreedVersion ?? 0 >= Feature.sharedFiles.version }
+        self.world.present.allSatisfy { $0.core?.agreedVersion ?? 0 >= Feature.agreeingFiles.version }
     }
 
     private var hasEnded: Bool {

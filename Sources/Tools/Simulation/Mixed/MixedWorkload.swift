@@ -36,7 +36,7 @@ final class MixedWorkload {
     /// - Parameter version: of the log's entries.
     init(seed: UInt64, version: UInt16) {
         self.random = Random(seed: seed)
-        self.knowsCopies = version >= Feature.sharedFiles.version
+        self.knowsCopies = version >= Feature.agreeingFiles.version
     }
 
     /// A lifecycle rule is still set.
