@@ -121,7 +121,7 @@ package enum MountRequest: Hashable, Sendable {
     package var isForBackups: Bool {
         switch self {
         case .ask(.settings), .ask(.snapshots), .send(.setting), .send(.snapshot), .send(.dropSnapshot),
-            .send(.restore), .send(.configure):
+            .send(.restore), .send(.configure), .ask(.savedDirectory):
             true
         case .numbered(_, let request): request.isForBackups
         case .ask, .read, .send, .store, .patch, .capacity: false
@@ -155,7 +155,7 @@ package enum MountRequest: Hashable, Sendable {
     /// Nodes before version 7 refuse it, and the mount does without.
     package var isUnknownToOlderNodes: Bool {
         switch self {
-        case .send(.openSession), .ask(.locate), .capacity: true
+        case .send(.openSession), .ask(.locate), .ask(.savedDirectory), .capacity: true
         case .ask, .read, .send, .store, .numbered, .patch: false
         }
     }
@@ -173,6 +173,8 @@ package enum MountRequest: Hashable, Sendable {
         case .ask(.find(let directory, let name, _)): .ask(.find(directory: directory, name: name, snapshot: snapshot))
         case .ask(.directory(let key, _, let after, let limit)):
             .ask(.directory(key: key, snapshot: snapshot, after: after, limit: limit))
+        case .ask(.savedDirectory(let key, _, let after, let limit)):
+            .ask(.savedDirectory(key: key, snapshot: snapshot, after: after, limit: limit))
         case .ask(.object(let key, _, let range, let limit)):
             .ask(.object(key: key, snapshot: snapshot, range, limit: limit))
         case .read(.file(let key, _, let number, let offset, let length)):
