@@ -110,7 +110,7 @@ struct ObjectMetadata {
     }
 
     /// As headers of an answer.
-    func headers(withChecksum: Bool) -> [(String, String)] {
+    func headers(withChecksum: Bool, orType type: String? = nil) -> [(String, String)] {
         var headers: [(String, String)] = []
         for (name, value) in self.lines {
             if name.hasPrefix(Self.ownPrefix) || name.hasPrefix(MetadataLine.mountPrefix) {
@@ -124,7 +124,7 @@ struct ObjectMetadata {
                 }
             }
         }
-        if self["content-type"] == nil { headers.append(("content-type", "binary/octet-stream")) }
+        if self["content-type"] == nil { headers.append(("content-type", type ?? "binary/octet-stream")) }
         return headers
     }
 }

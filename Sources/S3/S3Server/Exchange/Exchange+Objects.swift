@@ -65,7 +65,9 @@ extension Exchange {
         let ofPart = wantsChecksum ? part.flatMap { metadata.checksumHeaders(ofPart: $0) } : nil
         var headers =
             Self.identity(of: found.file)
-            + metadata.headers(withChecksum: wantsChecksum && found.isWhole && ofPart == nil)
+            + metadata.headers(
+                withChecksum: wantsChecksum && found.isWhole && ofPart == nil,
+                orType: ContentType.of(found.file, at: found.name.key))
         headers += ofPart ?? []
         headers.append(("accept-ranges", "bytes"))
         if let partCount { headers.append(("x-amz-mp-parts-count", "\(partCount)")) }
