@@ -9,10 +9,13 @@ import Testing
 
 /// Two mounts of a cluster that has inodes.
 struct InodeTests {
-    let store = LocalStore(version: 7)
+    let store: LocalStore
     let (one, other): (Kernel, Kernel)
 
-    init() throws {
+    init() throws { try self.init(version: Feature.inodes.version) }
+
+    private init(version: UInt16) throws {
+        self.store = LocalStore(version: version)
         (self.one, self.other) = (Kernel(self.store), Kernel(self.store))
         try self.one.put("f", [1])
     }
@@ -212,10 +215,36 @@ struct InodeTests {
         #expect(self.store.machine.usedMemory == empty)
     }
 
+    @Test func allOfItHoldsWithTheChangeFeed() throws {
+        let tests = [
+            Self.anOpenFileOutlivesItsNames, Self.aTruncationDoesNotEraseLaterWrites,
+            Self.aFileThatIsReplacedTwiceCanBeOpened, Self.writesAreCommittedWithoutASync,
+            Self.appendsOfTwoMountsLandOnceAndAreCompacted, Self.compactionYieldsToAnotherWriter, Self.holesTakeNoSpace,
+            Self.extendedAttributesBelongToTheInode, Self.aDirectoryChangesWithItsNamesOnly,
+            Self.eachOpeningLeavesOneVersionOfEachName, Self.anOlderMountWritesToAllNames,
+        ]
+        for test in tests { try test(Self(version: Feature.changeFeed.version))() }
+        for seed: UInt64 in 0..<5 {
+            try Self(version: Feature.changeFeed.version).linksAndSnapshotsMatchAModelAndLeakNothing(seed: seed)
+        }
+    }
+
+    @Test func aClosedVersionStaysWhileAReaderHasTheFile() throws {
+        _ = self.store.enter(.configure(.versioning, Versioning.enabled.encoded))
+        let node = try self.one.find("f").nodeid
+        _ = try self.one.open(node, O_RDONLY)
+        let writer = try OpenFile("f", in: self.one)
+        try writer.append([2, 3])
+        try writer.close()
+        for size in [2, 0] { try self.one.resize(node, size) }
+        guard case .versions(let page) = self.store.ask(.versions(.init(), after: nil)) else { throw PosixError(EIO) }
+        #expect(page.versions.map(\.file.size) == [0, 2, 3, 1])
+    }
+
     @Test func damagedCommandsDoNotTrap() throws {
         for var fuzzer in FuzzInputs("sessions of 100 inode commands", quick: 30) {
-            let store = LocalStore(version: 7)
-            let address = InodeAddress(2, key: [97])
+            let store = LocalStore(version: Feature.changeFeed.version)
+            let address = InodeAddress(2, key: [97], route: [])
             var patch = FilePatch(address)
             (patch.data, patch.truncation) = (.bytes([1, 2, 3]), 7)
             patch.sources = [.zeros(9), .inode(address, offset: 0, length: 1)]
@@ -227,7 +256,8 @@ struct InodeTests {
                 .link(address, to: [98]),
                 .lock(inode: 2, lock), .rename(key: [98], to: [99], mayReplace: true), .unlink(key: [99]),
                 .release([Hold(2, serial: 1)]),
-                .open(address, serial: 1, byName: false),
+                .open(address, serial: 1, byName: false), .report(seen: 3, [Claim(address, serial: 2)]),
+                .link(address, to: [100], directory: 1),
             ]
             for command in commands { _ = try Space.checked(store.enter(.leased(1, command))) }
             #expect(LocalStore(version: 6).enter(.leased(1, .beginLease)) == .refused(.malformed))

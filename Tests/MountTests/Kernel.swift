@@ -9,7 +9,11 @@ import Synchronization
 /// A space without a cluster: requests take effect at once, and now and then twice, as where a node dies before it answers.
 final class LocalStore: MountStore, @unchecked Sendable {
     private let lock = Lock()
-    let machine = FilesMachine(hashKey: HashKey(ClusterID(high: 1, low: 2)))
+    private(set) var machine = FilesMachine(hashKey: LocalStore.hashKey)
+    private static let hashKey = HashKey(ClusterID(high: 1, low: 2))
+    /// Of all mounts; and how many of them were changes.
+    private(set) var requests = 0
+    private(set) var entries = 0
     private var random = SplitMix(state: 7)
     private var time: UInt64 = 1
     /// Of 100 writes so many are repeated.
@@ -32,6 +36,21 @@ final class LocalStore: MountStore, @unchecked Sendable {
             self.time += 1000
             _ = self.enter(.release)
         }
+    }
+
+    /// As a node that starts from a checkpoint.
+    func restart() throws {
+        let machine = FilesMachine(hashKey: Self.hashKey, feedOrigin: self.time)
+        self.machine.beginCheckpoint()
+        let block = self.machine.nextBlock(maxBytes: 1 << 24)
+        try block.bytes.withUnsafeBytes { try machine.restore($0, isLast: block.isLast) }
+        self.machine = machine
+    }
+
+    func cost(of body: () throws -> Void) rethrows -> (requests: Int, entries: Int) {
+        let (requests, entries) = (self.requests, self.entries)
+        try body()
+        return (self.requests - requests, self.entries - entries)
     }
 
     func enter(_ command: FilesCommand) -> FilesReply {
@@ -66,8 +85,21 @@ final class LocalStore: MountStore, @unchecked Sendable {
             let request = try? MountRequest(kind: bytes[0], Array(bytes[MountRequest.prefixBytes...])),
             request.isAllowed
         else { fatalError("a mount asks for what nodes refuse") }
+        self.requests += 1
+        if request.isWrite { self.entries += 1 }
+        return try self.serve(request, contents)
+    }
+
+    private func serve(
+        _ request: MountRequest, _ contents: [UInt8]
+    ) throws(PosixError) -> (reply: FilesReply, isRepeated: Bool) {
         let command: FilesCommand
         switch request {
+        case .following(let question, let change):
+            let (reply, isRepeated) = try self.serve(change, contents)
+            if case .refused = reply { return (reply, isRepeated) }
+            return (self.machine.answerAfterChange(question).map { .followed($0, reply) } ?? reply, isRepeated)
+        case .ask(.changes) where self.version < Feature.changeFeed.version: return (.refused(.malformed), false)
         case .ask(let query): return (self.ask(query), false)
         case .read(let source):
             let reply = self.ask(.contents(source, limit: 1000))
@@ -101,6 +133,15 @@ final class Kernel {
     let store: LocalStore
     let files: MountedSpace
     let notices = Notices()
+    let clock = Clock()
+
+    /// It moves only when a test or the mount sleeps.
+    final class Clock: Sendable {
+        private let time = Mutex<Nanoseconds>(0)
+
+        var now: Nanoseconds { self.time.withLock { $0 } }
+        func pass(_ length: Nanoseconds) { self.time.withLock { $0 += length } }
+    }
 
     final class Notices: Sendable {
         let all = Mutex<[FuseNotice]>([])
@@ -111,8 +152,10 @@ final class Kernel {
         var options = MountOptions(user: 10, group: 20, name: "test")
         options.isReadOnly = isReadOnly
         let notices = self.notices
+        let clock = self.clock
         self.files = MountedSpace(
-            store, options, now: { 1_700_000_000_123_456_789 },
+            store, options, clock: MountClock(uptime: { clock.now }, sleep: { clock.pass($0) }),
+            now: { 1_700_000_000_123_456_789 },
             notify: { notice in notices.all.withLock { $0.append(notice) } },
             report: { _ in })
         if store.version >= Feature.inodes.version, !isOld { _ = try! self.files.begin() }

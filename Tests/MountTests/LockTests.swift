@@ -1,18 +1,33 @@
+import Files
 import Glibc
+import Replication
 import Synchronization
 import Testing
 
 @testable import Mount
 
 struct LockTests {
-    let store = LocalStore(version: 7)
+    let store: LocalStore
     let a: OpenFile
     let b: OpenFile
 
-    init() throws {
+    init() throws { try self.init(version: Feature.inodes.version) }
+
+    private init(version: UInt16) throws {
+        self.store = LocalStore(version: version)
         let (one, other) = (Kernel(self.store), Kernel(self.store))
         for name in ["f", "data"] { try one.put(name, [0]) }
         (self.a, self.b) = try (OpenFile("f", in: one), OpenFile("f", in: other))
+    }
+
+    @Test func allOfItHoldsWithTheChangeFeed() throws {
+        let tests = [
+            Self.rangesAndModesConflictAsInPOSIX, Self.aLostLockFencesEveryChangeOfItsMount,
+            Self.aRenewedLeaseKeepsItsLocks, Self.withoutLocksALostLeaseLosesNoWrites,
+            Self.locksOfFailedRequestsAreReleasedLater,
+        ]
+        for test in tests { try test(Self(version: Feature.changeFeed.version))() }
+        try Self(version: Feature.changeFeed.version).theNextHolderSeesTheWrites(weaker: F_UNLCK)
     }
 
     @Test func rangesAndModesConflictAsInPOSIX() throws {

@@ -127,6 +127,11 @@ package struct FilesClient: Sendable {
         return try Self.reply(in: await self.onCore { node, answer in node.gateway.read(bytes, in: group, answer) })
     }
 
+    /// After this node has applied a change. Nil if the question needs a read.
+    package func answerAfterChange(_ question: FeedQuestion, in group: GroupID) async throws -> FeedAnswer? {
+        try await self.inspect([group]) { $0.answerAfterChange(question) }[group]
+    }
+
     /// For commands without a `demand`. The others go through `ChunkStore.send`.
     package func send(_ command: FilesCommand, to group: GroupID) async throws -> FilesReply {
         let bytes = command.encoded

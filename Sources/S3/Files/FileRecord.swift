@@ -28,17 +28,20 @@ internal import Replication
 //     d ~directory(8)              DirectoryStatus
 //     d ~directory(8) 0            DirectoryAttributes of an object that the directory has lost
 //     N inode(8) file(8)           place (directory, name) of a link of a tracked inode
-//     P directory(8)               place of a directory that has had such a link below it
-//     S lease(8)                   end of the current period, periods left, number of holds
+//     P directory(8)               place of a directory that was renamed, or has had such a directory or link below it
+//     S lease(8)                   end of the current period, periods left, number of holds, reported mark
 //     E time(8) lease(8)           the same leases by the end of their period
 //     H lease(8) inode(8)          serial of a hold
 //     O inode(8) lease(8)          the same holds by inode
+//     R mark(8) lease(8)           live leases that report, by their marks
+//     D mark(8)                    displaced inode; its entry `O inode(8) 0` has the mark
 //     L inode(8)                   LockTable
 
 enum Key {
     /// Of all entries of directories: they have a map of their own.
     static let names: UInt8 = 0x64
     static func entries(_ directory: UInt64) -> [UInt8] { [Self.names] + bigEndian(directory) }
+    static let entriesPrefixLength = 9
     static func entry(_ directory: UInt64, _ name: ArraySlice<UInt8>) -> [UInt8] { Self.entries(directory) + name }
     static let files: [UInt8] = [0x69]
     static func file(_ file: UInt64) -> [UInt8] { Self.files + bigEndian(file) }
@@ -88,6 +91,12 @@ enum Key {
     static func hold(_ lease: UInt64, _ inode: UInt64) -> [UInt8] { Self.holds(of: lease) + bigEndian(inode) }
     static func openers(of inode: UInt64) -> [UInt8] { [0x4f] + bigEndian(inode) }
     static func opener(_ inode: UInt64, _ lease: UInt64) -> [UInt8] { Self.openers(of: inode) + bigEndian(lease) }
+    static let reporters: [UInt8] = [0x52]
+    static func reporter(_ lease: UInt64, seen mark: UInt64) -> [UInt8] {
+        Self.reporters + bigEndian(mark) + bigEndian(lease)
+    }
+    static let displacements: [UInt8] = [0x44]
+    static func displacement(_ mark: UInt64) -> [UInt8] { Self.displacements + bigEndian(mark) }
     static func locks(_ inode: UInt64) -> [UInt8] { [0x4c] + bigEndian(inode) }
 
     /// Uploads of one key stand together, keys in order: a zero in the key becomes 00 FF, and 00 00 ends it.

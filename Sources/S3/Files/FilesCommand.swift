@@ -110,6 +110,14 @@ package enum ContentSource: Hashable, Sendable {
     /// By reference, of what a file holds now.
     case inode(InodeAddress, offset: UInt64, length: UInt64)
 
+    var hasRoute: Bool {
+        switch self {
+        case .inode(let address, _, _): address.route != nil
+        case .several(let sources): sources.contains(where: \.hasRoute)
+        case .bytes, .chunks, .file, .parts, .zeros: false
+        }
+    }
+
     fileprivate var needsInodes: Bool {
         switch self {
         case .zeros, .inode: true
@@ -198,10 +206,12 @@ package enum FilesCommand: Hashable, Sendable {
         case .relocate: Feature.relocations.version
         case .spread, .locate: Feature.spreadChunks.version
         case .pin, .write(_, .copy, _, _): Feature.sharedFiles.version
-        case .leased: Feature.inodes.version
+        case .leased(_, let command): (command.needsChangeFeed ? Feature.changeFeed : Feature.inodes).version
+        case .write(let source, _, _, _) where source.hasRoute: Feature.changeFeed.version
+        case .numbered(_, let command): max(Feature.mountSessions.version, command.version)
         case .write(let source, _, _, _) where source.needsInodes: Feature.inodes.version
         case .unlink, .rename, .write(.parts, _, _, _), .write(.several, _, _, _): Feature.mounts.version
-        case .dismiss, .openSession, .closeSession, .numbered, .restore: Feature.mountSessions.version
+        case .dismiss, .openSession, .closeSession, .restore: Feature.mountSessions.version
         case .amend, .configure, .removeVersions, .close: Feature.bucketSettings.version
         default: 2
         }
@@ -263,6 +273,8 @@ package enum FilesQuery: Hashable, Sendable {
     /// Adds the bucket's policy and ACL of the same instant to the reply. These are not nested.
     indirect case withAccess(FilesQuery)
     case inode(InodeQuery, snapshot: UInt64 = 0)
+    /// Of the living tree. The reply is `followed`.
+    case changes(FeedQuestion)
     /// As `InodeQuery.directory`, with each file as a `RestoredEntry` has it.
     case savedDirectory(key: [UInt8], snapshot: UInt64 = 0, after: [UInt8], limit: UInt32)
 
@@ -377,6 +389,8 @@ package enum FilesReply: Hashable, Sendable {
     case deleted([DeletionOutcome])
     case versions(VersionPage)
     case inode(InodeReply)
+    /// With this node's feed as it was afterwards. It is never the reply of an entry.
+    indirect case followed(FeedAnswer, FilesReply)
     /// A reply about one object, from a bucket with versioning or lifecycle rules.
     indirect case noted(ObjectNotes, FilesReply)
     /// A setting that the bucket lacks is empty.

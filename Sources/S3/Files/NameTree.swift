@@ -9,6 +9,9 @@ struct NameTree {
     static let root: UInt64 = 1
     static let slash = UInt8(ascii: "/")
 
+    /// The complement of a directory's number has its status.
+    static func mayBeDirectory(_ number: UInt64) -> Bool { number < ~number }
+
     /// The names that a key goes through; all but the last, and a last one that ends with "/", are directories.
     static func names(in key: [UInt8]) -> [ArraySlice<UInt8>] {
         var names: [ArraySlice<UInt8>] = []

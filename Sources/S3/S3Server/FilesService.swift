@@ -35,7 +35,8 @@ package struct FilesService: Service {
         options.monitor = context.configuration.monitor
         options.domain = self.domain
         return OpenService(
-            makeMachine: { _ in FilesMachine(hashKey: hashKey) }, contents: chunks,
+            makeMachine: { _ in FilesMachine(hashKey: hashKey, feedOrigin: .random(in: 1 ... .max)) },
+            contents: chunks,
             attach: { [options] _ in
                 RunningFiles(
                     S3Server(

@@ -8,6 +8,8 @@ import Synchronization
 package final class FuseDevice: Sendable {
     private let descriptor: Int32
     private let notices = NoticeQueue()
+    /// Of their own: the kernel takes one only when no request holds the directory, which can be a long time.
+    private let nameNotices = NoticeQueue()
     private let waiting = Mutex(Waiting())
 
     private struct Waiting {
@@ -29,12 +31,16 @@ package final class FuseDevice: Sendable {
 
     /// Answers until the file system is unmounted.
     package func run(_ answer: @escaping @Sendable (FuseRequest) -> FuseReply) {
-        let notifier = JoinableThread()
-        notifier.start(name: "mount notices") {
-            while let (notice, told) = self.notices.next() {
-                self.tell(notice)
-                told?.raise()
+        let queues = [self.notices, self.nameNotices]
+        let notifiers = queues.map { queue in
+            let notifier = JoinableThread()
+            notifier.start(name: "mount notices") {
+                while let (notice, told) = queue.next() {
+                    self.tell(notice)
+                    told?.raise()
+                }
             }
+            return notifier
         }
         let threads = (0..<Self.threads).map { _ in
             let thread = JoinableThread()
@@ -42,8 +48,8 @@ package final class FuseDevice: Sendable {
             return thread
         }
         for thread in threads { thread.join() }
-        self.notices.end()
-        notifier.join()
+        for queue in queues { queue.end() }
+        for notifier in notifiers { notifier.join() }
     }
 
     private func serve(_ answer: (FuseRequest) -> FuseReply) {
@@ -115,6 +121,7 @@ package final class FuseDevice: Sendable {
         switch notice {
         case .attributes: self.tell(notice)
         case .contents: self.notices.add(notice)
+        case .names: self.nameNotices.add(notice)
         case .contentsNow:
             // Behind the earlier ones. The kernel ignores the answer to a getattr that a notice overtakes, and reads up to the old size.
             let told = Signal()
@@ -124,11 +131,24 @@ package final class FuseDevice: Sendable {
     }
 
     private func tell(_ notice: FuseNotice) {
-        let (node, offset): (UInt64, Int64) =
-            switch notice {
-            case .attributes(let node): (node, -1)
-            case .contents(let node), .contentsNow(let node): (node, 0)
-            }
+        switch notice {
+        case .attributes(let node): self.invalidate(node, from: -1)
+        case .contents(let node), .contentsNow(let node): self.invalidate(node, from: 0)
+        case .names(let names): names.forEach(self.expire)
+        }
+    }
+
+    /// `FUSE_EXPIRE_ONLY`: the name is looked up before its next use. Linux before 6.2 drops it instead.
+    private static let expireOnly: UInt32 = 1
+
+    private func expire(_ name: FuseNotice.Name) {
+        var what = [UInt8](value: name.parent)
+        what.append(value: UInt32(name.name.count))
+        what.append(value: Self.expireOnly)
+        self.write(id: 0, error: Int32(FUSE_NOTIFY_INVAL_ENTRY.rawValue), what + name.name + [0])
+    }
+
+    private func invalidate(_ node: UInt64, from offset: Int64) {
         let what = fuse_notify_inval_inode_out(ino: node, off: offset, len: 0)
         self.write(id: 0, error: Int32(FUSE_NOTIFY_INVAL_INODE.rawValue), [UInt8](value: what))
     }

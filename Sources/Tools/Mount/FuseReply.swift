@@ -54,6 +54,36 @@ struct DirectoryBuffer {
     }
 }
 
+/// Flags of `FUSE_INIT` beyond the first 32. Older headers lack their fields.
+struct LaterFlags: OptionSet {
+    var rawValue: UInt32
+
+    /// Linux 6.6: a file that is open for direct I/O can be mapped, and its writes drop cached pages.
+    static let mapsDirectFiles = LaterFlags(rawValue: 1 << 4)
+
+    private static let arePresent: UInt32 = 1 << 30
+    private static let offsetInRequest = 16
+    private static let offsetInReply = 32
+
+    func add(to reply: inout fuse_init_out) {
+        guard !self.isEmpty else { return }
+        reply.flags |= Self.arePresent
+        withUnsafeMutableBytes(of: &reply) {
+            $0.storeBytes(of: self.rawValue, toByteOffset: Self.offsetInReply, as: UInt32.self)
+        }
+    }
+}
+
+extension LaterFlags {
+    init(of kernel: fuse_init_in) {
+        self = []
+        guard kernel.flags & Self.arePresent != 0, MemoryLayout<fuse_init_in>.size > Self.offsetInRequest else {
+            return
+        }
+        self.rawValue = withUnsafeBytes(of: kernel) { $0.load(fromByteOffset: Self.offsetInRequest, as: UInt32.self) }
+    }
+}
+
 extension fuse_open_out {
     /// The third field's name depends on the version of the kernel's headers.
     init(fh: UInt64, flags: UInt32) {

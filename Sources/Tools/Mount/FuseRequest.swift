@@ -29,7 +29,8 @@ package struct FuseRequest {
         case read(handle: UInt64, offset: UInt64, size: Int)
         /// The bytes are the request's own, and go with it.
         /// - Parameter appends: at the end, wherever that is: the kernel goes by where it was.
-        case write(handle: UInt64, offset: UInt64, appends: Bool, UnsafeRawBufferPointer)
+        /// - Parameter dropsPrivileges: the kernel leaves the set-ID bits of a direct write to the file system.
+        case write(handle: UInt64, offset: UInt64, appends: Bool, dropsPrivileges: Bool, UnsafeRawBufferPointer)
         case statfs
         case flush(handle: UInt64, owner: UInt64)
         case fsync(handle: UInt64)
@@ -69,6 +70,9 @@ package struct FuseRequest {
         self.thread = head.pid
         self.operation = Self.operation(fuse_opcode(head.opcode), &fields) ?? .malformed
     }
+
+    /// Its name depends on the version of the kernel's headers.
+    private static let writeDropsPrivileges: UInt32 = 1 << 2
 
     private static func operation(_ opcode: fuse_opcode, _ fields: inout Fields) -> Operation? {
         switch opcode {
@@ -115,7 +119,9 @@ package struct FuseRequest {
             // What is written back from memory has its place.
             let appends =
                 Int32(bitPattern: write.flags) & O_APPEND != 0 && write.write_flags & UInt32(FUSE_WRITE_CACHE) == 0
-            return .write(handle: write.fh, offset: write.offset, appends: appends, bytes)
+            let dropsPrivileges = write.write_flags & Self.writeDropsPrivileges != 0
+            return .write(
+                handle: write.fh, offset: write.offset, appends: appends, dropsPrivileges: dropsPrivileges, bytes)
         case FUSE_STATFS: return .statfs
         case FUSE_FLUSH: return fields.take(fuse_flush_in.self).map { .flush(handle: $0.fh, owner: $0.lock_owner) }
         case FUSE_FSYNC: return fields.take(fuse_fsync_in.self).map { .fsync(handle: $0.fh) }

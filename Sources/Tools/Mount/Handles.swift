@@ -1,13 +1,18 @@
 import Files
 import Glibc
+import Replication
 
 /// An open file, for one opener.
 final class FileHandle: Sendable {
     let ahead = ReadAhead()
     /// The node's count when the file was opened.
     let losses: Int
+    let isWriter: Bool
 
-    init(losses: Int) { self.losses = losses }
+    init(losses: Int, isWriter: Bool) {
+        self.losses = losses
+        self.isWriter = isWriter
+    }
 }
 
 /// An open directory: what was read of it so far stays as it was.
@@ -17,12 +22,16 @@ final class DirectoryHandle: @unchecked Sendable {
         var shownName: [UInt8]
         /// When it was asked for.
         var asked: UInt64
+        /// If it comes from memory.
+        var expiry: Nanoseconds?
     }
 
     /// Held while it is read.
     let lock = Lock()
     var listed: [Listed] = []
     var isWhole = false
+    /// Opening it has caught up with the feed. Reading it from the start again has to ask.
+    var isUnread = true
 }
 
 /// By the numbers that the kernel gives back.

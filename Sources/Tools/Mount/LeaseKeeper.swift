@@ -2,15 +2,9 @@ import Files
 import Glibc
 import Synchronization
 
-/// Keeps the mount's lease at the cluster, with its holds and locks. `MountLease` decides what is fenced.
+/// Keeps the mount's lease at the cluster, with its holds and locks. `MountLease` decides what is fenced, and
+/// `OpenFiles` what the cluster is told.
 final class LeaseKeeper: Sendable {
-    private struct Held {
-        var lease: UInt64
-        var serial: UInt64
-        /// Closed files are released together, after a full tick. Until then they can be opened again without a log entry.
-        var closedAtTick: Int?
-    }
-
     /// What a failed request has left at the cluster. It is cleared in order, so that no commit lands after its lock is gone.
     enum Leftover {
         case commit(EntityTag)
@@ -20,23 +14,24 @@ final class LeaseKeeper: Sendable {
 
     private struct State {
         var lease = MountLease()
-        var held: [UInt64: Held] = [:]
+        var files = OpenFiles()
         var leftovers: [Leftover] = []
-        var lastSerial: UInt64 = 0
         var ticks = 0
+        var idleTicks = 0
     }
 
     /// A change was refused because its lease has ended. Programs get `EIO`.
     static let ended = PosixError(EKEYEXPIRED)
     private static let ticksPerRenewal = 3
+    private static let maxIdleTicks = 10
 
-    private let store: any MountStore
+    private let store: FeedFollower
     private let report: @Sendable (String) -> Void
     private let state = Mutex(State())
     /// Held while leftovers are cleared.
     private let clearing = Lock()
 
-    init(_ store: any MountStore, report: @escaping @Sendable (String) -> Void) {
+    init(_ store: FeedFollower, report: @escaping @Sendable (String) -> Void) {
         self.store = store
         self.report = report
     }
@@ -52,18 +47,7 @@ final class LeaseKeeper: Sendable {
         var request = MountRequest.send(.leased(lease, command))
         if case .patch(let patch) = command { request = .patch(lease: lease, patch) }
         let reply = try self.store.carryOut(request, data).reply
-        if reply == .refused(.leaseEnded) {
-            let isNews = self.state.withLock { state in
-                let wasKnown = state.lease.hasLostLocks
-                state.lease.ended(lease)
-                return state.lease.hasLostLocks && !wasKnown
-            }
-            if isNews {
-                self.report(
-                    "the lease has ended: changes fail until programs unlock or close the files that they had locked")
-            }
-            throw Self.ended
-        }
+        try self.checkIsAlive(lease, by: reply)
         if reply == .refused(.limitReached) {
             switch command {
             case .lock: throw PosixError(ENOLCK)
@@ -75,63 +59,77 @@ final class LeaseKeeper: Sendable {
         return try Space.checked(reply)
     }
 
+    func checkIsAlive(_ lease: UInt64, by reply: FilesReply) throws(PosixError) {
+        guard reply == .refused(.leaseEnded) else { return }
+        let isNews = self.state.withLock { state in
+            let wasKnown = state.lease.hasLostLocks
+            state.lease.ended(lease)
+            return state.lease.hasLostLocks && !wasKnown
+        }
+        if isNews {
+            self.report(
+                "the lease has ended: changes fail until programs unlock or close the files that they had locked")
+        }
+        throw Self.ended
+    }
+
     /// Begins a lease if there is none, and once more if it turns out to have ended.
     func withLease<Value>(_ body: (UInt64) throws(PosixError) -> Value) throws(PosixError) -> Value {
+        self.state.withLock { $0.idleTicks = 0 }
         for _ in 0..<3 where !self.lease.hasLostLocks {
-            if self.lease.number == nil {
-                let number = UInt64.random(in: 1 ... .max)
-                try self.send(.beginLease, under: number)
-                self.state.withLock { $0.lease.began(number) }
-            }
+            if self.lease.number == nil { try self.beginLease() }
             guard let number = self.lease.number else { continue }
             do throws(PosixError) { return try body(number) } catch { if error != Self.ended { throw error } }
         }
         throw Self.ended
     }
 
-    // MARK: Holds
-
-    /// - Returns: whether the current lease has the file already.
-    func reopen(_ inode: UInt64) -> Bool {
-        self.state.withLock { state in
-            guard let held = state.held[inode], held.lease == state.lease.number else { return false }
-            state.held[inode]?.closedAtTick = nil
-            return true
-        }
+    private func beginLease() throws(PosixError) {
+        let number = UInt64.random(in: 1 ... .max)
+        try self.send(self.store.isFollowing ? .beginReportingLease : .beginLease, under: number)
+        self.state.withLock { $0.lease.began(number) }
+        // Another thread was faster. Deleted files would wait for the reports of this one.
+        if self.lease.number != number { _ = try? self.send(.endLease, under: number) }
     }
 
-    /// - Parameter command: opens or creates a file under a serial.
-    func hold(under lease: UInt64, _ command: (UInt64) -> InodeCommand) throws(PosixError) -> FileDescription {
-        let serial = self.state.withLock { state in
-            state.lastSerial += 1
-            return state.lastSerial
-        }
-        let command = command(serial)
+    // MARK: Open files
+
+    /// Notes an open that has no entry, before its question is asked.
+    func open(_ address: InodeAddress, under lease: UInt64) throws(PosixError) {
+        guard self.state.withLock({ $0.files.open(address, under: lease) }) else { throw PosixError(ENFILE) }
+    }
+
+    /// - Returns: whether the current lease holds the file already.
+    func reopen(_ inode: UInt64) -> Bool { self.state.withLock { $0.files.reopen(inode, under: $0.lease.number) } }
+
+    /// - Parameters:
+    ///   - inode: if it is known.
+    ///   - command: opens or creates a file under a serial.
+    func hold(_ inode: UInt64?, under lease: UInt64, _ command: (UInt64) -> InodeCommand) throws(PosixError)
+        -> FileDescription
+    {
+        let claim = self.state.withLock { state in inode.flatMap { state.files.claim($0, under: lease) } }
+        let serial = claim?.serial ?? self.state.withLock { $0.files.nextSerial() }
         do throws(PosixError) {
-            let file = try Space.file(in: self.send(command, under: lease))
-            self.state.withLock { $0.held[Space.number(of: file)] = Held(lease: lease, serial: serial) }
+            let file = try Space.file(in: self.send(command(serial), under: lease))
+            self.state.withLock { $0.files.opened(Hold(Space.number(of: file), serial: serial), under: lease) }
             return file
         } catch {
-            if error.isUncertain, case .open(let address, _, _) = command {
-                self.leave(.holds([Hold(address.inode, serial: serial)], lease: lease))
+            if error.isUncertain, claim == nil, let inode {
+                self.leave(.holds([Hold(inode, serial: serial)], lease: lease))
             }
             throw error
         }
     }
 
-    func closed(_ inode: UInt64) {
-        self.state.withLock { state in
-            let now = state.ticks
-            state.held[inode]?.closedAtTick = now
-        }
+    func closed(_ inode: UInt64, lingers: Bool = false) {
+        self.state.withLock { $0.files.close(inode, lingers: lingers) }
     }
 
-    /// Whether the file is open under a lease that has ended.
+    func isOpen(_ inode: UInt64) -> Bool { self.state.withLock { $0.files.contains(inode) } }
+
     func hasLapsed(_ inode: UInt64) -> Bool {
-        self.state.withLock { state in
-            guard let held = state.held[inode] else { return false }
-            return held.closedAtTick == nil && held.lease != state.lease.number
-        }
+        self.state.withLock { $0.files.hasLapsed(inode, lease: $0.lease.number) }
     }
 
     // MARK: Locks
@@ -141,7 +139,7 @@ final class LeaseKeeper: Sendable {
         try self.clearLeftovers()
         return try self.withLease { lease throws(PosixError) -> FileDescription? in
             if !self.reopen(address.inode) {
-                _ = try self.hold(under: lease) { .open(address, serial: $0, byName: false) }
+                _ = try self.hold(address.inode, under: lease) { .open(address, serial: $0, byName: false) }
             }
             var lock = wanted
             lock.lease = lease
@@ -203,22 +201,42 @@ final class LeaseKeeper: Sendable {
         }
     }
 
-    /// Once a second. A mount without open files lets its lease run out, and so writes nothing.
+    /// Once a second.
     func tick() {
-        let renewed: UInt64? = self.state.withLock { state in
-            let previous = state.ticks
+        let (lease, isDue, isIdle) = self.state.withLock { state in
             state.ticks += 1
-            let closed = state.held.filter { $0.value.closedAtTick ?? .max < previous }
-            for inode in closed.keys { state.held[inode] = nil }
-            guard let lease = state.lease.number else { return nil }
-            let holds = closed.filter { $0.value.lease == lease }.map { Hold($0.key, serial: $0.value.serial) }
+            let lease = state.lease.number
+            let holds = state.files.tick(lease: lease)
             for start in stride(from: 0, to: holds.count, by: InodeCommand.maxReleased) {
-                state.leftovers.append(.holds(Array(holds[start...].prefix(InodeCommand.maxReleased)), lease: lease))
+                let some = Array(holds[start...].prefix(InodeCommand.maxReleased))
+                if let lease { state.leftovers.append(.holds(some, lease: lease)) }
             }
-            return state.ticks % Self.ticksPerRenewal == 0 && !state.held.isEmpty && !state.lease.hasLostLocks
-                ? lease : nil
+            return (lease, state.ticks % Self.ticksPerRenewal == 0 && !state.lease.hasLostLocks, state.files.isEmpty)
         }
-        if let renewed { _ = try? self.send(.renewLease, under: renewed) }
+        if let lease, let mark = self.store.mark {
+            if !self.endIfIdle(lease), isDue { try? self.sendReports(seen: mark, under: lease) }
+        } else if let lease, isDue, !isIdle {
+            _ = try? self.send(.renewLease, under: lease)
+        }
         try? self.clearLeftovers()
+    }
+
+    private func sendReports(seen mark: UInt64, under lease: UInt64) throws(PosixError) {
+        for report in self.state.withLock({ $0.files.reports(seen: mark, under: lease) }) {
+            let reply = try self.send(report, under: lease)
+            self.state.withLock { $0.files.take(reply, to: report) }
+        }
+    }
+
+    /// An idle mount writes nothing. A lease that reports cannot just run out, because deleted files would wait for it.
+    private func endIfIdle(_ lease: UInt64) -> Bool {
+        let isOver = self.state.withLock { state in
+            state.idleTicks = state.files.isEmpty && state.leftovers.isEmpty ? state.idleTicks + 1 : 0
+            guard state.idleTicks > Self.maxIdleTicks else { return false }
+            state.lease.ended(lease)
+            return true
+        }
+        if isOver { _ = try? self.send(.endLease, under: lease) }
+        return isOver
     }
 }

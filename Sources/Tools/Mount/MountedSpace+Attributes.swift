@@ -1,22 +1,28 @@
 import CFuse
 import Files
 import Glibc
+import Replication
 
 /// Attributes, and what directories hold.
 extension MountedSpace {
     func getattr(_ node: Node) throws(PosixError) -> fuse_attr_out {
         try node.lock.withLock { () throws(PosixError) in
+            var expiry: Nanoseconds?
             // What is written here and nowhere else yet is known here alone.
-            do throws(PosixError) { if !node.isDirty { try self.refresh(node) } } catch {
+            do throws(PosixError) {
+                guard !node.isDirty else { return self.answer(node) }
+                if self.feed.isFollowing { expiry = try self.recall(node) } else { try self.refresh(node) }
+            } catch {
                 // The cluster does not keep a deleted directory or pipe for those who have it open.
                 guard error.code == ESTALE, node.file?.status?.links == 0, !self.tree.isNamed(node) else { throw error }
             }
-            return self.answer(node)
+            return self.answer(node, until: expiry)
         }
     }
 
-    private func answer(_ node: Node) -> fuse_attr_out {
-        fuse_attr_out(attr_valid: self.validity(of: node), attr_valid_nsec: 0, dummy: 0, attr: self.attr(node))
+    private func answer(_ node: Node, until expiry: Nanoseconds? = nil) -> fuse_attr_out {
+        let (seconds, nanoseconds) = self.validity(of: node, until: expiry).split
+        return fuse_attr_out(attr_valid: seconds, attr_valid_nsec: nanoseconds, dummy: 0, attr: self.attr(node))
     }
 
     func setattr(_ node: Node, _ change: fuse_setattr_in) throws(PosixError) -> fuse_attr_out {
@@ -64,6 +70,18 @@ extension MountedSpace {
         }
     }
 
+    /// The change is committed with the write that causes it.
+    func dropSetIDBits(of node: Node) {
+        node.lock.withLock {
+            let mode = node.attributes.mode
+            let bits = mode & (mode & S_IXGRP == 0 ? S_ISUID : S_ISUID | S_ISGID)
+            guard bits != 0 else { return }
+            node.attributes.mode &= ~bits
+            node.newFields.insert(.mode)
+            self.notify(.attributes(node: node.id))
+        }
+    }
+
     private func resize(_ node: Node, to size: UInt64, isOpen: Bool) throws(PosixError) {
         guard !node.isDirectory else { throw PosixError(EISDIR) }
         guard size <= Self.maxSize else { throw PosixError(EFBIG) }
@@ -80,6 +98,9 @@ extension MountedSpace {
         }
         node.image?.resize(to: size)
         node.newFields.insert(.modified)
+        // A truncation by name is a version of its own.
+        if !isOpen { node.lastTag = nil }
+        defer { if !isOpen { node.lastTag = nil } }
         if !isOpen || self.hasLease { try self.commit(node) }
     }
 
@@ -153,13 +174,25 @@ extension MountedSpace {
 
     private func readOn(_ node: Node, _ directory: DirectoryHandle) throws(PosixError) {
         let asked = self.tree.tick()
-        let (entries, isTruncated) = try self.space.entries(
-            of: self.tree.key(of: node), after: directory.listed.last?.entry.name ?? [], withStatus: self.hasInodes)
+        let remembered = directory.isUnread ? self.feed.recall({ $0.listing(of: node.number) }) : nil
+        directory.isUnread = false
+        let (entries, isTruncated) =
+            if let remembered { (remembered.value, false) } else {
+                try self.page(of: node, after: directory.listed.last?.entry.name ?? [])
+            }
         for entry in entries {
             let isDirectory = entry.name.last == UInt8(ascii: "/")
             let name = ShownName.shown(entry.name, hasTwin: !isDirectory && entry.directory != 0)
-            directory.listed.append(DirectoryHandle.Listed(entry: entry, shownName: name, asked: asked))
+            directory.listed.append(
+                DirectoryHandle.Listed(entry: entry, shownName: name, asked: asked, expiry: remembered?.expiry))
         }
         directory.isWhole = !isTruncated
+    }
+
+    private func page(of node: Node, after name: [UInt8]) throws(PosixError) -> ([FilesReply.Entry], Bool) {
+        guard self.feed.isFollowing else {
+            return try self.space.entries(of: self.tree.key(of: node), after: name, withStatus: self.hasInodes)
+        }
+        return try Space.entries(in: self.feed.ask([.listing(directory: node.number, after: name)])[0])
     }
 }

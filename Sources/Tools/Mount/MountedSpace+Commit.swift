@@ -154,6 +154,7 @@ extension MountedSpace {
 
     /// What the file is made of, for the cluster.
     private func sources(of image: FileImage, _ node: Node, _ key: [UInt8]) throws(PosixError) -> [ContentSource] {
+        let address = InodeAddress(node.number, key: key)
         var sources: [ContentSource] = []
         var zeros: FileImage.Part?
         /// That the last source goes on to the end of.
@@ -163,7 +164,7 @@ extension MountedSpace {
             ended = nil
             switch piece.source {
             case .memory: sources.append(.bytes(image.bytes(of: piece)))
-            case .object: sources.append(self.source(of: piece, key: key, node.file))
+            case .object: sources.append(self.source(of: piece, at: address, node.file))
             case .part(let part):
                 if piece.offset + piece.length == part.length { ended = part }
                 // Parts that follow each other are one source: a large file has thousands.
@@ -174,7 +175,7 @@ extension MountedSpace {
                         upload: part.upload, key: self.space.uploadKey, parts.lowerBound...part.number, offset: offset,
                         length: length + piece.length)
                 } else {
-                    sources.append(self.source(of: piece, key: key, nil))
+                    sources.append(self.source(of: piece, at: address, nil))
                 }
             case .zeros, .hole:
                 if piece.length <= 4096 {

@@ -1,6 +1,7 @@
 import CFuse
 import Files
 import Glibc
+import Synchronization
 
 /// Files from their opening to their closing.
 extension MountedSpace {
@@ -18,16 +19,17 @@ extension MountedSpace {
             defer { node.isBeingOpened = false }
             // The kernel may have found the node by a name that is another file's by now.
             let byName = self.repeatedOpens.end() != node.id && self.tree.isNamed(node)
-            do throws(PosixError) { try self.hold(node, byName: byName) } catch {
+            let truncates = Int32(bitPattern: flags) & O_TRUNC != 0
+            let reads = Int32(bitPattern: flags) & O_ACCMODE != O_WRONLY && !truncates
+            do throws(PosixError) { try self.hold(node, byName: byName, reads: reads) } catch {
                 if error.code == ESTALE, self.hasLease { self.repeatedOpens.expect(self.tree.shownName(of: node)) }
                 throw error
             }
-            let truncates = Int32(bitPattern: flags) & O_TRUNC != 0
             if truncates { try self.prepareChange(of: node) }
             if node.image == nil { node.image = FileImage(objectSize: node.file?.size ?? 0) }
             if isWriter { node.lastTag = nil }
             if truncates { node.image?.empty() }
-            let opened = self.opened(node)
+            let opened = self.opened(node, flags, isWriter: isWriter)
             // Committed later, it would erase what other mounts write in between. `close` and `fsync` report a failure.
             if truncates, self.hasLease { try? self.commit(node) }
             return opened
@@ -43,7 +45,7 @@ extension MountedSpace {
             if node.isDirectory { return entry }
             do throws(PosixError) {
                 try node.lock.withLock { () throws(PosixError) in
-                    defer { if node.openCount == 0 { self.keeper.closed(node.number) } }
+                    defer { if node.openCount == 0 { self.keeper.closed(node.number, lingers: true) } }
                     try self.hold(node, byName: false)
                 }
                 // The kernel may look the name up once more.
@@ -58,22 +60,32 @@ extension MountedSpace {
     }
 
     /// Refreshes the node, and has the cluster keep the file; with the node's lock.
-    func hold(_ node: Node, byName: Bool) throws(PosixError) {
-        guard self.hasLease, !self.keeper.reopen(node.number) else { return try self.refresh(node, byName: byName) }
-        do throws(PosixError) {
-            let file = try self.keeper.withLease { lease throws(PosixError) in
-                try self.keeper.hold(under: lease) { .open(self.address(of: node), serial: $0, byName: byName) }
+    func hold(_ node: Node, byName: Bool, reads: Bool = false) throws(PosixError) {
+        if self.hasLease {
+            do throws(PosixError) {
+                return try self.keeper.withLease { lease throws(PosixError) in
+                    try self.hold(node, byName: byName, reads: reads, under: lease)
+                }
+            } catch {
+                // Files stay readable while nothing can be written.
+                guard error.code == ENOSPC || error == LeaseKeeper.ended else { throw error }
             }
-            self.learn(file, node)
-        } catch {
-            // Files stay readable while nothing can be written.
-            guard error.code == ENOSPC || error == LeaseKeeper.ended else { throw error }
-            try self.refresh(node, byName: byName)
         }
+        guard self.feed.isFollowing else { return try self.refresh(node, byName: byName) }
+        try self.confirmOpen(node, byName: byName, reads: reads, under: nil)
+    }
+
+    private func hold(_ node: Node, byName: Bool, reads: Bool, under lease: UInt64) throws(PosixError) {
+        if self.feed.isFollowing { return try self.confirmOpen(node, byName: byName, reads: reads, under: lease) }
+        if self.keeper.reopen(node.number) { return try self.refresh(node, byName: byName) }
+        let file = try self.keeper.hold(node.number, under: lease) {
+            .open(self.address(of: node), serial: $0, byName: byName)
+        }
+        self.learn(file, node)
     }
 
     /// The kernel keeps what it has in memory only where that is what the file holds now.
-    private func opened(_ node: Node) -> fuse_open_out {
+    private func opened(_ node: Node, _ flags: UInt32, isWriter: Bool) -> fuse_open_out {
         let version = node.file?.number ?? 0
         let isKept = node.cachedVersion == version
         if !isKept {
@@ -83,8 +95,16 @@ extension MountedSpace {
         }
         node.openCount += 1
         self.tree.setOpen(true, node)
+        // By way of its cache the kernel cuts a write at the end of a page. A commit between the two pieces would let
+        // another mount append in the middle.
+        let appends = isWriter && Int32(bitPattern: flags) & O_APPEND != 0
+        // Only a write through the cache makes the kernel remove a file's capabilities.
+        let isDirect =
+            appends && self.appendsDirectly.load(ordering: .relaxed)
+            && ExtendedAttributes.value(of: Array("security.capability".utf8), in: node.file?.metadata ?? []) == nil
         return fuse_open_out(
-            fh: self.handles.add(FileHandle(losses: node.losses)), flags: isKept ? UInt32(FOPEN_KEEP_CACHE) : 0)
+            fh: self.handles.add(FileHandle(losses: node.losses, isWriter: isWriter)),
+            flags: (isKept ? UInt32(FOPEN_KEEP_CACHE) : 0) | (isDirect ? UInt32(FOPEN_DIRECT_IO) : 0))
     }
 
     func create(
@@ -95,7 +115,7 @@ extension MountedSpace {
             return node.lock.withLock {
                 if node.image == nil { node.image = FileImage(objectSize: node.size) }
                 node.lastTag = node.file?.tag
-                return (entry, self.opened(node))
+                return (entry, self.opened(node, flags, isWriter: true))
             }
         } catch {
             guard error.code == EEXIST, Int32(bitPattern: flags) & O_EXCL == 0 else { throw error }
@@ -120,15 +140,19 @@ extension MountedSpace {
 
     /// The last who has it open has closed it, or what it had mapped is gone.
     func release(_ node: Node, _ handle: UInt64) {
+        let isWriter = (try? self.handles.file(handle))?.isWriter ?? false
         self.handles.remove(handle)
         node.lock.withLock {
             self.finish(node, unlocking: node.lockHandles.filter { $0.value == handle }.map(\.key))
+            // What was closed is a version, also while others have the file open.
+            if isWriter { node.lastTag = nil }
             node.openCount -= 1
             guard node.openCount == 0 else { return }
             self.tree.setOpen(false, node)
             self.keeper.closed(node.number)
             node.lastTag = nil
             node.image = nil
+            node.prefetched = nil
             self.abortUploads(of: node)
         }
     }
@@ -153,7 +177,7 @@ extension MountedSpace {
                 return (node.file, !image.isChanged, pieces, pieces.map { self.bytes(of: $0, node) })
             }
             do throws(PosixError) {
-                if isWhole, let file, pieces.count == 1, pieces[0].source == .object,
+                if isWhole, let file, pieces.count == 1, pieces[0].source == .object, memory[0] == nil,
                     let bytes = try self.readAhead(pieces[0], file, of: node, handle)
                 {
                     return bytes
@@ -180,7 +204,11 @@ extension MountedSpace {
     func bytes(of piece: FileImage.Piece, _ node: Node) -> [UInt8]? {
         switch piece.source {
         case .memory, .zeros, .hole: return node.image?.bytes(of: piece)
-        case .object: return nil
+        case .object:
+            guard let (version, bytes) = node.prefetched, version == node.file?.number,
+                piece.offset + piece.length <= UInt64(bytes.count)
+            else { return nil }
+            return Array(bytes[Int(piece.offset)..<Int(piece.offset + piece.length)])
         case .part(let part):
             let transfer = node.transfers.first { $0.part == part }
             return transfer.map { Array($0.bytes[Int(piece.offset)..<Int(piece.offset + piece.length)]) }
@@ -205,7 +233,7 @@ extension MountedSpace {
             var rest = piece
             rest.offset += UInt64(bytes.count)
             rest.length -= UInt64(bytes.count)
-            let more = try self.space.read(self.source(of: rest, key: self.tree.key(of: node), file))
+            let more = try self.space.read(self.source(of: rest, at: self.address(of: node), file))
             guard !more.isEmpty else { throw PosixError(EIO) }
             if bytes.isEmpty { bytes = more } else { bytes += more }
         }
@@ -213,14 +241,15 @@ extension MountedSpace {
     }
 
     /// Of what the cluster has.
-    func source(of piece: FileImage.Piece, key: [UInt8], _ file: FileDescription?) -> ContentSource {
+    func source(of piece: FileImage.Piece, at address: InodeAddress, _ file: FileDescription?) -> ContentSource {
         if case .part(let part) = piece.source {
             return self.space.source(part, offset: piece.offset, length: piece.length)
         }
         if self.hasLease, let inode = file?.status?.inode {
-            return .inode(InodeAddress(inode, key: key), offset: piece.offset, length: piece.length)
+            let address = InodeAddress(inode, key: address.key, route: address.route)
+            return .inode(address, offset: piece.offset, length: piece.length)
         }
-        return .file(key: key, number: file?.number ?? 0, offset: piece.offset, length: piece.length)
+        return .file(key: address.key, number: file?.number ?? 0, offset: piece.offset, length: piece.length)
     }
 
     // MARK: Writing
@@ -239,9 +268,13 @@ extension MountedSpace {
             if place == nil { node.image?.append(bytes) } else { node.image?.write(bytes, at: offset) }
             if offset != expected { self.noteForeignChange(of: node) }
             if offset % 4096 != 0 { node.hasTornPages = true }
-            if let written = node.image?.written, written.count >= Self.partBytes { try self.store(written, of: node) }
+            try self.storeIfMuchIsWritten(of: node)
             return fuse_write_out(size: UInt32(bytes.count), padding: 0)
         }
+    }
+
+    private func storeIfMuchIsWritten(of node: Node) throws(PosixError) {
+        if let written = node.image?.written, written.count >= Self.partBytes { try self.store(written, of: node) }
     }
 
     static let maxSize = FilePatch.maxFileBytes
@@ -258,7 +291,8 @@ extension MountedSpace {
         }
     }
 
-    /// Within the space nothing is read or written: the copy names what is there. `cp` asks for it.
+    /// Within the space nothing is read or written: the copy names what is there. `cp` asks for it. That takes an
+    /// upload and three entries more, so a little is copied by value.
     func copy(
         _ source: Node, _ offset: UInt64, to node: Node, _ newOffset: UInt64, _ length: UInt64
     ) throws(PosixError) -> fuse_write_out {
@@ -273,11 +307,17 @@ extension MountedSpace {
         let length = min(length, file.size - offset, 1 << 30)
         guard newOffset <= Self.maxSize - length else { throw PosixError(EFBIG) }
         try self.prepareChange(of: node)
-        let part = try self.nextPart(of: node, length: Int(length))
         let piece = FileImage.Piece(source: .object, offset: offset, length: length, start: offset)
-        try self.space.store(
-            self.source(of: piece, key: self.tree.key(of: source), file), as: part)
-        node.image?.insert(part, at: newOffset)
+        if length <= FeedWant.maxContentBytes {
+            let bytes =
+                if let here = self.bytes(of: piece, source) { here } else { try self.fetch(piece, file, of: source) }
+            bytes.withUnsafeBytes { node.image?.write($0, at: newOffset) }
+            try self.storeIfMuchIsWritten(of: node)
+        } else {
+            let part = try self.nextPart(of: node, length: Int(length))
+            try self.space.store(self.source(of: piece, at: self.address(of: source), file), as: part)
+            node.image?.insert(part, at: newOffset)
+        }
         return fuse_write_out(size: UInt32(length), padding: 0)
     }
 

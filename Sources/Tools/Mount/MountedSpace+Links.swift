@@ -17,7 +17,8 @@ extension MountedSpace {
         let asked = self.tree.tick()
         let file = try node.lock.withLock { () throws(PosixError) in
             try self.commit(node)
-            let file = try Space.file(in: self.keeper.send(.link(self.address(of: node), to: key)))
+            let link = InodeCommand.link(self.address(of: node), to: key, directory: self.number(ofParent: parent))
+            let file = try Space.file(in: self.keeper.send(link))
             self.learn(file, node)
             return file
         }
@@ -27,7 +28,8 @@ extension MountedSpace {
 
     /// With the node's lock.
     func removeLink(_ shownName: [UInt8], in parent: Node, to node: Node) throws(PosixError) {
-        try self.keeper.send(.unlink(key: self.key(shownName, in: parent, isDirectory: node.isDirectory).whole))
+        let key = self.key(shownName, in: parent, isDirectory: node.isDirectory).whole
+        try self.keeper.send(.unlink(key: key, directory: self.number(ofParent: parent)))
         self.lostLink(shownName, in: parent, to: node)
     }
 
@@ -41,11 +43,18 @@ extension MountedSpace {
         try self.check(to.shownName, newKey)
         // Whoever finds the new name finds the contents.
         try self.commit(node)
-        try self.keeper.send(.rename(key: key, to: newKey, mayReplace: mayReplace))
+        try self.keeper.send(
+            .rename(
+                key: key, to: newKey, mayReplace: mayReplace, directory: self.number(ofParent: from.parent),
+                newDirectory: self.number(ofParent: to.parent)))
         if let old { self.lostLink(to.shownName, in: to.parent, to: old) }
         self.tree.remove(from.shownName, in: from.parent)
         self.tree.add(node, to: to.parent, to.shownName, newName)
         node.changed = self.tree.tick()
+        // The kernel keeps the new name for as long as it would have kept the old one.
+        if self.feed.isFollowing, !node.isDirectory, !self.isWatched(node, as: to.shownName, in: to.parent) {
+            self.kernelNames.expire([FuseNotice.Name(parent: to.parent.id, name: to.shownName)])
+        }
     }
 
     private func lostLink(_ shownName: [UInt8], in parent: Node, to node: Node) {

@@ -1,6 +1,7 @@
 import CFuse
 import Files
 import Glibc
+import Replication
 
 /// Names: looked up, made, moved and taken away.
 extension MountedSpace {
@@ -10,7 +11,12 @@ extension MountedSpace {
     private func find(_ shownName: [UInt8], in parent: Node) throws(PosixError) -> FilesReply.Entry? {
         guard parent.isDirectory else { throw PosixError(ENOTDIR) }
         let (name, isTwin) = ShownName.stored(shownName)
-        let entries = try self.space.find(name, in: self.tree.key(of: parent), withStatus: self.hasInodes)
+        let entries =
+            if self.feed.isFollowing {
+                try Space.entries(in: self.ask([.name(directory: parent.number, name)], in: parent)[0]).entries
+            } else {
+                try self.space.find(name, in: self.tree.key(of: parent), withStatus: self.hasInodes)
+            }
         let (file, directory) = (
             entries.first { $0.name.last != Self.slash }, entries.first { $0.name.last == Self.slash }
         )
@@ -26,15 +32,23 @@ extension MountedSpace {
             byInode: self.hasInodes && entry.name.last != Self.slash, self.attributes(of: entry))
         return node.lock.withLock {
             self.learn(entry, asked: listed.asked, node)
-            return self.entry(node)
+            return self.entry(node, listed, in: parent)
         }
     }
 
-    func entry(_ node: Node) -> fuse_entry_out {
+    /// The kernel counts from when it reads a reply, and rounds up.
+    private static let kernelDelay = Nanoseconds.milliseconds(50)
+
+    private func entry(_ node: Node, _ listed: DirectoryHandle.Listed, in parent: Node) -> fuse_entry_out {
+        let validity = self.validity(of: node, until: listed.expiry)
+        let isKept = self.validity(of: node) > 0 && self.isWatched(node, as: listed.shownName, in: parent)
+        if node.isDirectory {
+            self.tree.noteName(of: node, keptUntil: self.clock.uptime() + validity + Self.kernelDelay)
+        }
         var out = fuse_entry_out()
         out.nodeid = node.id
-        out.entry_valid = self.validity(of: node)
-        out.attr_valid = out.entry_valid
+        (out.entry_valid, out.entry_valid_nsec) = (isKept ? KernelNames.validity : validity).split
+        (out.attr_valid, out.attr_valid_nsec) = validity.split
         out.attr = self.attr(node)
         return out
     }
@@ -85,7 +99,7 @@ extension MountedSpace {
         let key = self.tree.key(of: parent) + name
         try self.check(shownName, key)
         let metadata = attributes.lines(of: Set(Attributes.Field.allCases)).flatMap(\.encoded)
-        let file = try self.createFile(key, Space.tag(number), metadata, contents, opens: opens)
+        let file = try self.createFile(key, in: parent, Space.tag(number), metadata, contents, opens: opens)
         var entry = FilesReply.Entry(name: name, directory: isDirectory ? Space.number(of: file) : 0, file: file)
         if isDirectory, !self.hasLease {
             guard let made = try self.space.find(key) else { throw PosixError(ENOENT) }
@@ -96,15 +110,20 @@ extension MountedSpace {
         return (try self.node(out.nodeid), out)
     }
 
-    private func createFile(_ key: [UInt8], _ tag: EntityTag, _ metadata: [UInt8], _ contents: [UInt8], opens: Bool)
+    private func createFile(
+        _ key: [UInt8], in parent: Node, _ tag: EntityTag, _ metadata: [UInt8], _ contents: [UInt8], opens: Bool
+    )
         throws(PosixError) -> FileDescription
     {
         guard self.hasLease else { return try self.space.create(key, tag, metadata, contents) }
         func command(_ serial: UInt64) -> InodeCommand {
-            .create(key: key, tag, metadata: metadata, contents: contents, serial: serial)
+            .create(
+                key: key, tag, metadata: metadata, contents: contents, serial: serial,
+                directory: self.number(ofParent: parent))
         }
         guard opens else { return try Space.file(in: self.keeper.send(command(0))) }
-        return try self.keeper.withLease { lease throws(PosixError) in try self.keeper.hold(under: lease, command) }
+        return try self.keeper.withLease { lease throws(PosixError) in try self.keeper.hold(nil, under: lease, command)
+        }
     }
 
     func readlink(_ node: Node) throws(PosixError) -> [UInt8] {

@@ -1,5 +1,6 @@
 import Files
 import Glibc
+import Replication
 
 /// What a mount does without being asked.
 extension MountedSpace {
@@ -8,16 +9,17 @@ extension MountedSpace {
 
     /// For the rest of the process. The lease has its own thread, since a commit can take long.
     package func startUpkeep() {
-        func everySecond(_ name: String, _ body: @escaping @Sendable () -> Void) {
+        func every(_ pause: Nanoseconds, _ name: String, _ body: @escaping @Sendable () -> Void) {
             startDetached(name: name) {
                 while true {
-                    sleep(1)
+                    self.clock.sleep(pause)
                     body()
                 }
             }
         }
-        everySecond("mount lease") { self.keeper.tick() }
-        everySecond("mount writeback") { self.writeBack() }
+        every(.seconds(1), "mount lease") { self.keeper.tick() }
+        every(.seconds(1), "mount writeback") { self.writeBack() }
+        if self.feed.isFollowing { every(Self.validity / 2, "mount feed") { self.catchUp() } }
     }
 
     /// After a failure the data stays, and the next sync tries again and reports it.

@@ -22,12 +22,19 @@ package struct MountOptions: Sendable {
 
 /// What the kernel is to forget.
 package enum FuseNotice: Hashable, Sendable {
+    package struct Name: Hashable, Sendable {
+        var parent: UInt64
+        var name: [UInt8]
+    }
+
     /// Size and times.
     case attributes(node: UInt64)
     /// These, and the contents that it has in memory.
     case contents(node: UInt64)
     /// The same, before the call returns. The caller must not hold up other requests.
     case contentsNow(node: UInt64)
+    /// Which nodes these lead to.
+    case names([Name])
 }
 
 /// A space of files as the kernel's FUSE protocol wants a file system: one call a request, by any number of threads. It knows
@@ -41,6 +48,10 @@ package final class MountedSpace: Sendable {
     let tree: Tree
     let handles = Handles()
     let keeper: LeaseKeeper
+    let feed: FeedFollower
+    let kernelNames: KernelNames
+    private let movedDirectories: MovedDirectories
+    let clock: MountClock
     let repeatedOpens = RepeatedOpens()
     /// All that names something at the cluster holds it, and a directory's rename has it alone: else a file would be written under
     /// the directory's old name, and make that again.
@@ -53,26 +64,35 @@ package final class MountedSpace: Sendable {
     private let started: UInt64
     /// Settled by `begin`, because the kernel asks only once who keeps the locks.
     private let abilities = Mutex((hasInodes: false, hasLease: false))
+    /// Whether the kernel can pass on an appending write in one piece.
+    let appendsDirectly = Atomic(false)
 
     /// Whether the cluster's agreed version has them. If not, files are addressed by key and replaced as a whole.
     var hasInodes: Bool { self.abilities.withLock { $0.hasInodes } }
     /// A lease also needs the right to write.
     var hasLease: Bool { self.abilities.withLock { $0.hasLease } }
 
-    /// How long the kernel goes on with what it was told, in seconds. An open asks anyway.
-    static let validity: UInt64 = 1
+    /// How long the kernel goes on with what it was told. An open asks anyway.
+    static let validity = NameCache.validity
+    private static let maxMoves = 3
     package static let maxWrite = 1 << 20
 
     /// - Parameters:
     ///   - now: nanoseconds since 1970.
     ///   - notify: called while a request is answered; what it tells may wait for other requests' ends.
-    package init(
+    package convenience init(
         _ store: any MountStore, _ options: MountOptions, now: @escaping @Sendable () -> UInt64,
         notify: @escaping @Sendable (FuseNotice) -> Void, report: @escaping @Sendable (String) -> Void
     ) {
-        self.space = Space(store: store, uploadKey: MountRequest.uploadPrefix + options.name.utf8)
+        self.init(store, options, clock: .system, now: now, notify: notify, report: report)
+    }
+
+    init(
+        _ store: any MountStore, _ options: MountOptions, clock: MountClock, now: @escaping @Sendable () -> UInt64,
+        notify: @escaping @Sendable (FuseNotice) -> Void, report: @escaping @Sendable (String) -> Void
+    ) {
         self.options = options
-        self.keeper = LeaseKeeper(store, report: report)
+        self.clock = clock
         self.now = now
         self.notify = notify
         self.report = report
@@ -80,6 +100,12 @@ package final class MountedSpace: Sendable {
         self.tree = Tree(
             Attributes(
                 mode: Attributes.directory | 0o755, user: options.user, group: options.group, modified: self.started))
+        let kernelNames = KernelNames(self.tree, notify: notify)
+        self.kernelNames = kernelNames
+        self.feed = FeedFollower(store, uptime: clock.uptime) { kernelNames.expire(after: $0) }
+        self.space = Space(store: self.feed, uploadKey: MountRequest.uploadPrefix + options.name.utf8)
+        self.keeper = LeaseKeeper(self.feed, report: report)
+        self.movedDirectories = MovedDirectories(self.tree, self.feed, clock: clock)
     }
 
     /// Looks whether the space is there, and throws away what an earlier mount in its place had begun to write.
@@ -89,6 +115,9 @@ package final class MountedSpace: Sendable {
         _ = try self.space.usage()
         let hasInodes = try self.space.capacity() != nil
         if !hasInodes { self.report("locks hold only within this mount: mount again once all nodes are upgraded") }
+        if hasInodes, try !self.feed.begin(), !self.options.isReadOnly {
+            self.report("every open and stat asks the cluster: mount again once all nodes are upgraded")
+        }
         let mayWrite = self.options.isReadOnly ? false : try self.clearUploads()
         let hasLease = hasInodes && (mayWrite || (try? self.keeper.withLease { $0 }) != nil)
         self.abilities.withLock { $0 = (hasInodes, hasLease) }
@@ -114,7 +143,18 @@ package final class MountedSpace: Sendable {
     }
 
     package func answer(_ request: FuseRequest) -> FuseReply {
-        do throws(PosixError) { return try self.carryOut(request) } catch { return Self.failure(error) }
+        do throws(PosixError) { return try self.carryOutFollowingMoves(request) } catch { return Self.failure(error) }
+    }
+
+    private func carryOutFollowingMoves(_ request: FuseRequest) throws(PosixError) -> FuseReply {
+        for _ in 0..<Self.maxMoves {
+            do throws(PosixError) { return try self.carryOut(request) } catch {
+                guard error.code == ESTALE, self.feed.isFollowing else { throw error }
+                let name: [UInt8]? = if case .lookup(let name) = request.operation { name } else { nil }
+                try self.movedDirectories.follow(self.directories(of: request), lookingUp: name)
+            }
+        }
+        throw PosixError(ESTALE)
     }
 
     private static func failure(_ error: PosixError) -> FuseReply {
@@ -205,8 +245,9 @@ package final class MountedSpace: Sendable {
             return .bytes([UInt8](value: entry) + [UInt8](value: opened))
         case .read(let handle, let offset, let size):
             return .bytes(try self.read(node, try self.handles.file(handle), offset, min(size, Self.maxWrite)))
-        case .write(let handle, let offset, let appends, let bytes):
+        case .write(let handle, let offset, let appends, let dropsPrivileges, let bytes):
             try self.checkNothingLost(of: node, since: handle)
+            if dropsPrivileges { self.dropSetIDBits(of: node) }
             return .value(try self.write(node, appends ? nil : offset, expected: offset, bytes))
         case .statfs: return .value(try self.statfs())
         case .flush(let handle, let owner):
@@ -218,7 +259,7 @@ package final class MountedSpace: Sendable {
         case .release(let handle):
             self.release(node, handle)
             return .done
-        case .opendir: return .value(fuse_open_out(fh: self.handles.add(DirectoryHandle()), flags: 0))
+        case .opendir: return .value(try self.opendir(node))
         case .readdir(let handle, let offset, let size, let withAttributes):
             let directory = try self.handles.directory(handle)
             return .bytes(try self.readdir(node, directory, offset, min(size, Self.maxWrite), withAttributes))
@@ -266,6 +307,9 @@ package final class MountedSpace: Sendable {
         out.max_write = UInt32(Self.maxWrite)
         out.max_pages = UInt16(Self.maxWrite / 4096)
         out.time_gran = 1
+        let later = LaterFlags(of: kernel).intersection(.mapsDirectFiles)
+        later.add(to: &out)
+        self.appendsDirectly.store(later.contains(.mapsDirectFiles), ordering: .relaxed)
         return .value(out)
     }
 
@@ -302,7 +346,15 @@ package final class MountedSpace: Sendable {
         return attributes
     }
 
-    func address(of node: Node) -> InodeAddress { InodeAddress(node.number, key: self.tree.key(of: node)) }
+    /// An open file is found wherever it is. Any other must still be where the program has named it.
+    func address(of node: Node) -> InodeAddress {
+        var address = self.tree.address(of: node)
+        if !self.feed.isFollowing || !self.keeper.isOpen(node.number) { address.route = nil }
+        return address
+    }
+
+    /// What a change of one of its names is checked against.
+    func number(ofParent parent: Node) -> UInt64? { self.feed.isFollowing ? parent.number : nil }
 
     func number(of entry: FilesReply.Entry) -> UInt64 {
         entry.name.last == UInt8(ascii: "/") ? entry.directory : entry.file.map(Space.number) ?? 0
@@ -367,6 +419,11 @@ package final class MountedSpace: Sendable {
     ///
     /// - Parameter byName: it must still have the name by which it was found.
     func refresh(_ node: Node, byName: Bool = false) throws(PosixError) {
+        if self.feed.isFollowing {
+            let address = node.isDirectory ? self.tree.address(of: node) : self.address(of: node)
+            let finding = try self.feed.ask([.status(address, byName: byName)])[0]
+            return self.learn(try Space.file(in: Space.checked(finding)), node)
+        }
         if self.hasInodes {
             return self.learn(
                 try Space.file(in: self.space.ask(.inode(.status(self.address(of: node), byName: byName)))), node)
@@ -391,8 +448,16 @@ package final class MountedSpace: Sendable {
     }
 
     /// An empty file may be in the making elsewhere, and is not cached: SQLite takes an empty journal for none.
-    func validity(of node: Node) -> UInt64 {
+    ///
+    /// - Parameter expiry: of what comes from memory. The kernel gets only the time that is left.
+    func validity(of node: Node, until expiry: Nanoseconds? = nil) -> Nanoseconds {
         let isEmptyFile = node.attributes.mode & Attributes.kind == Attributes.file && node.size == 0
-        return isEmptyFile && node.openCount == 0 && self.keeper.lease.fence != MountLease.unfenced ? 0 : Self.validity
+        if isEmptyFile, node.openCount == 0, self.keeper.lease.fence != MountLease.unfenced { return 0 }
+        return expiry.map { $0 - min($0, self.clock.uptime()) } ?? Self.validity
     }
+}
+
+extension Nanoseconds {
+    /// As the kernel takes a length of time.
+    var split: (seconds: UInt64, nanoseconds: UInt32) { (self / .seconds(1), UInt32(self % .seconds(1))) }
 }

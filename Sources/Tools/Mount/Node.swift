@@ -1,4 +1,5 @@
 import Files
+import Replication
 
 /// A file or directory that the kernel knows, by the number that it has been given for it.
 final class Node: @unchecked Sendable {
@@ -17,8 +18,10 @@ final class Node: @unchecked Sendable {
     /// Its other known names. The one above was seen last.
     fileprivate var aliases: [(parent: Node, shownName: [UInt8], name: [UInt8])] = []
     fileprivate var lookups: UInt64 = 0
-    /// The key that another mount renamed it to while it was open here.
-    fileprivate var movedKey: [UInt8]?
+    /// The key that another mount renamed it to while it was in use here; for a directory also the numbers along that.
+    fileprivate var moved: (key: [UInt8], route: [UInt64])?
+    /// Until when the kernel may know a directory by its name.
+    fileprivate var nameExpiry: Nanoseconds = 0
 
     /// Held while contents or attributes change, also at the cluster: so a file is written under the name that it has.
     let lock = Lock()
@@ -61,6 +64,8 @@ final class Node: @unchecked Sendable {
     var hasTornPages = false
     /// The version whose contents the kernel has, as far as it has any.
     var cachedVersion: UInt64 = 0
+    /// All contents of a small file, which came with its opening.
+    var prefetched: (version: UInt64, bytes: [UInt8])?
 
     fileprivate init(
         id: UInt64, number: UInt64, isDirectory: Bool, parent: Node?, name: [UInt8], shownName: [UInt8],
@@ -81,6 +86,12 @@ final class Node: @unchecked Sendable {
 
 /// All nodes, and which is called what.
 final class Tree: @unchecked Sendable {
+    struct Name {
+        var parent: Node
+        var name: [UInt8]
+        var shownName: [UInt8]
+    }
+
     private struct Place: Hashable {
         var parent: UInt64
         var shownName: [UInt8]
@@ -91,6 +102,8 @@ final class Tree: @unchecked Sendable {
     private var children: [Place: Node] = [:]
     /// By inode, if the cluster has inodes.
     private var files: [UInt64: Node] = [:]
+    /// By number. A directory that was renamed elsewhere has a node for each name.
+    private var directories: [UInt64: [Node]] = [:]
     private var open: [UInt64: Node] = [:]
     private var lastID: UInt64 = 1
     private var ticks: UInt64 = 0
@@ -104,6 +117,7 @@ final class Tree: @unchecked Sendable {
         self.root = Node(
             id: 1, number: 1, isDirectory: true, parent: nil, name: [], shownName: [], attributes)
         self.nodes[1] = self.root
+        self.directories[1] = [self.root]
     }
 
     /// Grows with each call.
@@ -116,6 +130,17 @@ final class Tree: @unchecked Sendable {
 
     func shownName(of node: Node) -> [UInt8] { self.lock.withLock { node.shownName } }
 
+    func parent(of node: Node) -> Node? { self.lock.withLock { node.parent } }
+
+    /// The name by which it was seen last; nil if it has none.
+    func place(of node: Node) -> Name? {
+        self.lock.withLock {
+            guard let parent = node.parent, self.children[Place(parent: parent.id, shownName: node.shownName)] === node
+            else { return nil }
+            return Name(parent: parent, name: node.name, shownName: node.shownName)
+        }
+    }
+
     func node(_ id: UInt64) -> Node? { self.lock.withLock { self.nodes[id] } }
 
     func child(_ parent: Node, _ shownName: [UInt8]) -> Node? {
@@ -125,7 +150,7 @@ final class Tree: @unchecked Sendable {
     /// The node of this name, if it is still that file; the kernel knows it once more from now on.
     func adopt(
         _ parent: Node, _ shownName: [UInt8], _ name: [UInt8], number: UInt64, asked: UInt64, byInode: Bool,
-        _ attributes: Attributes
+        _ attributes: @autoclosure () -> Attributes
     ) -> Node {
         self.lock.withLock {
             let place = Place(parent: parent.id, shownName: shownName)
@@ -140,8 +165,9 @@ final class Tree: @unchecked Sendable {
                 self.lastID += 1
                 node = Node(
                     id: self.lastID, number: number, isDirectory: name.last == UInt8(ascii: "/"), parent: parent,
-                    name: name, shownName: shownName, attributes)
+                    name: name, shownName: shownName, attributes())
                 self.nodes[node.id] = node
+                if node.isDirectory { self.directories[number, default: []].append(node) }
                 if byInode { self.files[number] = node }
             }
             self.name(node, parent, shownName, name)
@@ -158,6 +184,8 @@ final class Tree: @unchecked Sendable {
             self.nodes[id] = nil
             self.removals[id] = nil
             if self.files[node.number] === node { self.files[node.number] = nil }
+            self.directories[node.number]?.removeAll { $0 === node }
+            if self.directories[node.number]?.isEmpty == true { self.directories[node.number] = nil }
             for alias in node.aliases { self.vacate(Place(parent: alias.parent.id, shownName: alias.shownName)) }
             self.unplace(node)
         }
@@ -166,6 +194,7 @@ final class Tree: @unchecked Sendable {
     /// Makes this the name by which the node is addressed.
     private func name(_ node: Node, _ parent: Node, _ shownName: [UInt8], _ name: [UInt8]) {
         let place = Place(parent: parent.id, shownName: shownName)
+        if node.isDirectory { node.moved = nil }
         if self.children[place] === node, node.parent === parent, node.shownName == shownName { return }
         self.vacate(place)
         if let old = node.parent, self.children[Place(parent: old.id, shownName: node.shownName)] === node {
@@ -222,6 +251,8 @@ final class Tree: @unchecked Sendable {
     /// All that somebody has open.
     var openNodes: [Node] { self.lock.withLock { Array(self.open.values) } }
 
+    var openCount: Int { self.lock.withLock { self.open.count } }
+
     func setOpen(_ isOpen: Bool, _ node: Node) { self.lock.withLock { self.open[node.id] = isOpen ? node : nil } }
 
     /// The name is gone.
@@ -236,7 +267,7 @@ final class Tree: @unchecked Sendable {
     /// Whether it is still what has its name, as far as this mount knows.
     func isNamed(_ node: Node) -> Bool {
         self.lock.withLock {
-            guard node.movedKey == nil else { return true }
+            guard node.moved == nil else { return true }
             guard let parent = node.parent else { return node === self.root }
             return self.children[Place(parent: parent.id, shownName: node.shownName)] === node
         }
@@ -245,8 +276,51 @@ final class Tree: @unchecked Sendable {
     /// Another mount has renamed the file, or a directory above it. Its open descriptors follow, and its old name is free.
     func follow(_ node: Node, to key: [UInt8]) {
         self.remove(node)
-        self.lock.withLock { node.movedKey = key }
+        self.lock.withLock { node.moved = (key, []) }
     }
+
+    /// Another mount has renamed the directory, or one above it. What lies below it follows.
+    func follow(_ directory: Node, to key: [UInt8], route: [UInt64]) {
+        self.lock.withLock { directory.moved = (key, route) }
+    }
+
+    // MARK: The kernel's names
+
+    func noteName(of directory: Node, keptUntil expiry: Nanoseconds) {
+        self.lock.withLock { directory.nameExpiry = max(directory.nameExpiry, expiry) }
+    }
+
+    /// From then on the kernel looks up every part of the directory's path, as it is known now.
+    func pathExpiry(of directory: Node) -> Nanoseconds {
+        self.lock.withLock { sequence(first: directory) { $0.parent }.map(\.nameExpiry).max() ?? 0 }
+    }
+
+    var namesOfFiles: [FuseNotice.Name] {
+        self.lock.withLock {
+            self.children.filter { !$0.value.isDirectory }.map {
+                FuseNotice.Name(parent: $0.key.parent, name: $0.key.shownName)
+            }
+        }
+    }
+
+    func namesOfFiles(outdatedBy changes: [FeedChange]) -> [FuseNotice.Name] {
+        self.lock.withLock {
+            var names: [FuseNotice.Name] = []
+            for change in changes where !change.name.isEmpty {
+                for parent in self.directories[change.directory] ?? [] {
+                    // A new directory takes the name from an object.
+                    let name = ShownName.shown(change.name, hasTwin: false)
+                    guard let node = self.children[Place(parent: parent.id, shownName: name)], !node.isDirectory,
+                        node.number != change.inode
+                    else { continue }
+                    names.append(FuseNotice.Name(parent: parent.id, name: name))
+                }
+            }
+            return names
+        }
+    }
+
+    // MARK: Paths
 
     func hasRemoved(from directory: Node, since tick: UInt64) -> Bool {
         self.lock.withLock { self.removals[directory.id] ?? 0 > tick }
@@ -270,16 +344,23 @@ final class Tree: @unchecked Sendable {
     }
 
     /// The node's, as the space has it; the root's is empty.
-    func key(of node: Node) -> [UInt8] {
+    func key(of node: Node) -> [UInt8] { self.address(of: node).key }
+
+    /// With its route.
+    func address(of node: Node) -> InodeAddress {
         self.lock.withLock {
-            if let key = node.movedKey { return key }
-            var names = [node.name]
-            var next = node.parent
-            while let above = next {
-                names.append(above.name)
-                next = above.parent
+            var below: [Node] = []
+            var top = node
+            while top.moved == nil, let above = top.parent {
+                below.append(top)
+                top = above
             }
-            return names.reversed().flatMap { $0 }
+            var (key, route) = top.moved ?? ([], [])
+            for step in below.reversed() {
+                key += step.name
+                if step.isDirectory { route.append(step.number) }
+            }
+            return InodeAddress(node.number, key: key, route: route)
         }
     }
 }

@@ -19,9 +19,14 @@ struct Space: Sendable {
 
     static func file(in reply: FilesReply) throws(PosixError) -> FileDescription {
         switch reply {
-        case .written(let file), .inode(.patched(let file, _, _)): return file
+        case .written(let file), .inode(.patched(let file, _, _)), .object(let file, _, _, _): return file
         default: throw PosixError(EIO)
         }
+    }
+
+    static func entries(in reply: FilesReply) throws(PosixError) -> (entries: [FilesReply.Entry], isTruncated: Bool) {
+        guard case .entries(let entries, let isTruncated) = try Self.checked(reply) else { throw PosixError(EIO) }
+        return (entries, isTruncated)
     }
 
     func ask(_ query: FilesQuery) throws(PosixError) -> FilesReply {
@@ -89,8 +94,7 @@ struct Space: Sendable {
             withStatus
                 ? .inode(.directory(key: key, after: after, limit: 1000))
                 : .directory(key: key, after: after, limit: 1000))
-        guard case .entries(let entries, let isTruncated) = reply else { throw PosixError(EIO) }
-        return (entries, isTruncated)
+        return try Self.entries(in: reply)
     }
 
     /// Nil if the cluster's agreed version has no inodes.

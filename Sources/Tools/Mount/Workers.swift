@@ -60,15 +60,19 @@ final class Workers: Sendable {
     }
 }
 
-/// What a worker comes to.
+/// What another thread comes to.
 final class Pending<Value: Sendable>: @unchecked Sendable {
     private let lock = Lock()
     private let ended = Signal()
     private var result: Result<Value, PosixError>?
 
-    fileprivate func end(_ result: Result<Value, PosixError>) {
+    func end(_ result: Result<Value, PosixError>) {
         self.lock.withLock { self.result = result }
         self.ended.raise()
+    }
+
+    func wait(atMost length: Nanoseconds) {
+        if self.lock.withLock({ self.result == nil }), self.ended.wait(atMost: length) { self.ended.raise() }
     }
 
     /// Waits for it, from any number of threads.

@@ -4,12 +4,13 @@ extension InodeCommand {
     /// The first byte of a `FilesCommand.leased`.
     enum Kind: UInt8 {
         case beginLease = 30
-        case renewLease, endLease, open, release, lock, create, patch, link, unlink, rename
+        case renewLease, endLease, open, release, lock, create, patch, link, unlink, rename, beginReportingLease, report
 
         /// These are bounded or free memory, so a full space can still be read and emptied.
         var isTakenWhenFull: Bool {
             switch self {
-            case .beginLease, .renewLease, .endLease, .open, .release, .lock, .unlink: true
+            case .beginLease, .renewLease, .endLease, .open, .release, .lock, .unlink, .beginReportingLease, .report:
+                true
             case .create, .patch, .link, .rename: false
             }
         }
@@ -22,7 +23,15 @@ extension InodeCommand {
         }
         switch self {
         case .beginLease: begin(.beginLease)
+        case .beginReportingLease: begin(.beginReportingLease)
         case .renewLease: begin(.renewLease)
+        case .report(let mark, let claims):
+            begin(.report)
+            out.append(littleEndian: mark)
+            out.append(all: claims) { out, claim in
+                out.append(address: claim.address)
+                out.append(littleEndian: claim.serial)
+            }
         case .endLease: begin(.endLease)
         case .open(let address, let serial, let byName):
             begin(.open)
@@ -36,25 +45,26 @@ extension InodeCommand {
             begin(.lock)
             out.append(littleEndian: inode)
             out.append(lock: lock)
-        case .create(let key, let tag, let metadata, let contents, let serial):
+        case .create(let key, let tag, let metadata, let contents, let serial, let directory):
             begin(.create)
-            out.append(string: key)
+            out.append(key: key, in: directory)
             out.append(tag)
             for string in [metadata, contents] { out.append(string: string) }
             out.append(littleEndian: serial)
         case .patch(let patch):
             begin(.patch)
             out.append(patch: patch)
-        case .link(let address, let key):
+        case .link(let address, let key, let directory):
             begin(.link)
             out.append(address: address)
-            out.append(string: key)
-        case .unlink(let key):
+            out.append(key: key, in: directory)
+        case .unlink(let key, let directory):
             begin(.unlink)
-            out.append(string: key)
-        case .rename(let key, let newKey, let mayReplace):
+            out.append(key: key, in: directory)
+        case .rename(let key, let newKey, let mayReplace, let directory, let newDirectory):
             begin(.rename)
-            for string in [key, newKey] { out.append(string: string) }
+            out.append(key: key, in: directory)
+            out.append(key: newKey, in: newDirectory)
             out.append(mayReplace ? 1 : 0)
         }
     }
@@ -62,7 +72,14 @@ extension InodeCommand {
     init(_ kind: Kind, _ reader: inout ByteReader) throws(MalformedBytes) {
         switch kind {
         case .beginLease: self = .beginLease
+        case .beginReportingLease: self = .beginReportingLease
         case .renewLease: self = .renewLease
+        case .report:
+            let mark = try reader.word()
+            let claims = try reader.all { reader throws(MalformedBytes) in
+                try Claim(reader.inodeAddress(), serial: reader.word())
+            }
+            self = .report(seen: mark, claims)
         case .endLease: self = .endLease
         case .open: self = try .open(reader.inodeAddress(), serial: reader.word(), byName: reader.flag())
         case .release:
@@ -70,13 +87,23 @@ extension InodeCommand {
                 try reader.all { reader throws(MalformedBytes) in try Hold(reader.word(), serial: reader.word()) })
         case .lock: self = try .lock(inode: reader.word(), reader.lock())
         case .create:
+            let (key, directory) = try reader.keyInDirectory()
             self = try .create(
-                key: reader.string(), reader.tag(), metadata: reader.string(), contents: reader.string(),
-                serial: reader.word())
+                key: key, reader.tag(), metadata: reader.string(), contents: reader.string(), serial: reader.word(),
+                directory: directory)
         case .patch: self = .patch(try reader.patch())
-        case .link: self = try .link(reader.inodeAddress(), to: reader.string())
-        case .unlink: self = .unlink(key: try reader.string())
-        case .rename: self = try .rename(key: reader.string(), to: reader.string(), mayReplace: reader.flag())
+        case .link:
+            let address = try reader.inodeAddress()
+            let (key, directory) = try reader.keyInDirectory()
+            self = .link(address, to: key, directory: directory)
+        case .unlink:
+            let (key, directory) = try reader.keyInDirectory()
+            self = .unlink(key: key, directory: directory)
+        case .rename:
+            let (key, directory) = try reader.keyInDirectory()
+            let (newKey, newDirectory) = try reader.keyInDirectory()
+            self = .rename(
+                key: key, to: newKey, mayReplace: try reader.flag(), directory: directory, newDirectory: newDirectory)
         }
     }
 }
@@ -160,10 +187,24 @@ extension InodeStatus {
     var encoded: [UInt8] { [UInt8](words: self.inode, self.links, self.changed, self.touched, self.holeBytes) }
 }
 
+/// In the length of an encoded key: the numbers of directories follow it. Before version 8 such a key is malformed.
+private let numbersFollow: UInt32 = 1 << 31
+
 extension [UInt8] {
     mutating func append(address: InodeAddress) {
         self.append(littleEndian: address.inode)
-        self.append(string: address.key)
+        self.append(key: address.key, numbers: address.route)
+    }
+
+    fileprivate mutating func append(key: [UInt8], in directory: UInt64?) {
+        self.append(key: key, numbers: directory.map { [$0] })
+    }
+
+    private mutating func append(key: [UInt8], numbers: [UInt64]?) {
+        guard let numbers else { return self.append(string: key) }
+        self.append(littleEndian: UInt32(key.count) | numbersFollow)
+        self += key
+        self.append(all: numbers) { $0.append(littleEndian: $1) }
     }
 
     fileprivate mutating func append(lock: FileLock) {
@@ -193,10 +234,25 @@ extension [UInt8] {
 }
 
 extension ByteReader {
-    fileprivate mutating func word() throws(MalformedBytes) -> UInt64 { try self.read(UInt64.self) }
+    mutating func word() throws(MalformedBytes) -> UInt64 { try self.read(UInt64.self) }
 
     mutating func inodeAddress() throws(MalformedBytes) -> InodeAddress {
-        try InodeAddress(self.word(), key: self.string())
+        let inode = try self.word()
+        let (key, route) = try self.keyAndNumbers()
+        return InodeAddress(inode, key: key, route: route)
+    }
+
+    fileprivate mutating func keyInDirectory() throws(MalformedBytes) -> (key: [UInt8], directory: UInt64?) {
+        let (key, numbers) = try self.keyAndNumbers()
+        guard numbers == nil || numbers?.count == 1 else { throw MalformedBytes("a name in several directories") }
+        return (key, numbers?.first)
+    }
+
+    private mutating func keyAndNumbers() throws(MalformedBytes) -> (key: [UInt8], numbers: [UInt64]?) {
+        let length = try self.read(UInt32.self)
+        let key = Array(try self.take(Int(length & ~numbersFollow)))
+        guard length & numbersFollow != 0 else { return (key, nil) }
+        return (key, try self.all { reader throws(MalformedBytes) in try reader.word() })
     }
 
     mutating func inodeStatus() throws(MalformedBytes) -> InodeStatus {

@@ -89,6 +89,9 @@ extension FilesQuery {
             out.append(19)
             query.encode(into: &out)
             out.append(littleEndian: snapshot)
+        case .changes(let question):
+            out.append(FeedQuestion.kind)
+            question.encode(into: &out)
         case .locate(let inode, let start):
             out.append(15)
             out.append(littleEndian: inode)
@@ -167,6 +170,7 @@ extension FilesQuery {
         case 18: self = .withAccess(try FilesQuery(try reader.message(inside: 18)))
         case 100: self = .packed(try reader.packedPiece())
         case 19: self = .inode(try InodeQuery(&reader), snapshot: try reader.read(UInt64.self))
+        case FeedQuestion.kind: self = .changes(try FeedQuestion(&reader))
         default: throw MalformedBytes("an unknown query")
         }
         try reader.end()

@@ -119,6 +119,10 @@ extension FilesReply {
         case .inode(let reply):
             out.append(27)
             reply.encode(into: &out)
+        case .followed(let answer, let reply):
+            out.append(FeedAnswer.kind)
+            answer.encode(into: &out)
+            reply.encode(into: &out)
         case .deleted(let outcomes):
             out.append(23)
             out.append(all: outcomes) { $0.append(outcome: $1) }
@@ -298,6 +302,8 @@ extension FilesReply {
             let (policy, acl) = (try reader.string(), try reader.string())
             self = .withAccess(policy: policy, acl: acl, try FilesReply(try reader.message(inside: 26)))
         case 27: self = .inode(try InodeReply(&reader))
+        case FeedAnswer.kind:
+            self = .followed(try FeedAnswer(&reader), try FilesReply(try reader.message(inside: FeedAnswer.kind)))
         default: throw MalformedBytes("an unknown reply")
         }
         try reader.end()

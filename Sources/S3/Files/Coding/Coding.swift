@@ -221,6 +221,10 @@ extension FilesCommand {
         }
     }
 
+    static func isReport(_ command: UnsafeRawBufferPointer) -> Bool {
+        Self.kind(of: command) == InodeCommand.Kind.report.rawValue
+    }
+
     /// Whether it deletes by key alone. With versioning, that adds a delete marker.
     static func deletesKeys(_ command: UnsafeRawBufferPointer) -> Bool {
         switch Self.kind(of: command) {

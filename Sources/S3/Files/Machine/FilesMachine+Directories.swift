@@ -105,6 +105,24 @@ extension FilesMachine {
         return place
     }
 
+    /// The same address with the key that its directories have now. A directory without a recorded place was never
+    /// renamed, so it still has its name in the one above it.
+    func following(_ address: InodeAddress) throws(FilesReply.Refusal) -> InodeAddress {
+        guard let route = address.route else { return address }
+        let names = NameTree.names(in: address.key)
+        guard route.count <= names.count else { throw .malformed }
+        for (directory, name) in zip(route, names).reversed() {
+            guard let place = self.map[Key.parent(directory)] else { continue }
+            return InodeAddress(address.inode, key: self.key(at: place) + address.key[name.endIndex...])
+        }
+        return address
+    }
+
+    /// - Parameter directory: the number that the key's directory must have, if any.
+    func check(_ key: [UInt8], liesIn directory: UInt64?) throws(FilesReply.Refusal) {
+        guard directory == nil || self.names.place(of: key)?.directory == directory else { throw .changed }
+    }
+
     /// - Parameter place: from `notePlaces`.
     func key(at place: [UInt8]) -> [UInt8] {
         sequence(first: place) { self.map[Key.parent($0.word(at: 0))] }.reversed().flatMap { $0.dropFirst(8) }

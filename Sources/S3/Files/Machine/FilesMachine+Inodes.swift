@@ -3,22 +3,21 @@ internal import Replication
 /// The commands and queries of mounts that know inodes.
 extension FilesMachine {
     func carryOut(_ command: InodeCommand, lease: UInt64, at time: WallTime) throws(FilesReply.Refusal) -> FilesReply {
-        if case .beginLease = command { try self.beginLease(lease) }
+        if command == .beginLease || command == .beginReportingLease { try self.beginLease(lease) }
         if lease != MountLease.unfenced { try self.renewLease(lease, at: time) }
         switch command {
         case .beginLease, .renewLease: break
+        case .beginReportingLease: self.noteSeen(self.lastNumber, by: lease)
+        case .report(let mark, let claims): return try self.report(claims, seen: mark, by: lease)
         case .endLease: self.endLease(lease)
         case .open(let address, let serial, let byName):
-            try self.checkMayHold(lease)
-            let link = try byName ? self.link(named: address, in: self.names) : self.links(at: address, limit: 1)[0]
-            self.track(link, of: address.inode)
-            self.addHold(Hold(address.inode, serial: serial), of: lease)
-            return .written(self.status(of: link.file))
+            return .written(self.status(of: try self.open(address, serial: serial, byName: byName, lease: lease)))
         case .release(let holds): try self.releaseHolds(holds, of: lease)
         case .lock(let inode, let lock):
             guard lock.lease == lease else { throw .malformed }
             return try self.lock(inode, lock)
-        case .create(let key, let tag, let metadata, let contents, let serial):
+        case .create(let key, let tag, let metadata, let contents, let serial, let directory):
+            try self.check(key, liesIn: directory)
             var record = FileRecord()
             record.modified = time
             record.tag = tag
@@ -26,14 +25,31 @@ extension FilesMachine {
             record.isDraft = self.versioning != nil
             return .written(try self.create(key, record, contents, serial: serial, lease: lease))
         case .patch(let patch): return try self.patch(patch, at: time)
-        case .link(let address, let key): return try self.addLink(to: address, at: key, time: time)
-        case .unlink(let key): try self.unlink(key, number: self.number(at: key), at: time)
-        case .rename(let key, let newKey, let mayReplace):
+        case .link(let address, let key, let directory):
+            try self.check(key, liesIn: directory)
+            return try self.addLink(to: address, at: key, time: time)
+        case .unlink(let key, let directory):
+            try self.check(key, liesIn: directory)
+            try self.unlink(key, number: self.number(at: key), at: time)
+        case .rename(let key, let newKey, let mayReplace, let directory, let newDirectory):
+            try self.check(key, liesIn: directory)
+            try self.check(newKey, liesIn: newDirectory)
             if !mayReplace { try self.checkIsFree(newKey) }
             guard self.names.place(of: newKey) != nil else { throw .noSuchKey }
             _ = try self.rename(key, number: self.number(at: key), to: newKey, at: time)
         }
         return .done
+    }
+
+    /// - Returns: the file.
+    @discardableResult
+    func open(_ address: InodeAddress, serial: UInt64, byName: Bool, lease: UInt64) throws(FilesReply.Refusal) -> UInt64
+    {
+        try self.checkMayHold(lease)
+        let link = try byName ? self.link(named: address, in: self.names) : self.links(at: address, limit: 1)[0]
+        self.track(link, of: address.inode)
+        self.addHold(Hold(address.inode, serial: serial), of: lease)
+        return link.file
     }
 
     private func create(_ key: [UInt8], _ record: FileRecord, _ contents: [UInt8], serial: UInt64, lease: UInt64)
@@ -73,22 +89,25 @@ extension FilesMachine {
         let names = try self.tree(snapshot)
         switch query {
         case .status(let address, let byName):
-            if address.inode == NameTree.root || address.key.last == NameTree.slash {
-                return .written(try self.status(ofDirectory: address, in: names))
+            if address.isOfDirectory {
+                return .written(try self.status(ofDirectory: byName ? address : self.following(address), in: names))
             }
             let link =
                 try byName || snapshot != 0
                 ? self.link(named: address, in: names) : self.links(at: address, limit: 1)[0]
             return .written(self.status(of: link.file))
         case .find(let directory, let name):
-            return .entries(
-                self.find(name, of: directory, in: names).map { self.withStatus($0, in: names) }, isTruncated: false)
+            return self.withStatus(.entries(self.find(name, of: directory, in: names), isTruncated: false), in: names)
         case .directory(let key, let after, let limit):
-            let reply = try self.entries(of: key, in: names, after: after, limit: Int(min(limit, 1000)))
-            guard case .entries(let entries, let isTruncated) = reply else { return reply }
-            return .entries(entries.map { self.withStatus($0, in: names) }, isTruncated: isTruncated)
+            let reply = try self.entries(of: key, in: names, after: after, limit: min(Int(limit), Self.maxListed))
+            return self.withStatus(reply, in: names)
         case .conflict(let inode, let lock): return .inode(.conflict(self.locks(on: inode).conflict(with: lock)))
         }
+    }
+
+    func withStatus(_ reply: FilesReply, in names: NameTree) -> FilesReply {
+        guard case .entries(let entries, let isTruncated) = reply else { return reply }
+        return .entries(entries.map { self.withStatus($0, in: names) }, isTruncated: isTruncated)
     }
 
     private func withStatus(_ entry: FilesReply.Entry, in names: NameTree) -> FilesReply.Entry {

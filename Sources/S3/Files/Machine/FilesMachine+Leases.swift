@@ -7,7 +7,7 @@ internal import Replication
 /// 2. The new leader's first entry ends every lock, although the holders are alive.
 extension FilesMachine {
     private static let maxLeases = 4096
-    private static let maxHolds: UInt64 = 1 << 16
+    private static let maxHolds = UInt64(OpenFiles.maxCount)
     /// Periods that are counted and holds that are released with one entry.
     private static let leaseWork = 256
 
@@ -16,17 +16,32 @@ extension FilesMachine {
         /// 0: it has ended, and its holds are being released.
         var periodsLeft = MountLease.periods
         var holds: UInt64 = 0
+        /// Nil if it does not report.
+        var seen: UInt64?
+
+        /// The mark that displaced inodes wait for.
+        var awaited: UInt64? { self.periodsLeft > 0 ? self.seen : nil }
+
+        var encoded: [UInt8] {
+            [UInt8](words: self.due, self.periodsLeft, self.holds) + (self.seen.map { [UInt8](words: $0) } ?? [])
+        }
     }
 
     private subscript(lease number: UInt64) -> Lease? {
         get {
             self.map[Key.lease(number)].map {
-                Lease(due: $0.word(at: 0), periodsLeft: $0.word(at: 8), holds: $0.word(at: 16))
+                Lease(
+                    due: $0.word(at: 0), periodsLeft: $0.word(at: 8), holds: $0.word(at: 16),
+                    seen: $0.count > 24 ? $0.word(at: 24) : nil)
             }
         }
         set {
             let old = self[lease: number]
-            self.map[Key.lease(number)] = newValue.map { [UInt8](words: $0.due, $0.periodsLeft, $0.holds) }
+            self.map[Key.lease(number)] = newValue?.encoded
+            if old?.awaited != newValue?.awaited {
+                if let mark = old?.awaited { self.map[Key.reporter(number, seen: mark)] = nil }
+                if let mark = newValue?.awaited { self.map[Key.reporter(number, seen: mark)] = [1] }
+            }
             guard old?.due != newValue?.due else { return }
             if let old { self.map[Key.period(ending: old.due, number)] = nil }
             if let newValue { self.map[Key.period(ending: newValue.due, number)] = [1] }
@@ -47,7 +62,16 @@ extension FilesMachine {
 
     func renewLease(_ number: UInt64, at time: WallTime) throws(FilesReply.Refusal) {
         guard let lease = self[lease: number], lease.periodsLeft > 0 else { throw .leaseEnded }
-        self[lease: number] = Lease(due: time.nanoseconds + MountLease.periodNanoseconds, holds: lease.holds)
+        let due = time.nanoseconds + MountLease.periodNanoseconds
+        self[lease: number] = Lease(due: due, holds: lease.holds, seen: lease.seen)
+    }
+
+    func isAlive(lease number: UInt64) -> Bool { self[lease: number]?.periodsLeft ?? 0 > 0 }
+
+    func noteSeen(_ mark: UInt64, by number: UInt64) {
+        guard var lease = self[lease: number] else { return }
+        lease.seen = max(lease.seen ?? 0, mark)
+        self[lease: number] = lease
     }
 
     func endLease(_ number: UInt64) {
@@ -75,7 +99,7 @@ extension FilesMachine {
         }
     }
 
-    private func firstKey(in section: [UInt8]) -> [UInt8]? {
+    func firstKey(in section: [UInt8]) -> [UInt8]? {
         self.map.first(from: section).flatMap { $0.key.starts(with: section) ? $0.key : nil }
     }
 

@@ -8,7 +8,8 @@ struct Link {
 }
 
 /// Inodes. Each name still has a file of its own, and the files of one inode share their contents by reference. So snapshots, versions
-/// and S3 need not know of links. The state *tracks* the links of an inode only while it is open or has several.
+/// and S3 need not know of links. The state *tracks* the links of an inode only while it is open, is displaced or has
+/// several.
 extension FilesMachine {
     static let maxLinks = 1000
 
@@ -26,8 +27,10 @@ extension FilesMachine {
 
     /// At least one. Not for directories.
     func links(at address: InodeAddress, limit: Int = .max) throws(FilesReply.Refusal) -> [Link] {
-        let tracked = self.links(of: address.inode, limit: limit)
-        return tracked.isEmpty ? [try self.link(named: address, in: self.names)] : tracked
+        // A `chmod` of a name that has just been given to another file must not change the one that had it.
+        let goesByName = address.route == nil && self.isOnlyDisplaced(address.inode)
+        let tracked = goesByName ? [] : self.links(of: address.inode, limit: limit)
+        return tracked.isEmpty ? [try self.link(named: self.following(address), in: self.names)] : tracked
     }
 
     func link(named address: InodeAddress, in names: NameTree) throws(FilesReply.Refusal) -> Link {
@@ -107,6 +110,7 @@ extension FilesMachine {
         var record = self.record(link.file)
         change(&record)
         self.map[Key.file(link.file)] = record.encoded
+        self.recordChange(at: link.key)
         return link.file
     }
 

@@ -35,6 +35,7 @@ extension FilesMachine {
         self.fileCount -= 1
         let record = self.record(file)
         self.fileBytes &-= record.size
+        self.displace(file, record, from: key)
         self.removeLink(file, record)
         self.keepAttributes(in: record.metadata, at: key)
         if !self.leaveToSnapshots(file, key) { self.drop(file) }

@@ -29,9 +29,11 @@ extension FilesMachine {
         // A copy by S3 keeps the tag too. One from another bucket has the destination `copy`, and does not come here.
         if case .file = source { return nil }
         guard new.tag.parts == EntityTag.mountParts, let file = self.names.file(at: key),
-            self.record(file).description(file).inode == new.tag.md5.low,
-            case let links = self.links(of: self.inode(of: file)), !links.isEmpty
+            self.record(file).description(file).inode == new.tag.md5.low
         else { return nil }
+        var links = self.links(of: self.inode(of: file))
+        if links.isEmpty, self.mayHaveUnknownOpens { links = [Link(file: file, key: key)] }
+        guard !links.isEmpty else { return nil }
         let (supply, size) = try self.gather(source, [], copies: links.count)
         defer { self.drop(supply) }
         var patch = FilePatch(InodeAddress(self.inode(of: file), key: key))

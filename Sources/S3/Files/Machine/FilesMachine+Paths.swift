@@ -12,8 +12,11 @@ extension FilesMachine {
     }
 
     func find(_ name: [UInt8], of key: [UInt8], in names: NameTree) -> [FilesReply.Entry] {
-        guard let directory = names.directory(at: key) else { return [] }
-        return [name[...], name + [NameTree.slash]].compactMap { name in
+        names.directory(at: key).map { self.find(name, of: $0, in: names) } ?? []
+    }
+
+    func find(_ name: [UInt8], of directory: UInt64, in names: NameTree) -> [FilesReply.Entry] {
+        [name[...], name + [NameTree.slash]].compactMap { name in
             names.entry(directory, name).map { self.entry(name, $0, of: directory, in: names) }
         }
     }
@@ -22,6 +25,10 @@ extension FilesMachine {
         of key: [UInt8], in names: NameTree, after: [UInt8], limit: Int
     ) throws(FilesReply.Refusal) -> FilesReply {
         guard let directory = names.directory(at: key) else { throw .noSuchKey }
+        return self.entries(of: directory, in: names, after: after, limit: limit)
+    }
+
+    func entries(of directory: UInt64, in names: NameTree, after: [UInt8], limit: Int) -> FilesReply {
         let prefix = Key.entries(directory)
         var entries: [FilesReply.Entry] = []
         var room = Self.maxListedMetadata
@@ -36,6 +43,8 @@ extension FilesMachine {
         return .entries(entries, isTruncated: false)
     }
 
+    /// Entries in one reply.
+    static let maxListed = 1000
     /// Bytes in one reply.
     private static let maxListedMetadata = 1 << 20
     /// Files examined by one query.
@@ -96,7 +105,9 @@ extension FilesMachine {
             if self.inodeTime != nil { (record.inode.number, record.inode.changed) = (inode, time.nanoseconds) }
             let extents = self.share(entry.file, from: 0, length: record.size)
             let file = self.publish(extents, record, at: newKey, time: time)
-            if self.untrack(entry.file, of: inode) { self.track(Link(file: file.number, key: newKey), of: inode) }
+            if self.untrack(entry.file, of: inode) || self.mayHaveUnknownOpens {
+                self.track(Link(file: file.number, key: newKey), of: inode)
+            }
             self.markDeleted(key, at: time)
             self.lose(entry.file, key)
             self.setEntry(directory, name, nil)
@@ -117,7 +128,7 @@ extension FilesMachine {
         let (newDirectory, newName) = self.makeDirectories(above: newKey)
         self.setEntry(newDirectory, newName, entry)
         if self.sharesFiles { self.setMoved(time, of: entry.directory) }
-        if self.map[Key.parent(entry.directory)] != nil { self.notePlaces(along: newKey) }
+        if self.sharesFiles || self.map[Key.parent(entry.directory)] != nil { self.notePlaces(along: newKey) }
         if self.inodeTime != nil, entry.file != 0 {
             self.amend(Link(file: entry.file, key: newKey)) { $0.inode.changed = time.nanoseconds }
         }

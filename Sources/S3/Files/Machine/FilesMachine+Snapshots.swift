@@ -80,6 +80,7 @@ extension FilesMachine {
             self.snapshots[self.snapshots.count - 1].ownBytes += bytes
         }
         self.names.map[key] = value
+        self.recordChange(ofName: key, to: value)
     }
 
     /// Whether a snapshot names the file, which has just lost its name: then it stays.

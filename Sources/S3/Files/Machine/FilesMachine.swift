@@ -33,6 +33,9 @@ package final class FilesMachine: StateMachine {
     package internal(set) var chunkBytes = 0
     package internal(set) var wear = ChunkWear()
 
+    /// This node's own.
+    var feed: ChangeFeed
+
     var checkpoint: Checkpoint?
     /// Of a state that is being restored: bytes that do not make a record yet.
     var restored = Restored()
@@ -43,7 +46,9 @@ package final class FilesMachine: StateMachine {
     /// Of all parts but the last.
     package static let minPartSize: UInt64 = 5 << 20
 
-    package init(hashKey: HashKey) {
+    /// - Parameter feedOrigin: must differ between all machines that one mount can ask.
+    package init(hashKey: HashKey, feedOrigin: UInt64 = 0) {
+        self.feed = ChangeFeed(origin: feedOrigin)
         self.names = NameTree(map: OrderedMap(hashKey: hashKey, isCopied: true))
         self.map = OrderedMap(hashKey: hashKey)
     }
@@ -87,7 +92,8 @@ package final class FilesMachine: StateMachine {
     }
 
     package func freesDisk(_ command: UnsafeRawBufferPointer) -> Bool {
-        FilesCommand.removes(command) && !self.addsDeleteMarkers(command)
+        if FilesCommand.isReport(command) { return self.hasDisplacedInodes }
+        return FilesCommand.removes(command) && !self.addsDeleteMarkers(command)
     }
 
     package func advance(_ call: inout Call) {
@@ -97,11 +103,12 @@ package final class FilesMachine: StateMachine {
         self.inodeTime = call.time
         self.expire(at: call.time)
         self.ageLeases(at: call.time)
+        self.releaseDisplacedInodes()
     }
 
     /// A dropped snapshot's files, expired objects and silent leases go also if nobody writes.
     package var nextChange: WallTime? {
-        self.hasFilesToRelease
+        self.hasFilesToRelease || self.settledDisplacement != nil
             ? WallTime(nanoseconds: 0) : [self.sweep?.due, self.nextPeriod?.end].compactMap { $0 }.min()
     }
 
@@ -272,6 +279,7 @@ package final class FilesMachine: StateMachine {
         case .directory(let key, let snapshot, let after, let limit):
             return try self.entries(of: key, in: try self.tree(snapshot), after: after, limit: Int(min(limit, 1000)))
         case .inode(let query, let snapshot): return try self.answer(query, snapshot: snapshot)
+        case .changes(let question): return .followed(self.answer(question), .done)
         case .locate(let inode, let start): return .page(self.locate(inode, from: start))
         case .contents(let source, let limit): return .pieces(try self.pieces(of: source, limit: Int(limit)))
         case .list(let listing, let snapshot): return .page(self.page(listing, of: try self.tree(snapshot)))

@@ -3,11 +3,17 @@ package struct InodeAddress: Hashable, Sendable {
     package var inode: UInt64
     /// That of a directory ends with "/". The root's is empty.
     package var key: [UInt8]
+    /// The numbers of the key's directories, without the root. With them the address follows renames of those
+    /// directories, and finds a displaced inode. Mounts give them for what a program has open.
+    package var route: [UInt64]?
 
-    package init(_ inode: UInt64, key: [UInt8]) {
+    package init(_ inode: UInt64, key: [UInt8], route: [UInt64]? = nil) {
         self.inode = inode
         self.key = key
+        self.route = route
     }
+
+    var isOfDirectory: Bool { self.inode == NameTree.root || self.key.last == NameTree.slash }
 }
 
 /// What a file system shows of a file and S3 does not. Times are nanoseconds since 1970.
@@ -33,10 +39,29 @@ package struct Hold: Hashable, Sendable {
     }
 }
 
+/// Asks for a hold on a file that was opened without one.
+package struct Claim: Hashable, Sendable {
+    package var address: InodeAddress
+    package var serial: UInt64
+
+    package init(_ address: InodeAddress, serial: UInt64) {
+        self.address = address
+        self.serial = serial
+    }
+}
+
 /// What a mount asks of the state under a lease (decision 0047). Each command renews the lease, and is refused if that has ended.
+///
+/// A change of a name may give the number of its `directory`. It is then refused as `changed` if the key leads to
+/// another.
 package enum InodeCommand: Hashable, Sendable {
     case beginLease
+    /// The state waits for this lease's reports before it lets go of an inode.
+    case beginReportingLease
     case renewLease
+    /// The mount has nothing open that lost a name up to this mark, except what it holds or claims. Replies with one
+    /// outcome for each claim.
+    case report(seen: UInt64, [Claim])
     case endLease
     /// Replies with the file.
     ///
@@ -47,13 +72,26 @@ package enum InodeCommand: Hashable, Sendable {
     /// Replies with the file as it is at that instant, or with the conflict.
     case lock(inode: UInt64, FileLock)
     /// A file or a directory, in a directory that exists. A serial other than 0 opens it too.
-    case create(key: [UInt8], EntityTag, metadata: [UInt8], contents: [UInt8], serial: UInt64)
+    case create(key: [UInt8], EntityTag, metadata: [UInt8], contents: [UInt8], serial: UInt64, directory: UInt64? = nil)
     case patch(FilePatch)
-    case link(InodeAddress, to: [UInt8])
-    case unlink(key: [UInt8])
-    case rename(key: [UInt8], to: [UInt8], mayReplace: Bool)
+    case link(InodeAddress, to: [UInt8], directory: UInt64? = nil)
+    case unlink(key: [UInt8], directory: UInt64? = nil)
+    case rename(key: [UInt8], to: [UInt8], mayReplace: Bool, directory: UInt64? = nil, newDirectory: UInt64? = nil)
 
     package static let maxReleased = 1000
+    static let maxClaims = 128
+
+    var needsChangeFeed: Bool {
+        switch self {
+        case .beginLease, .renewLease, .endLease, .release, .lock: false
+        case .beginReportingLease, .report: true
+        case .open(let address, _, _): address.route != nil
+        case .create(_, _, _, _, _, let directory), .unlink(_, let directory): directory != nil
+        case .patch(let patch): patch.address.route != nil || ([patch.data] + patch.sources).contains(where: \.hasRoute)
+        case .link(let address, _, let directory): address.route != nil || directory != nil
+        case .rename(_, _, _, let directory, let newDirectory): directory != nil || newDirectory != nil
+        }
+    }
 }
 
 package enum InodeQuery: Hashable, Sendable {

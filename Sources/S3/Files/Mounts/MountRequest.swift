@@ -15,6 +15,8 @@ package enum MountRequest: Hashable, Sendable {
     case patch(lease: UInt64, FilePatch)
     /// Of the node's disk. It is refused until the cluster has agreed on `Feature.inodes`.
     case capacity
+    /// A change whose reply is `followed`, unless it is refused.
+    indirect case following(FeedQuestion, MountRequest)
     /// A change that takes effect at most once.
     indirect case numbered(MountTicket, MountRequest)
 
@@ -22,6 +24,9 @@ package enum MountRequest: Hashable, Sendable {
     /// Of kind and length.
     package static let prefixBytes = 5
     package static let maxBytes = 1 << 20
+    private static let followingKind: UInt8 = 8
+    /// Of `send`, `store` and `patch`.
+    private static let changeKinds: [UInt8] = [2, 4, 6]
     /// Of the keys of uploads in which mounts keep the contents of open files.
     package static let uploadPrefix = Array(".kintsugi-mount/".utf8)
 
@@ -39,6 +44,10 @@ package enum MountRequest: Hashable, Sendable {
             fields = FilesCommand.write(.bytes([]), to: destination, tag, metadata: metadata).encoded
         case .patch(let lease, let patch): (kind, fields) = (6, FilesCommand.leased(lease, .patch(patch)).encoded)
         case .capacity: kind = 7
+        case .following(let question, let request):
+            kind = Self.followingKind
+            question.encode(into: &fields)
+            fields += request.encoded
         case .numbered(let ticket, let request):
             kind = 5
             fields.append(ticket)
@@ -79,11 +88,11 @@ package enum MountRequest: Hashable, Sendable {
         case 5:
             var reader = ByteReader(fields)
             let ticket = try reader.mountTicket()
-            let kind = try reader.read(UInt8.self)
-            guard kind == 2 || kind == 4 || kind == 6 else { throw MalformedBytes("a request that takes no number") }
-            let inner = try reader.take(Int(try reader.read(UInt32.self)))
-            try reader.end()
-            return .numbered(ticket, try Self.read(kind, inner))
+            return .numbered(ticket, try Self.inner(&reader, of: Self.changeKinds + [Self.followingKind]))
+        case Self.followingKind:
+            var reader = ByteReader(fields)
+            let question = try FeedQuestion(&reader)
+            return .following(question, try Self.inner(&reader, of: Self.changeKinds))
         case 6:
             guard case .leased(let lease, .patch(let patch)) = try FilesCommand(fields), patch.data == .bytes([]) else {
                 throw MalformedBytes("not a patch")
@@ -94,11 +103,19 @@ package enum MountRequest: Hashable, Sendable {
         }
     }
 
+    private static func inner(_ reader: inout ByteReader, of kinds: [UInt8]) throws(MalformedBytes) -> MountRequest {
+        let kind = try reader.read(UInt8.self)
+        guard kinds.contains(kind) else { throw MalformedBytes("a request that cannot be inside this one") }
+        let fields = try reader.take(Int(try reader.read(UInt32.self)))
+        try reader.end()
+        return try Self.read(kind, fields)
+    }
+
     /// Whether a mount may ask for it at all; the rest is the nodes' own.
     package var isAllowed: Bool {
         switch self {
         case .ask(.find), .ask(.directory), .ask(.usage), .ask(.uploads), .ask(.object), .ask(.locate): true
-        case .ask(.inode), .patch, .capacity: true
+        case .ask(.inode), .ask(.changes), .patch, .capacity: true
         case .ask: false
         case .read(.inode(_, _, let length)): length <= Self.maxReadBytes
         case .read(.file(_, _, _, _, let length)), .read(.parts(_, _, _, _, let length)): length <= Self.maxReadBytes
@@ -113,7 +130,7 @@ package enum MountRequest: Hashable, Sendable {
         case .send(.leased(_, .patch)): false
         case .send(.leased): true
         case .send: false
-        case .numbered(_, let request): request.isAllowed
+        case .numbered(_, let request), .following(_, let request): request.isAllowed
         }
     }
 
@@ -124,14 +141,15 @@ package enum MountRequest: Hashable, Sendable {
             .send(.restore), .send(.configure), .ask(.savedDirectory):
             true
         case .numbered(_, let request): request.isForBackups
-        case .ask, .read, .send, .store, .patch, .capacity: false
+        case .ask, .read, .send, .store, .patch, .capacity, .following: false
         }
     }
 
     package var hasContents: Bool {
         switch self {
-        case .store, .numbered(_, .store), .patch, .numbered(_, .patch): true
-        case .ask, .read, .send, .numbered, .capacity: false
+        case .store, .patch: true
+        case .numbered(_, let request), .following(_, let request): request.hasContents
+        case .ask, .read, .send, .capacity: false
         }
     }
 
@@ -139,7 +157,7 @@ package enum MountRequest: Hashable, Sendable {
     package var isSafeToRepeat: Bool {
         switch self {
         case .ask, .read, .numbered, .send(.openSession), .send(.closeSession), .capacity: true
-        case .send, .store, .patch: false
+        case .send, .store, .patch, .following: false
         }
     }
 
@@ -148,22 +166,32 @@ package enum MountRequest: Hashable, Sendable {
         switch self {
         case .send(.write(_, .object(_, .tag), let tag, _)), .store(.object(_, .tag), let tag, _): tag
         case .patch(_, let patch): patch.tag
+        case .following(_, let request): request.conditionalWrite
         case .ask, .read, .send, .store, .numbered, .capacity: nil
         }
     }
 
-    /// Nodes before version 7 refuse it, and the mount does without.
+    /// Nodes of earlier releases refuse it, and the mount does without.
     package var isUnknownToOlderNodes: Bool {
         switch self {
-        case .send(.openSession), .ask(.locate), .ask(.savedDirectory), .capacity: true
-        case .ask, .read, .send, .store, .numbered, .patch: false
+        case .send(.openSession), .ask(.locate), .ask(.savedDirectory), .ask(.changes), .capacity: true
+        case .ask, .read, .send, .store, .numbered, .patch, .following: false
         }
     }
 
     package var isWrite: Bool {
         switch self {
         case .ask, .read, .capacity: false
-        case .send, .store, .numbered, .patch: true
+        case .send, .store, .numbered, .patch, .following: true
+        }
+    }
+
+    /// What the mount asks for with this change.
+    package var wants: [FeedWant] {
+        switch self {
+        case .send(.leased(_, let command)): command.wants
+        case .patch(_, let patch): InodeCommand.patch(patch).wants
+        case .ask, .read, .send, .store, .capacity, .following, .numbered: []
         }
     }
 
@@ -180,7 +208,7 @@ package enum MountRequest: Hashable, Sendable {
         case .read(.file(let key, _, let number, let offset, let length)):
             .read(.file(key: key, snapshot: snapshot, number: number, offset: offset, length: length))
         case .ask(.inode(let query, _)): .ask(.inode(query, snapshot: snapshot))
-        case .ask, .read, .send, .store, .numbered, .patch, .capacity: self
+        case .ask, .read, .send, .store, .numbered, .patch, .capacity, .following: self
         }
     }
 }

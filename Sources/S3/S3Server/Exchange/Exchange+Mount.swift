@@ -1,5 +1,6 @@
 import Chunks
 import Files
+import NIOCore
 import NIOHTTP1
 import Replication
 
@@ -23,6 +24,7 @@ extension Exchange {
         if !request.hasContents, try await payload.fill(&rest, to: 1) { throw S3Error(.malformed) }
         guard !request.isWrite || (self.mayWrite && bucket.snapshot == 0) else { throw S3Error.accessDenied }
         if case .read(.inode) = request, bucket.snapshot != 0 { throw S3Error(.malformed) }
+        if case .ask(.changes) = request, bucket.snapshot != 0 { throw S3Error(.malformed) }
         var reply: FilesReply
         do {
             reply = try await self.carryOut(request.of(snapshot: bucket.snapshot), in: bucket.group)
@@ -44,6 +46,13 @@ extension Exchange {
         }
         switch request {
         case .numbered(let ticket, let request): return try await self.carryOut(request, as: ticket, in: group)
+        case .following(let question, let request):
+            let reply = try await self.carryOut(request, as: ticket, in: group).withoutNotes
+            guard reply != .noSession, reply != .outdated,
+                let answer = try? await self.node.answerAfterChange(question, in: group)
+            else { return reply }
+            return .followed(answer, reply)
+        case .ask(.changes(let question)): return try await self.follow(question, in: group)
         case .ask(let query): return try await self.node.ask(query, in: group)
         case .send(let command): return try await send(command)
         case .capacity:
@@ -67,6 +76,40 @@ extension Exchange {
                 try await send(.write($0, to: destination, tag, metadata: metadata))
             }
         }
+    }
+
+    private func follow(_ question: FeedQuestion, in group: GroupID) async throws -> FilesReply {
+        if question.after == nil, try await !self.node.hasAgreed(on: .changeFeed) { return .refused(.malformed) }
+        guard case .followed(var answer, let reply) = try await self.node.ask(.changes(question), in: group) else {
+            throw S3Error.internalError
+        }
+        let deadline = NIODeadline.now() + Self.contentsPatience
+        for (at, finding) in answer.findings.enumerated() {
+            guard case .object(let file, _, _, let pieces) = finding else { continue }
+            answer.findings[at] = .written(file)
+            guard let bytes = await self.contents(of: pieces, in: group, until: deadline),
+                UInt64(bytes.count) == file.size
+            else { continue }
+            answer.findings[at] = .object(file, offset: 0, length: file.size, [.bytes(bytes)])
+        }
+        return .followed(answer, reply)
+    }
+
+    /// An open does not need the contents, so it does not wait for a slow disk or peer.
+    private static let contentsPatience = TimeAmount.milliseconds(200)
+
+    private func contents(of pieces: [ContentPiece], in group: GroupID, until deadline: NIODeadline) async -> [UInt8]? {
+        if pieces.count == 1, case .bytes(let bytes) = pieces[0] { return bytes }
+        let chunks = self.server.chunks
+        let contents = self.node.serverLoop.makePromise(of: [UInt8]?.self)
+        let timer = self.node.serverLoop.scheduleTask(deadline: deadline) { contents.succeed(nil) }
+        defer { timer.cancel() }
+        contents.completeWithTask {
+            var bytes: [UInt8] = []
+            for piece in pieces { bytes += try await chunks.read(piece, in: group) }
+            return bytes
+        }
+        return try? await contents.futureResult.get()
     }
 
     /// Stores the rest of the payload, and calls `name` to send the entry that names it.

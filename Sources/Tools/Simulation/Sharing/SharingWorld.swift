@@ -55,7 +55,7 @@ package final class SharingWorld {
         }
         guard self.mounts.allSatisfy(\.isDone) else { throw SharingViolation.noProgress }
         for mount in self.mounts { _ = try self.apply(.closeSession(mount.session.id)) }
-        guard Self.checkpoint(of: self.replicas[0]) == Self.checkpoint(of: self.replicas[1]) else {
+        guard self.replicas[0].wholeCheckpoint == self.replicas[1].wholeCheckpoint else {
             throw SharingViolation.statesDiffer
         }
         guard self.replicas[0].nextChange == nil, self.replicas[0].usedMemory < memory + Self.filmBytes / 2 else {
@@ -145,16 +145,18 @@ package final class SharingWorld {
 
     private func electLeader() throws {
         let leader = FilesMachine(hashKey: Self.hashKey)
-        try Self.checkpoint(of: self.replicas[0]).withUnsafeBytes { try leader.restore($0, isLast: true) }
+        try self.replicas[0].wholeCheckpoint.withUnsafeBytes { try leader.restore($0, isLast: true) }
         self.replicas[0] = leader
         self.hasQuorum = true
     }
+}
 
-    private static func checkpoint(of machine: FilesMachine) -> [UInt8] {
-        machine.beginCheckpoint()
+extension FilesMachine {
+    var wholeCheckpoint: [UInt8] {
+        self.beginCheckpoint()
         var bytes: [UInt8] = []
         while true {
-            let block = machine.nextBlock(maxBytes: 1 << 20)
+            let block = self.nextBlock(maxBytes: 1 << 20)
             bytes += block.bytes
             if block.isLast { return bytes }
         }

@@ -1,0 +1,50 @@
+import Files
+import Replication
+import Synchronization
+
+/// The kernel keeps the names of files until the feed says that they have changed. It then asks only for attributes,
+/// which come from memory, and every lookup can go to the cluster. A lookup does not say what it is for, so from
+/// memory:
+///
+/// 1. Mount A removes a lock file, and tells B.
+/// 2. On B, `open` with `O_EXCL` looks the name up, finds it, and fails without a further request.
+final class KernelNames: Sendable {
+    private struct Repeats {
+        var due: [FuseNotice.Name] = []
+        var later: Set<FuseNotice.Name> = []
+    }
+
+    static let validity = Nanoseconds.seconds(24 * 3600)
+
+    private let tree: Tree
+    private let notify: @Sendable (FuseNotice) -> Void
+    private let repeats = Mutex(Repeats())
+
+    init(_ tree: Tree, notify: @escaping @Sendable (FuseNotice) -> Void) {
+        self.tree = tree
+        self.notify = notify
+    }
+
+    func expire(after staleness: NameCache.Staleness) {
+        switch staleness {
+        case .changes(let changes): if !changes.isEmpty { self.expire(self.tree.namesOfFiles(outdatedBy: changes)) }
+        case .everything: self.expire(self.tree.namesOfFiles)
+        }
+    }
+
+    func expire(_ names: [FuseNotice.Name]) {
+        guard !names.isEmpty else { return }
+        self.notify(.names(names))
+        self.repeats.withLock { $0.later.formUnion(names) }
+    }
+
+    /// A notice is lost if it overtakes the reply that gives the kernel the name. So each is sent once more, by the
+    /// second call after it.
+    func repeatNotices() {
+        let due = self.repeats.withLock { repeats in
+            defer { repeats = Repeats(due: Array(repeats.later)) }
+            return repeats.due
+        }
+        if !due.isEmpty { self.notify(.names(due)) }
+    }
+}

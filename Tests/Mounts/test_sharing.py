@@ -1,0 +1,241 @@
+"""Two mounts and S3 on one bucket: what a mount saves by its cache, and the promises that it keeps all the same."""
+
+import contextlib
+import fcntl
+import json
+import os
+import signal
+import subprocess
+import time
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+import redis
+
+from harness.nodes import ENVIRONMENT, HOST, NODES, Cluster, eventually
+from harness.spaces import Bucket
+from harness.testing import BINARY, PORT
+
+# Longer than the kernel keeps attributes.
+A_SECOND = 1.2
+
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="mounts need root")
+
+
+@contextlib.contextmanager
+def mounted(cluster, name, order):
+    path = cluster.folder / name
+    path.mkdir()
+    key = cluster.ask("files", "env")
+    endpoints = ",".join(f"http://{cluster.address(node, 's3')}" for node in order)
+    subprocess.run(
+        [BINARY, "mount", "data", path, "--endpoint", endpoints, "--log", f"{path}.log", "--wait", "120"],
+        env=ENVIRONMENT | {"AWS_ACCESS_KEY_ID": key["access_key"], "AWS_SECRET_ACCESS_KEY": key["secret_key"]},
+        check=True,
+    )
+    try:
+        yield path
+    finally:
+        subprocess.run(["umount", "--lazy", path], check=True)
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    with Cluster(BINARY, tmp_path_factory.mktemp("mounts"), PORT) as cluster:
+        cluster.start(*NODES)
+        cluster.ask("space", "create", "data", "--kind", "files")
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def roots(cluster):
+    with mounted(cluster, "a", [1, 2, 3]) as one, mounted(cluster, "b", [2, 3, 1]) as other:
+        yield one, other
+
+
+@pytest.fixture
+def mounts(roots, request):
+    """A new directory, as each mount has it."""
+    (roots[0] / request.node.name).mkdir()
+    return [root / request.node.name for root in roots]
+
+
+@pytest.fixture(scope="module")
+def s3(cluster):
+    return Bucket(cluster, "data").client(3)
+
+
+def requests(cluster):
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    pages = [opener.open(f"http://{cluster.address(node, 'console')}/metrics").read().decode() for node in NODES]
+    lines = [line for page in pages for line in page.splitlines() if line.startswith("kintsugi_requests_total")]
+    count = sum(float(line.split()[-1]) for line in lines if 'space="data"' in line)
+    assert count > 0
+    return count
+
+
+def entries(cluster):
+    with redis.Redis(HOST, cluster.port(1, "redis")) as client:
+        status = json.loads(client.execute_command("KINTSUGI", "STATUS"))
+    return next(group["commit"] for group in status["groups"] if group["group"] == "data")
+
+
+def fill(directory, count=100):
+    files = [directory / str(number) for number in range(count)]
+    for file in files:
+        file.write_text("text")
+    return files
+
+
+def test_stat_asks_for_no_single_file(cluster, mounts):
+    files = fill(mounts[0])
+    for _ in range(2):
+        time.sleep(A_SECOND)
+        before = requests(cluster)
+        assert [file.stat().st_size for file in files] == [4] * len(files)
+    assert requests(cluster) - before < len(files) / 2
+
+
+def test_reading_writes_no_entry_for_each_file(cluster, mounts):
+    names = [file.name for file in fill(mounts[0])]
+    before = entries(cluster)
+    assert {(mounts[1] / name).read_text() for name in names} == {"text"}
+    assert entries(cluster) - before < len(names) / 4
+
+
+def test_names_lock_and_signal(mounts):
+    one, other = (mount / "lock" for mount in mounts)
+    for pause in [0, 0, A_SECOND, 0]:
+        one.touch(exist_ok=False)
+        assert os.listdir(mounts[1]) == ["lock"]
+        time.sleep(pause)
+        os.listdir(mounts[1].parent)
+        one.unlink()
+        other.touch(exist_ok=False)
+        other.unlink()
+        one.mkdir()
+        with pytest.raises(FileExistsError):
+            other.mkdir()
+        one.rmdir()
+        other.mkdir()
+        other.rmdir()
+
+
+def test_stat_sees_a_name_change_its_file_within_a_second(mounts, s3):
+    one, other = mounts
+    for name in ["replaced", "removed", "grown", "kind"]:
+        (one / name).write_text("old")
+    with (other / "replaced").open() as reader:
+        assert [(other / name).stat().st_size for name in ["removed", "grown", "kind"]] == [3, 3, 3]
+        s3.put_object(Bucket="data", Key=f"{one.name}/replaced", Body=b"newer")
+        (one / "removed").unlink()
+        (one / "grown").write_text("longer")
+        (one / "kind").unlink()
+        (one / "kind/inner").mkdir(parents=True)
+        time.sleep(A_SECOND)
+        assert (other / "grown").stat().st_size == 6
+        assert not (other / "removed").exists()
+        eventually("the new file", lambda: (other / "replaced").stat().st_size == 5)
+        eventually("the new directory", (other / "kind/inner").is_dir)
+        assert reader.read() == "old"
+
+
+def test_a_working_directory_follows_its_rename_and_a_path_does_not(mounts):
+    one, other = mounts
+    (one / "site").mkdir()
+    for name in ["page", "junk"]:
+        (one / "site" / name).write_text("old")
+    assert (other / "site/page").read_text() == "old"
+    directory = os.open(other / "site", os.O_RDONLY)
+    (one / "site").rename(one / "previous")
+    (one / "site").mkdir()
+    for name in ["page", "junk"]:
+        (one / "site" / name).write_text("new")
+    assert (other / "site/page").read_text() == "new"
+    os.unlink("junk", dir_fd=directory)
+    os.mkdir("made", dir_fd=directory)
+    assert sorted(os.listdir(directory)) == sorted(os.listdir(one / "previous")) == ["made", "page"]
+    assert sorted(os.listdir(other / "site")) == ["junk", "page"]
+    os.close(directory)
+
+
+@pytest.mark.skipif(tuple(map(int, os.uname().release.split(".")[:2])) < (6, 6), reason="needs Linux 6.6")
+def test_an_appending_write_stays_whole(mounts):
+    sizes = [1500] * 25 + [1_000_000]
+
+    def append(writer):
+        for size in sizes:
+            with (mounts[writer % 2] / "log").open("ab" if writer < 4 else "a+b", buffering=0) as log:
+                assert log.write(b"%d" % writer * (size - 1) + b"\n") == size
+
+    (mounts[0] / "log").touch()
+    with ThreadPoolExecutor(6) as pool:
+        list(pool.map(append, range(6)))
+    lines = (mounts[0] / "log").read_bytes().splitlines()
+    assert sorted((len(line) + 1, len(set(line))) for line in lines) == sorted((size, 1) for size in sizes * 6)
+
+
+def test_an_append_without_privileges_clears_the_set_id_bits(mounts):
+    program = mounts[0] / "program"
+    program.touch()
+    program.chmod(0o6777)
+    subprocess.run(["setpriv", "--bounding-set=-fsetid", "sh", "-c", f"echo >> {program}"], check=True)
+    assert [(mount / "program").stat().st_mode & 0o7777 for mount in mounts] == [0o777, 0o777]
+
+
+def test_the_content_type_follows_the_extension(mounts, s3):
+    one = mounts[0]
+    for name in ["style.CSS", ".page.tmp", "unknown.kind"]:
+        (one / name).write_text("text")
+    (one / ".page.tmp").rename(one / "page.html")
+    s3.put_object(Bucket="data", Key=f"{one.name}/given.html", Body=b"", ContentType="text/x-given")
+    (one / "given.html").write_text("text")
+    types = {name: s3.head_object(Bucket="data", Key=f"{one.name}/{name}")["ContentType"] for name in os.listdir(one)}
+    assert types == {
+        "style.CSS": "text/css",
+        "page.html": "text/html",
+        "unknown.kind": "binary/octet-stream",
+        "given.html": "text/x-given",
+    }
+
+
+@contextlib.contextmanager
+def frozen(cluster, node):
+    os.kill(cluster.pid(node), signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        os.kill(cluster.pid(node), signal.SIGCONT)
+
+
+@contextlib.contextmanager
+def dead(cluster, node):
+    cluster.kill(node)
+    try:
+        yield
+    finally:
+        cluster.start(node)
+
+
+@pytest.mark.parametrize("fault", [frozen, dead])
+def test_promises_hold_while_each_node_fails(cluster, mounts, fault):
+    one, other = mounts
+    (one / "lock").touch()
+    with (one / "lock").open() as holder, (other / "lock").open() as rival:
+        fcntl.flock(holder, fcntl.LOCK_EX)
+        for node in NODES:
+            for name in ["written", "deleted", "watched"]:
+                (one / name).write_text("old")
+                assert (other / name).read_text() == "old"
+            with (other / "deleted").open() as reader, fault(cluster, node):
+                (one / "deleted").unlink()
+                for name in ["written", "watched"]:
+                    (one / name).write_text("x" * (node + 3))
+                assert (other / "written").read_text() == "x" * (node + 3)
+                time.sleep(A_SECOND)
+                assert (other / "watched").stat().st_size == node + 3
+                assert not (other / "deleted").exists()
+                with pytest.raises(BlockingIOError):
+                    fcntl.flock(rival, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                assert os.pread(reader.fileno(), 9, 0) == b"old"
