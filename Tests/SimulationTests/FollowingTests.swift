@@ -19,7 +19,7 @@ import Testing
             case .answersWithoutReadIndex: [.staleAttributes, .staleLookup]
             case .trustsPresentName, .trustsMissingName: [.staleLookup]
             case .opensFromMemory: [.staleOpen]
-            case .notesOpenLate, .opensBeforeLease, .opensUnderEndedLease, .readsByPath: [.openFileGone]
+            case .opensBeforeLease, .opensUnderEndedLease, .readsByPath: [.openFileGone]
             case .fullDiskRefusesReports: [.orphanStays]
             case .removesByPath: [.wrongDirectory]
             }

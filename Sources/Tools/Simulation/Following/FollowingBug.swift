@@ -20,8 +20,6 @@ package enum FollowingBug: CaseIterable, Sendable {
     case trustsMissingName
     /// An open is answered from memory.
     case opensFromMemory
-    /// An open is noted only when its answer has come.
-    case notesOpenLate
     /// Files are opened under a lease that the state does not wait for.
     case opensBeforeLease
     /// An open does not ask whether its lease has ended.

@@ -195,11 +195,10 @@ final class FollowingMount {
         }
         let address = InodeAddress(inode, key: self.world.path(of: name.directory) + name.name, route: [name.directory])
         self.openCounts[inode, default: 0] += 1
-        if self.world.bug != .notesOpenLate { _ = self.files.open(address, under: lease) }
+        _ = self.files.open(address, under: lease)
         let wasAlive = try self.isAlive(lease)
         self.link.ask([.status(address, byName: true), .lease(lease)]) { findings in
             self.beingOpened.remove(inode)
-            if self.world.bug == .notesOpenLate, lease == self.lease { _ = self.files.open(address, under: lease) }
             let isTrusted = findings[1] == .done || self.world.bug == .opensUnderEndedLease
             if !isTrusted { self.note(findings[1], about: lease) }
             guard case .written = findings[0], isTrusted else { return self.close(inode) }
