@@ -23,6 +23,8 @@ extension Cluster {
         return self[number].reads.count > answered
     }
 
+    fileprivate func holdsLease(_ number: UInt32) -> Bool { self[number].replica.holdsLease(at: self.now) }
+
     fileprivate var serving: [UInt32] { self.leaders.filter { self[$0].replica.hasCommittedInTerm } }
 }
 
@@ -56,7 +58,7 @@ extension Message {
         group.cluster.choose(.lease)
         #expect(!group.cluster.readsAtOnce(1))
         group.cluster.settle()
-        #expect(!group.cluster[1].replica.holdsLease(at: group.cluster.now), "the catalog has not confirmed it")
+        #expect(!group.cluster.holdsLease(1), "the catalog has not confirmed it")
         group.confirm(1)
         return group
     }
@@ -154,18 +156,18 @@ extension Message {
         #expect(cluster.transfer(1, to: 2))
         let unready = Message.AppendReply(outcome: .readiness(.unable), round: 0)
         cluster.receive(Message(group: testGroup, from: member(2), to: member(1), term: 1, body: .appendReply(unready)))
-        #expect(!cluster[1].replica.isTransferring)
+        #expect(cluster[1].replica.isTransferring == false)
         for grant in grants { cluster.receive(grant) }
-        #expect(!cluster[1].replica.holdsLease(at: cluster.now))
+        #expect(!cluster.holdsLease(1))
     }
 
     @Test func newVotersHaveToGrantItToo() {
         let cluster = self.elected(others: [4, 5])
         cluster.read(1, ticket: 1)
         cluster.settle()
-        #expect(cluster[1].replica.holdsLease(at: cluster.now))
+        #expect(cluster.holdsLease(1))
         cluster.change(1, voters: [1, 4, 5])
-        #expect(!cluster[1].replica.holdsLease(at: cluster.now))
+        #expect(!cluster.holdsLease(1))
     }
 
     @Test func aReturnToQuorumEndsIt() {
