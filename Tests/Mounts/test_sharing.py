@@ -239,3 +239,46 @@ def test_promises_hold_while_each_node_fails(cluster, mounts, fault):
                 with pytest.raises(BlockingIOError):
                     fcntl.flock(rival, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 assert os.pread(reader.fileno(), 9, 0) == b"old"
+
+
+@pytest.mark.parametrize("change", ["chmod", "link", "setxattr"])
+def test_a_change_by_path_reaches_the_file_that_has_the_name(mounts, change):
+    here, there = (mount / "log" for mount in mounts)
+    # The feed may expire the name just in time, but not three times in a row.
+    for turn in range(3):
+        here.write_text("old")
+        assert there.read_text() == "old"
+        here.rename(here.with_name(f"rotated{turn}"))
+        here.write_text("new")
+        if change == "chmod":
+            there.chmod(0o600)
+            assert os.stat(here.with_name(f"rotated{turn}")).st_mode & 0o777 != 0o600
+            eventually("the new mode", lambda: here.stat().st_mode & 0o777 == 0o600, 10)
+        elif change == "link":
+            os.link(there, there.with_name(f"link{turn}"))
+            assert here.with_name(f"link{turn}").read_text() == "new"
+        else:
+            os.setxattr(there, "user.turn", b"set")
+            with here.open() as file:
+                assert os.getxattr(file.fileno(), "user.turn") == b"set"
+        here.unlink()
+
+
+@pytest.mark.long
+def test_a_refused_write_is_not_read_back(cluster):
+    with mounted(cluster, "frozen", NODES) as root:
+        (root / "phantom").write_text("old")
+        pid = int(subprocess.check_output(["pgrep", "--full", f"mount data {root} "]).split()[-1])
+        with (root / "phantom.lock").open("w") as lock, (root / "phantom").open("r+b", buffering=0) as file:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            os.kill(pid, signal.SIGSTOP)
+            # Until its lease has ended, and with it the lock.
+            time.sleep(38)
+            os.kill(pid, signal.SIGCONT)
+            time.sleep(A_SECOND)
+            assert file.read() == b"old"
+            with pytest.raises(OSError, match="Input/output"):
+                os.pwrite(file.fileno(), b"new", 0)
+            assert (root / "phantom").read_text() == "old"
+            with contextlib.suppress(OSError):
+                lock.close()

@@ -35,6 +35,15 @@ extension MountedSpace {
         return findings
     }
 
+    /// Before a change of a file. One that is not open here was found by a name, which may be another file's by now.
+    /// `ESTALE` then makes the kernel look it up again.
+    func confirmName(of node: Node) throws(PosixError) {
+        guard self.feed.isFollowing, !node.isDirectory else { return }
+        try node.lock.withLock { () throws(PosixError) in
+            if node.openCount == 0, self.tree.isNamed(node) { try self.refresh(node, byName: true) }
+        }
+    }
+
     /// Whether the feed will tell when this name no longer leads to the node.
     func isWatched(_ node: Node, as shownName: [UInt8], in parent: Node) -> Bool {
         !node.isDirectory

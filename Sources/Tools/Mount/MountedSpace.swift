@@ -204,6 +204,7 @@ package final class MountedSpace: Sendable {
         case .getattr: return .value(try self.getattr(node))
         case .setattr(let change):
             try self.checkWritable()
+            try self.confirmName(of: node)
             return .value(try self.setattr(node, change))
         case .readlink: return .bytes(try self.readlink(node))
         case .symlink(let name, let target):
@@ -211,10 +212,13 @@ package final class MountedSpace: Sendable {
             return .value(try self.make(name, in: node, mode: Attributes.link | 0o777, owner, target).entry)
         case .link(let target, let name):
             try self.checkWritable()
-            return .value(try self.link(try self.node(target), as: name, in: node))
+            let file = try self.node(target)
+            try self.confirmName(of: file)
+            return .value(try self.link(file, as: name, in: node))
         case .getxattr(let name, let room): return try self.getxattr(name, of: node, room: room)
         case .setxattr(let name, let value, let flags):
             try self.checkWritable()
+            try self.confirmName(of: node)
             try self.setxattr(name, to: value, of: node, flags: flags)
             return .done
         case .testLock(let lock): return .value(try self.testLock(lock, on: node))
@@ -246,9 +250,15 @@ package final class MountedSpace: Sendable {
         case .read(let handle, let offset, let size):
             return .bytes(try self.read(node, try self.handles.file(handle), offset, min(size, Self.maxWrite)))
         case .write(let handle, let offset, let appends, let dropsPrivileges, let bytes):
-            try self.checkNothingLost(of: node, since: handle)
-            if dropsPrivileges { self.dropSetIDBits(of: node) }
-            return .value(try self.write(node, appends ? nil : offset, expected: offset, bytes))
+            do throws(PosixError) {
+                try self.checkNothingLost(of: node, since: handle)
+                if dropsPrivileges { self.dropSetIDBits(of: node) }
+                return .value(try self.write(node, appends ? nil : offset, expected: offset, bytes))
+            } catch {
+                // The kernel has put the refused bytes into its cache already.
+                node.lock.withLock { self.noteForeignChange(of: node) }
+                throw error
+            }
         case .statfs: return .value(try self.statfs())
         case .flush(let handle, let owner):
             try self.flush(node, handle, unlocking: [FileLock.Owner(owner, isFlock: false)])
