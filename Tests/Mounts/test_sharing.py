@@ -264,6 +264,15 @@ def test_a_change_by_path_reaches_the_file_that_has_the_name(mounts, change):
         here.unlink()
 
 
+def is_refused(file):
+    try:
+        os.pwrite(file.fileno(), b"x", 0)
+        os.fsync(file.fileno())
+    except OSError:
+        return True
+    return False
+
+
 @pytest.mark.long
 def test_a_refused_write_is_not_read_back(cluster):
     with mounted(cluster, "frozen", NODES) as root:
@@ -275,7 +284,7 @@ def test_a_refused_write_is_not_read_back(cluster):
             # Until its lease has ended, and with it the lock.
             time.sleep(38)
             os.kill(pid, signal.SIGCONT)
-            time.sleep(A_SECOND)
+            eventually("the mount to find its lease ended", lambda: is_refused(lock))
             assert file.read() == b"old"
             with pytest.raises(OSError, match="Input/output"):
                 os.pwrite(file.fileno(), b"new", 0)
