@@ -264,6 +264,17 @@ def test_a_change_by_path_reaches_the_file_that_has_the_name(mounts, change):
         here.unlink()
 
 
+def test_an_open_misses_no_replacement_of_a_file_with_two_names(mounts):
+    here, there = (mount / "name" for mount in mounts)
+    here.write_text("0")
+    for turn in range(5):
+        assert there.read_text() == str(turn)
+        os.link(there, there.with_name(f"link{turn}"))
+        here.unlink()
+        here.write_text(str(turn + 1))
+    assert [there.with_name(f"link{turn}").read_text() for turn in range(5)] == list("01234")
+
+
 def is_refused(file):
     try:
         os.pwrite(file.fileno(), b"x", 0)

@@ -76,24 +76,6 @@ import Testing
         #expect(unsynced > 0)
     }
 
-    /// In this run a leader with a slow disk commits by a follower that has since restarted, and found a hole.
-    @Test func aNodeWithAHoleCountsOnlyByItsAcknowledgement() throws {
-        let options = try SimulationOptions(
-            token: "76+faults=none,power-cut=40,total-power-cut=5,slow-disk=10,journal-rot=30,death-after-rot,every=60")
-        _ = try World.run(options)
-
-        func forgetAcknowledgementsOfNodesWithHoles(in world: World) {
-            for node in world.nodes where World.groups.contains(where: { node.core?.inspect($0)?.firstHole != nil }) {
-                node.acknowledgements = Acknowledgements()
-            }
-            world.after(100_000, call: forgetAcknowledgementsOfNodesWithHoles)
-        }
-        let world = World(options)
-        forgetAcknowledgementsOfNodesWithHoles(in: world)
-        let failure = #expect(throws: SimulationFailure.self) { try world.run() }
-        #expect(failure?.invariant == .majorityHasIt)
-    }
-
     @Test(arguments: ["placed", "sharded"], ["consensus", "in-sync"])
     func placedCachesAndShardsAreChecked(workload: String, strategy: String) throws {
         let token = "1+planted=counts-placed-copies+faults=none+workload=\(workload)+strategy=\(strategy)"

@@ -69,8 +69,7 @@ import Testing
     }
 
     @Test func everyKindAtOnceWithPowerCuts() throws {
-        var promises = 0
-        for seed in Sweep(0..<40) {
+        func promises(in seed: UInt64) throws -> Int {
             var options = Self.options(
                 seed,
                 [
@@ -80,9 +79,12 @@ import Testing
                 ],
                 every: .milliseconds(120))
             options.nodes = seed % 4 == 0 ? 5 : 3
-            promises += try World.run(options).promises
+            return try World.run(options).promises
         }
-        #expect(promises > 0, "full disks take votes from their reserve")
+        let inSweep = try Sweep(0..<40).map(promises).reduce(0, +)
+        // Few runs have an election at just that moment.
+        let hasPromises = try inSweep > 0 || (UInt64(0)..<200).contains { try promises(in: $0) > 0 }
+        #expect(hasPromises, "full disks take votes from their reserve")
     }
 
     /// All nodes of a laptop wake, each with a write under way that began before it slept.

@@ -19,6 +19,7 @@ extension MountedSpace {
             defer { node.isBeingOpened = false }
             // The kernel may have found the node by a name that is another file's by now.
             let byName = self.repeatedOpens.end() != node.id && self.tree.isNamed(node)
+            if byName { try self.confirmAllNames(of: node) }
             let truncates = Int32(bitPattern: flags) & O_TRUNC != 0
             let reads = Int32(bitPattern: flags) & O_ACCMODE != O_WRONLY && !truncates
             do throws(PosixError) { try self.hold(node, byName: byName, reads: reads) } catch {

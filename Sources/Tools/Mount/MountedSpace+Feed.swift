@@ -84,6 +84,25 @@ extension MountedSpace {
 
     // MARK: Opening
 
+    /// The kernel does not say by which of a file's names it opens it. So if one of them has gone to another file, it has
+    /// to look its path up again. With the node's lock.
+    func confirmAllNames(of node: Node) throws(PosixError) {
+        let aliases = self.tree.aliases(of: node)
+        guard self.feed.isFollowing, !aliases.isEmpty, let place = self.tree.place(of: node) else { return }
+        _ = try self.feed.ask([])
+        var lost: [Tree.Name] = []
+        for name in aliases + [place] where !self.isWatched(node, as: name.shownName, in: name.parent) {
+            let finding = try self.feed.ask([.name(directory: name.parent.number, name.name)])[0]
+            let entries = (try? Space.entries(in: finding).entries) ?? []
+            if !entries.contains(where: { $0.file?.status?.inode == node.number }) { lost.append(name) }
+        }
+        guard let first = lost.first else { return }
+        for name in lost { self.tree.remove(name.shownName, in: name.parent) }
+        self.kernelNames.expire(lost.map { FuseNotice.Name(parent: $0.parent.id, name: $0.shownName) })
+        self.repeatedOpens.expect(first.shownName)
+        throw PosixError(ESTALE)
+    }
+
     /// One question, and no entry. With the node's lock.
     ///
     /// - Parameter reads: small contents come with the answer, unless the kernel has them.

@@ -141,6 +141,11 @@ final class Tree: @unchecked Sendable {
         }
     }
 
+    /// Its other names that the kernel may know.
+    func aliases(of node: Node) -> [Name] {
+        self.lock.withLock { node.aliases.map { Name(parent: $0.parent, name: $0.name, shownName: $0.shownName) } }
+    }
+
     func node(_ id: UInt64) -> Node? { self.lock.withLock { self.nodes[id] } }
 
     func child(_ parent: Node, _ shownName: [UInt8]) -> Node? {
