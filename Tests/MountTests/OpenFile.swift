@@ -11,8 +11,18 @@ struct OpenFile {
 
     init(_ path: String, in kernel: Kernel) throws {
         self.kernel = kernel
-        self.node = try kernel.find(path).nodeid
-        self.handle = try kernel.open(self.node, O_RDWR).fh
+        func attempt() throws(PosixError) -> (node: UInt64, handle: UInt64) {
+            let node = try kernel.find(path).nodeid
+            return (node, try kernel.open(node, O_RDWR).fh)
+        }
+        let opened: (node: UInt64, handle: UInt64)
+        do throws(PosixError) { opened = try attempt() } catch {
+            // Linux resolves the path again, once.
+            guard error.code == ESTALE else { throw error }
+            opened = try attempt()
+        }
+        self.node = opened.node
+        self.handle = opened.handle
     }
 
     func read() throws -> [UInt8] { try self.kernel.read(self.node, self.handle, 0, 100_000) }
