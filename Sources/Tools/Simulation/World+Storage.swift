@@ -1,0 +1,76 @@
+import Formats
+import NodeCore
+import PageStore
+import Replication
+
+/// The threads of a node's journal and snapshots: how long they take, and what they tell its core.
+extension World {
+    func syncLatency(_ node: SimulatedNode, isNewFile: Bool) -> Nanoseconds {
+        var latency = 100_000 + self.random.below(600_000)
+        if self.random.chance(1, in: 50) { latency += self.random.below(12_000_000) }
+        if node.diskExtra > 0 { latency += self.random.below(node.diskExtra) }
+        return isNewFile ? latency * 4 : latency
+    }
+
+    func add(_ work: SimulatedSnapshots.Work, to node: SimulatedNode) {
+        node.snapshots!.add(work)
+        if !node.isSnapshotBusy {
+            node.isSnapshotBusy = true
+            self.after(self.workLatency(node), .snapshots(node.index, life: node.life))
+        }
+    }
+
+    private func workLatency(_ node: SimulatedNode) -> Nanoseconds {
+        100_000 + self.random.below(1_500_000) + (node.diskExtra > 0 ? self.random.below(node.diskExtra) / 4 : 0)
+    }
+
+    func snapshotWorked(_ node: SimulatedNode) throws {
+        guard node.disk.condition != .stuck else {
+            return self.after(Self.stuckPoll, .snapshots(node.index, life: node.life))
+        }
+        let done = node.snapshots!.perform()
+        node.isSnapshotBusy = node.snapshots!.hasWork
+        if node.isSnapshotBusy { self.after(self.workLatency(node), .snapshots(node.index, life: node.life)) }
+        guard let done else { return }
+        self.begin(node)
+        let core = node.core!
+        switch done {
+        case .peerRunsReplaced(let version, let isDurable):
+            if isDurable { core.peerRunsDurable(version) } else { core.peerRunsFailed(version) }
+        case .openIncidentsReplaced(let number, let isDurable):
+            if isDurable {
+                self.noteIncidents(of: node)
+                core.openIncidentsDurable(number)
+            } else {
+                core.openIncidentsFailed(number)
+            }
+        case .rewritten(let file, let bytes):
+            core.fileRewritten(file, bytes: bytes)
+        case .result(let result):
+            if case .durable(let group, let index, _, _) = result {
+                self.note(.snapshotDone, node, group.rawValue, index)
+            }
+            if case .tailKept(let group, _, failure: nil) = result { try self.noteKept(group, node) }
+            core.snapshotCompleted(result)
+        case .loaded(let group, let index, let number, let blocks, let digest, let pages):
+            guard let blocks else {
+                try self.checkUnreadable(node, group, index)
+                core.snapshotUnreadable(group, number: number, reason: "it is gone or bad")
+                break
+            }
+            do {
+                for block in blocks {
+                    try block.withUnsafeBytes {
+                        try core.snapshotLoaded(group, number: number, block: $0, isLast: false, digest: nil)
+                    }
+                }
+                try core.snapshotLoaded(
+                    group, number: number, block: UnsafeRawBufferPointer(start: nil, count: 0), isLast: true,
+                    digest: digest, pages: pages)
+            } catch {
+                throw Violation(.snapshotReadable, "node \(node.number): \(error)")
+            }
+        }
+        self.scheduleTurn(node)
+    }
+}
