@@ -24,6 +24,13 @@ final class CoreCluster {
         var register: NodeRegister?
     }
 
+    private struct Transmission {
+        var from: MemberID
+        var to: UInt32
+        var message: PeerMessage
+        var due: Instant
+    }
+
     let founders: [MemberID]
     private(set) var cores: [UInt32: NodeCore] = [:]
     var disks: [UInt32: Disk] = [:]
@@ -31,7 +38,7 @@ final class CoreCluster {
     /// Who can talk: each pair of two in one set.
     var reach: [Set<UInt32>]
     private var links: Set<[UInt32]> = []
-    private var inbox: [(from: MemberID, to: UInt32, message: PeerMessage)] = []
+    private var inbox: [Transmission] = []
     /// Nodes whose file of the peers' runs is not written.
     var stalledRuns: Set<UInt32> = []
     private var heldRuns: [UInt32: (bytes: [UInt8], version: UInt64)] = [:]
@@ -70,6 +77,8 @@ final class CoreCluster {
     private var carried: [[UInt32]: Int] = [:]
     /// What a node's message becomes on its way; nil: it is lost.
     var onTheWay: (UInt32, PeerMessage) -> PeerMessage? = { $1 }
+    /// By sender and receiver: how long a message takes. Those behind it on its connection wait; heartbeats do not.
+    var delay: (UInt32, UInt32, PeerMessage) -> Nanoseconds = { _, _, _ in 0 }
     private(set) var replies: [ClientID: [String]] = [:]
     private(set) var events: [(node: UInt32, event: NodeEvent)] = []
     /// Entries that were written again, and small files that were to be.
@@ -175,6 +184,14 @@ final class CoreCluster {
                 kind: entry.kind))
         group.holes.sort { $0.index < $1.index }
         self.disks[node]!.groups[id] = group
+    }
+
+    /// As the transport does: what was on such a connection is lost, and a new one is made.
+    func resetStalledConnections() {
+        func link(of sent: Transmission) -> [UInt32] { [sent.from.node.rawValue, sent.to].sorted() }
+        let stalled = Set(self.inbox.map(link))
+        self.inbox.removeAll()
+        for link in stalled.sorted(by: { $0.lexicographicallyPrecedes($1) }) { self.drop(link, isRefused: false) }
     }
 
     private func drop(_ link: [UInt32], isRefused: Bool) {
@@ -287,12 +304,15 @@ final class CoreCluster {
     }
 
     private func deliver(where isHere: (UInt32, UInt32, PeerMessage) -> Bool) {
-        var waiting: [(from: MemberID, to: UInt32, message: PeerMessage)] = []
+        var waiting: [Transmission] = []
+        var stalled: Set<[UInt32]> = []
         defer { self.inbox = waiting }
         while !self.inbox.isEmpty {
-            let (from, to, message) = self.inbox.removeFirst()
-            guard isHere(from.node.rawValue, to, message) else {
-                waiting.append((from, to, message))
+            let next = self.inbox.removeFirst()
+            let (from, to, message) = (next.from, next.to, next.message)
+            if next.due > self.now { stalled.insert([from.node.rawValue, to]) }
+            guard !stalled.contains([from.node.rawValue, to]), isHere(from.node.rawValue, to, message) else {
+                waiting.append(next)
                 continue
             }
             guard let core = self.cores[to] else { continue }
@@ -338,7 +358,8 @@ final class CoreCluster {
         for (to, message) in core.effects.messages
         where self.links.contains([min(node, to.rawValue), max(node, to.rawValue)]) {
             guard let message = self.onTheWay(node, message) else { continue }
-            self.inbox.append((self.disks[node]!.member, to.rawValue, message))
+            let due = self.now + self.delay(node, to.rawValue, message)
+            self.inbox.append(Transmission(from: self.member(node), to: to.rawValue, message: message, due: due))
         }
         for reply in core.effects.replies {
             let bytes = core.effects.replyBytes[reply.offset..<reply.offset + reply.count]

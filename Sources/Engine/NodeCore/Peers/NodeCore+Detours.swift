@@ -11,7 +11,8 @@ struct Detour {
     private var delay = Self.shortestDelay
     private var nextRequest: (at: Instant, pause: Nanoseconds)?
 
-    private static let shortestDelay = Nanoseconds.milliseconds(200)
+    /// With `AwaitedAnswer`'s least patience, it outlasts the 600 ms that TCP needs for a packet that is lost twice.
+    private static let shortestDelay = Nanoseconds.milliseconds(400)
     static let longestPause = Nanoseconds.seconds(30)
 
     mutating func end(now: Instant) {

@@ -23,6 +23,8 @@ struct AwaitedAnswer {
     private var connectedAt = Instant(nanoseconds: 0)
     /// The slowest answer of late.
     private var slowest: (time: Nanoseconds, at: Instant) = (0, Instant(nanoseconds: 0))
+    /// When an answer last took so long that a packet may have been lost.
+    private var delayedAt: Instant?
     private(set) var roundTrip = RoundTrip()
     /// Another node has already waited in vain for this peer.
     private var isUrgent = false
@@ -35,15 +37,21 @@ struct AwaitedAnswer {
     /// After a new connection: what is sent again is to be on its way before the question, which takes two or three ways
     /// there and back.
     private var settledAfter: Nanoseconds { .milliseconds(50) + min(3 * self.slowest.time, .milliseconds(450)) }
-    /// TCP repeats what is lost after 200, 400, 800 ms. A quiet link may lose one packet, and is then given more time.
+    /// TCP repeats what is lost after 200, 400, 800 ms. A quiet link may lose one packet.
     static let patience = Nanoseconds.milliseconds(300)...Nanoseconds.milliseconds(1500)
+    /// A link that has lost one of late may lose both a request and its answer.
+    private static let leastPatienceWhenLossy = Nanoseconds.milliseconds(600)
     private static let leastPatienceWhenUrgent = Nanoseconds.milliseconds(250)
+    /// For so long a slow answer is remembered.
+    private static let memory = Nanoseconds.seconds(30)
 
     func waited(now: Instant) -> Nanoseconds { self.since.map { now - $0 } ?? 0 }
 
     func patience(now: Instant) -> Nanoseconds {
-        let slowest = now - self.slowest.at < .seconds(30) ? self.slowest.time : 0
-        let patience = max(Self.patience.lowerBound, min(Self.patience.upperBound, slowest * 3))
+        let slowest = now - self.slowest.at < Self.memory ? self.slowest.time : 0
+        let isLossy = self.delayedAt.map { now - $0 < Self.memory } ?? false
+        let least = isLossy ? Self.leastPatienceWhenLossy : Self.patience.lowerBound
+        let patience = max(least, min(Self.patience.upperBound, slowest * 3))
         return max(patience, 4 * min(self.roundTrip.estimate, .seconds(1)))
     }
 
@@ -78,8 +86,9 @@ struct AwaitedAnswer {
     private mutating func end(now: Instant) {
         let waited = self.waited(now: now)
         // An outage is not how the link is.
-        if !self.isSentAgain, waited > self.slowest.time || now - self.slowest.at >= .seconds(30) {
-            self.slowest = (waited, now)
+        if !self.isSentAgain {
+            if waited > self.slowest.time || now - self.slowest.at >= Self.memory { self.slowest = (waited, now) }
+            if waited >= Self.patience.lowerBound / 2 { self.delayedAt = now }
         }
         self.since = nil
         self.question = nil
