@@ -10,16 +10,15 @@ import Testing
     @Test(arguments: Strategy.allCases, ["default", "nodes", "strategies"])
     func copiesComeAndGoAmongOtherFaults(strategy: Strategy, faults: String) throws {
         var (deleted, answered) = (0, 0)
-        let sweep = Sweep(1...12)
+        let sweep = Sweep(1...24)
         for seed in sweep {
             let token = "\(seed)+nodes=\(4 + seed / 2 % 2)+workload=placed+strategy=\(strategy.name)+faults=\(faults)"
             let report = try World.run(SimulationOptions(token: token))
             deleted += report.copiesDeleted
             answered += report.answeredWithoutCopy
         }
-        #expect(deleted > sweep.share(of: 12), "copies move")
-        // One run under many faults may have hardly any.
-        #expect(answered > (Sweep.isWhole ? 300 : 0), "nodes without a copy serve")
+        #expect(deleted > sweep.share(of: 24), "copies move")
+        #expect(answered > sweep.share(of: 600), "nodes without a copy serve")
     }
 
     private func pass(from sender: inout VisitChannel, to receiver: inout VisitChannel) throws -> [VisitFrame] {

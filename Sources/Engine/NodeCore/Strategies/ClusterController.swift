@@ -7,7 +7,7 @@ struct ClusterController {
         var term: Term
         /// When this node began to look for one.
         var since: Instant?
-        /// Reports from the replicas of a space that has none on this node.
+        /// Reports from the replicas of a space of which this node is no member.
         var standings: [Standing] = []
     }
 

@@ -200,8 +200,11 @@ extension NodeCore {
         for peer in self.peers { self.send(.standing(term: own.term, end: end), of: group.id, to: peer.member.node) }
     }
 
+    /// A replica hears the others itself only if it is a member. One that is yet to be included is not, and stays so until the
+    /// space has a primary again.
     func hear(_ standing: Standing, of id: GroupID) {
-        if self.guests[id] != nil { self.controller.hear(standing, of: id) }
+        let isOutsider = self.groups[id].map { !$0.replica.membership.all.contains(self.configuration.me) }
+        if isOutsider ?? (self.guests[id] != nil) { self.controller.hear(standing, of: id) }
     }
 
     /// Nil: it is not there.
