@@ -19,6 +19,10 @@ import Testing
         init() throws {
             let world = World(try SimulationOptions(token: "1+faults=none+ticks=50"))
             _ = try world.run()
+            try self.init(world)
+        }
+
+        init(_ world: World) throws {
             let leader = try #require(world.nodes.first { $0.servedTerm != nil })
             let view = try #require(leader.core?.inspect(.default))
             self.world = world
@@ -27,6 +31,12 @@ import Testing
             self.term = view.term
             self.index = view.commit
             self.hash = try #require(leader.core?.entryHash(.default, at: view.commit))
+        }
+
+        /// The follower still has the entry, but has lost an earlier one.
+        var hasHole: Bool {
+            guard let hole = self.follower.core?.inspect(.default)?.firstHole, hole < self.index else { return false }
+            return self.follower.journal!.durable.has(self.index, self.hash, of: .default)
         }
 
         func kill(_ node: SimulatedNode) {
@@ -74,6 +84,38 @@ import Testing
             }
         }
         #expect(unsynced > 0)
+    }
+
+    /// A leader with a slow disk may commit by a follower that has since restarted, and found a hole.
+    @Test func aNodeWithAHoleCountsOnlyByItsAcknowledgement() throws {
+        let over = Violation(.terminates, "the scene is over")
+        var holes = 0
+        func checkOnceOpen(_ scene: Scene) throws {
+            guard scene.follower.core?.inspect(.default) != nil else {
+                return scene.world.after(100_000) { _ in try checkOnceOpen(scene) }
+            }
+            guard scene.hasHole else { throw over }
+            holes += 1
+            #expect(scene.counts(scene.follower, in: scene.term))
+            scene.follower.acknowledgements = Acknowledgements()
+            #expect(!scene.counts(scene.follower, in: scene.term))
+            throw over
+        }
+        for seed in UInt64(1)...1000 where holes == 0 {
+            let world = World(try SimulationOptions(token: "\(seed)+faults=none"))
+            // In the middle of the load: at the end of a run, a snapshot covers the whole log.
+            world.after(.milliseconds(900)) { world in
+                let scene = try Scene(world)
+                scene.kill(scene.follower)
+                guard scene.counts(scene.follower, in: scene.term) else { throw over }
+                var draw = Random(seed: seed)
+                world.rotJournal(of: scene.follower, .zeroedSector, &draw)
+                try world.start(scene.follower)
+                try checkOnceOpen(scene)
+            }
+            #expect(throws: SimulationFailure.self) { try world.run() }
+        }
+        #expect(holes > 0)
     }
 
     @Test(arguments: ["placed", "sharded"], ["consensus", "in-sync"])
