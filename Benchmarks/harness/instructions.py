@@ -15,8 +15,11 @@ TICK = "*7RuntimeC6onTick*LLyyF"
 
 class CountedCluster(Cluster):
     def __init__(self, binary: Path, folder: Path, base_port: int) -> None:
+        # Valgrind gives up on Swift's debug information. It needs only the symbols.
+        stripped = folder / binary.name
+        subprocess.run(["objcopy", "--strip-debug", binary, stripped], check=True)
         # The nodes are tens of times as slow, and are not to suspect each other or move leaders.
-        super().__init__(binary, folder, base_port, ["--heartbeat", "500ms", "--balance-after", "1h"])
+        super().__init__(stripped, folder, base_port, ["--heartbeat", "500ms", "--balance-after", "1h"])
         self._library = folder.absolute() / "no-unshare.so"
         compiler = ["cc", "-shared", "-fPIC", "-x", "c", "-", "-o", str(self._library)]
         subprocess.run(compiler, input=NO_UNSHARE, text=True, check=True)
