@@ -125,7 +125,7 @@ SPACES: dict[str, tuple[type[Session], list[str]]] = {
 class Count:
     """A space's count, and what its clients have seen of it."""
 
-    def __init__(self, cluster: RoutedCluster, name: str) -> None:
+    def __init__(self, cluster: RoutedCluster, name: str, reads: str) -> None:
         self.name = name
         self.reads = 0
         self.violations: list[str] = []
@@ -135,7 +135,7 @@ class Count:
         self._sent = 0
         self._seen = 0
         self._kind, options = SPACES[name]
-        cluster.insist("space", "create", name, "--reads", "lease", *options)
+        cluster.insist("space", "create", name, "--reads", reads, *options)
         self._space = cluster.spaces()[name]
         with self.session(NODES[0]) as session:
             session.prepare()
@@ -254,6 +254,7 @@ def main() -> int:
     parser.add_argument("--kintsugi", type=Path, required=True, help="the program")
     parser.add_argument("--rounds", type=int, default=100)
     parser.add_argument("--spaces", nargs="+", choices=SPACES, default=list(SPACES))
+    parser.add_argument("--reads", choices=["lease", "quorum"], default="lease", help="quorum, to compare downtimes")
     options = parser.parse_args()
     folder = Path(tempfile.mkdtemp(prefix="kintsugi-leases-"))
     print(f"a failure leaves the logs in {folder}")
@@ -261,7 +262,7 @@ def main() -> int:
     with RoutedCluster(options.kintsugi, folder, disk_megabytes=2000) as cluster:
         cluster.start(*NODES)
         cluster.insist("cluster", "balance", "off")
-        counts = [Count(cluster, name) for name in options.spaces]
+        counts = [Count(cluster, name, options.reads) for name in options.spaces]
         turns = itertools.cycle(itertools.product([True, False], counts))
         for pauses_first, count in itertools.islice(turns, options.rounds):
             depose(cluster, count, pauses_first)
