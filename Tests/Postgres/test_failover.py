@@ -2,8 +2,10 @@
 
 import os
 import signal
+import socket
 import subprocess
 from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import closing
 
 import psycopg
 import pytest
@@ -123,6 +125,15 @@ def test_the_servers_last_error_reaches_the_client(shop):
     for node in shop.roles()[:2]:
         with pytest.raises(errors.AdminShutdown, match="administrator command"):
             shop.run("select pg_terminate_backend(pg_backend_pid()), pg_sleep(10)", node)
+
+
+def test_a_client_that_stops_sending_is_told_why_its_session_ends(shop):
+    for node in shop.roles()[:2]:
+        with closing(shop.connect(node)) as session, socket.socket(fileno=os.dup(session.fileno())) as raw:
+            session.pgconn.send_query(b"select pg_sleep(10)")
+            raw.shutdown(socket.SHUT_WR)
+            raw.settimeout(10)
+            assert b"the client or its node has closed" in raw.recv(1000)
 
 
 def test_the_standby_with_the_commit_takes_over_and_the_primary_returns(cluster, shop):

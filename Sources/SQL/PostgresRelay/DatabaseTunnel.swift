@@ -57,9 +57,7 @@ package final class DatabaseTunnel: SessionTunnel {
         relay.onRequest = { try conversation.clientSent($0) }
         relay.onReply = { try conversation.serverSent($0) }
         relay.run()
-        let reason =
-            client.isWelcome()
-            ? "the node that ran the session was lost" : "the user's rights have changed or cannot be confirmed"
+        let reason = client.reasonForEnd(on: wire) ?? "the node that ran the session was lost"
         try? wire.write(conversation.farewell(because: reason)?.bytes ?? [], within(.seconds(1)))
         return true
     }

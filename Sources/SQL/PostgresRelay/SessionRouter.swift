@@ -39,15 +39,27 @@ package struct RoutedClient {
     package var isAdministrator = true
     /// It has asked for reads that may be behind.
     package var readsStale = false
-    /// False once the client is gone, or its user has lost a right.
-    package var isWelcome: () -> Bool
+    /// The client has closed its side, or its node has ended the session.
+    private let isGone: () -> Bool
+    /// False once its user has lost a right.
+    private let hasRights: () -> Bool
 
     package init(
-        connection: Connection, database: String, parameters: [String: String], isWelcome: @escaping () -> Bool
+        connection: Connection, database: String, parameters: [String: String], isGone: @escaping () -> Bool,
+        hasRights: @escaping () -> Bool
     ) {
         self.connection = connection
         self.database = database
         self.parameters = parameters
-        self.isWelcome = isWelcome
+        self.isGone = isGone
+        self.hasRights = hasRights
+    }
+
+    package func isWelcome() -> Bool { !self.isGone() && self.hasRights() }
+
+    /// Why the session on this wire has ended, if the reason lies with the client.
+    package func reasonForEnd(on wire: Wire) -> String? {
+        guard self.hasRights() else { return "the user's rights have changed or cannot be confirmed" }
+        return wire.hasEnded || self.isGone() ? "the client or its node has closed the connection" : nil
     }
 }

@@ -11,6 +11,8 @@ package final class Wire {
     package static let streamType = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
 
     package let socket: Int32
+    /// The other end has said that it sends no more.
+    private(set) var hasEnded = false
     private var ownsSocket = true
     private var tls: TLSConnection?
     private var unread: [UInt8] = []
@@ -106,6 +108,7 @@ package final class Wire {
     private func fill() throws {
         let count = recv(self.socket, self.buffer.baseAddress, self.buffer.count, Int32(MSG_DONTWAIT))
         if count < 0, errno == EAGAIN || errno == EINTR { return }
+        self.hasEnded = count == 0
         guard count > 0 else { throw count == 0 ? Failure("the connection was closed") : Failure(call: "recv") }
         let arrived = UnsafeRawBufferPointer(rebasing: self.buffer[..<count])
         // Decryption writes to the same buffer.

@@ -171,7 +171,7 @@ struct ClientSession {
         if let gate = backend.gate { gate.run(relay) } else { relay.run() }
         if !conversation.isIdle { monitor?.record(source, since: arrival, hasFailed: true) }
         return conversation.farewell(
-            because: self.reasonForEnd(backend), mayCommit: !backend.isStandby && !self.isStream)
+            because: self.reasonForEnd(wire, backend), mayCommit: !backend.isStandby && !self.isStream)
     }
 
     private func isRight(_ backend: Backend, _ shared: PostgresSpace.Shared, isBusy: Bool) -> Bool {
@@ -182,9 +182,9 @@ struct ClientSession {
         return backend.isStandby || shared.record.successor == nil || isBusy
     }
 
-    private func reasonForEnd(_ backend: Backend) -> String {
+    private func reasonForEnd(_ wire: Wire, _ backend: Backend) -> String {
         if self.space.shared.value.isDropped { return "the database was dropped" }
-        guard self.client.isWelcome() else { return "the user's rights have changed or cannot be confirmed" }
+        if let reason = self.client.reasonForEnd(on: wire) { return reason }
         return backend.isStandby
             ? "the primary has changed, or the standby has stopped" : "the primary has changed or cannot commit"
     }

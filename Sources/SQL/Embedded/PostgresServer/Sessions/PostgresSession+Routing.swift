@@ -22,9 +22,10 @@ extension PostgresSession {
         }
         try self.flush()
         var renewedFor: UInt64?
-        var client = RoutedClient(connection: self.stream.lend(), database: name, parameters: parameters) {
-            !self.cancellation.isGone && (account == nil || self.renewLogin(knowing: &renewedFor))
-        }
+        var client = RoutedClient(
+            connection: self.stream.lend(), database: name, parameters: parameters,
+            isGone: { self.cancellation.isGone },
+            hasRights: { account == nil || self.renewLogin(knowing: &renewedFor) })
         client.readsStale = mode == "stale"
         guard let account else { return client }
         client.user = RoutedUser(name: account.name, generation: self.server.options.authenticator.table.generation)
