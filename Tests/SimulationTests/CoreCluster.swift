@@ -39,6 +39,8 @@ final class CoreCluster {
     var reach: [Set<UInt32>]
     private var links: Set<[UInt32]> = []
     private var inbox: [Transmission] = []
+    /// If not nil, journals complete nothing by themselves: these are their batches, by node.
+    var heldBatches: [UInt32: [UInt64]]?
     /// Nodes whose file of the peers' runs is not written.
     var stalledRuns: Set<UInt32> = []
     private var heldRuns: [UInt32: (bytes: [UInt8], version: UInt64)] = [:]
@@ -336,7 +338,9 @@ final class CoreCluster {
 
     private func carryOut(_ node: UInt32, _ core: NodeCore) {
         self.write(core.effects.records, node)
-        if core.effects.journalTicket > 0 {
+        if core.effects.journalTicket > 0, self.heldBatches != nil {
+            self.heldBatches![node, default: []].append(core.effects.journalTicket)
+        } else if core.effects.journalTicket > 0 {
             core.journalCompleted(core.effects.journalTicket, bytes: self.batchBytes[node] ?? 0)
         }
         self.rewrites += core.effects.rewrites.map { (node, $0) }
@@ -433,6 +437,15 @@ final class CoreCluster {
             case .end, .hole: fatalError("no damage here")
             }
             self.disks[node]!.groups[record.group] = group
+        }
+    }
+
+    /// Each journal completes the oldest of its `heldBatches`.
+    func completeOneBatch() {
+        for (node, core) in self.cores.sorted(by: { $0.key < $1.key }) where self.heldBatches?[node]?.isEmpty == false {
+            core.begin(now: self.now, wall: self.wall(node))
+            core.journalCompleted(self.heldBatches![node]!.removeFirst(), bytes: 0)
+            self.turn(node)
         }
     }
 

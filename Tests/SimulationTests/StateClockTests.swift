@@ -38,6 +38,24 @@ import Testing
         #expect(clock.time == last)
     }
 
+    @Test(arguments: [true, false]) func aSlowWriteRevivesNoExpiredKey(readsAtLeader: Bool) {
+        let cluster = self.started()
+        let leader = cluster.leaders()[0]
+        #expect(self.take(lock: "lock", cluster, client: 1))
+        cluster.run(.milliseconds(1900))
+        cluster.heldBatches = [:]
+        cluster.submit(leader, set: "slow", "write", client: 2)
+        cluster.run(.milliseconds(200))
+        cluster.submit(readsAtLeader ? leader : leader % 3 + 1, get: "lock", client: 3)
+        for _ in 0..<10 {
+            cluster.run(.milliseconds(20))
+            cluster.completeOneBatch()
+        }
+        #expect(cluster.replies[2] == ["+OK\r\n"])
+        #expect(cluster.replies[3]?.count == 1)
+        #expect(cluster.replies[3] != ["$2\r\nme\r\n"])
+    }
+
     /// A lock of 2 s is free after 2 to 3 s.
     private func checkLock(_ cluster: CoreCluster, client: ClientID, _ story: String) {
         #expect(self.take(lock: "lock", cluster, client: client), "\(story)")

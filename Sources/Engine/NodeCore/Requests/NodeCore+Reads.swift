@@ -57,13 +57,10 @@ extension NodeCore {
                 return false
             }
             let item = batch.items[batch.next]
-            // A key may be past its expiry by the present time and alive in that of the last entry, which alone decides. One
-            // time entry is asked for; when the state has moved on, its time holds, whatever we take the present to be.
-            var clock = max(self.time(of: group), group.appliedTime)
-            if let asked = batch.timeAskedAt {
-                guard group.appliedIndex > asked else { return false }
-                clock = group.appliedTime
-            }
+            let logEnd = group.replica.lastIndex
+            guard batch.awaitedTime.isWorthTrying(at: group.appliedIndex, logEnd: logEnd) else { return false }
+            let isSettled = batch.awaitedTime.isSettled(at: group.appliedIndex)
+            let clock = isSettled ? group.appliedTime : max(self.time(of: group), group.appliedTime)
             self.call.clearReply()
             self.call.index = group.appliedIndex
             self.call.time = group.appliedTime
@@ -74,7 +71,7 @@ extension NodeCore {
             group.isReadPaused = false
             switch completion {
             case .done:
-                batch.timeAskedAt = nil
+                batch.awaitedTime = AwaitedTime()
                 batch.next += 1
                 group.reads.answered(1)
                 self.call.budget -= self.call.reply.count + Self.readWork
@@ -93,14 +90,13 @@ extension NodeCore {
                 return false
             case .needsTime where self.lacksDisks(group):
                 // Nobody would give it one, and others wait behind it.
-                batch.timeAskedAt = nil
+                batch.awaitedTime = AwaitedTime()
                 batch.next += 1
                 group.reads.answered(1)
                 if let guest = batch.guest { self.answer(guest.visitor, ticket: guest.ticket, with: nil) }
                 self.deliver(.noTime, to: item.client, of: .read)
             case .needsTime:
-                batch.timeAskedAt = group.appliedIndex
-                self.askForTime(group)
+                if batch.awaitedTime.triedInVain(at: group.appliedIndex, logEnd: logEnd) { self.askForTime(group) }
                 return false
             }
         }

@@ -21,8 +21,8 @@ struct ReadQueue {
         var items: [Item] = []
         /// First item not yet answered.
         var next = 0
-        /// A time entry was asked for, for the item at `next`, when the state had applied this much.
-        var timeAskedAt: LogIndex?
+        /// Of the item at `next`.
+        var awaitedTime = AwaitedTime()
         var asked = Instant(nanoseconds: 0)
         /// Where they are another node's: whose, and under which ticket of its own.
         var guest: (visitor: Visitor, ticket: UInt64)?
@@ -52,7 +52,7 @@ struct ReadQueue {
             self.bytes.removeAll(keepingCapacity: true)
             self.items.removeAll(keepingCapacity: true)
             self.next = 0
-            self.timeAskedAt = nil
+            self.awaitedTime = AwaitedTime()
             self.guest = nil
         }
     }

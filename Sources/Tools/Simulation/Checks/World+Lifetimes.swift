@@ -12,6 +12,9 @@ struct Locks {
     var unled: Nanoseconds = 0
     /// That, when the last one was set.
     var unledBefore: Nanoseconds = 0
+    /// For so long since then a leader could not commit. A node that starts meanwhile knows no later time than the last entry's.
+    var stalled: Nanoseconds = 0
+    var lastCommit: LogIndex = 0
 }
 
 extension World {
@@ -21,8 +24,12 @@ extension World {
         self.after(Self.lookInterval) { $0.watchLeader() }
         let views = self.nodes.filter { $0.isRunning && !$0.isPaused }.compactMap { $0.core!.inspect(.default) }
         let term = views.map(\.term).max()
-        let isLed = views.contains { $0.role == .leader && $0.term == term && $0.hasCommittedInTerm }
-        if !isLed { self.locks.unled += Self.lookInterval }
+        guard let leader = views.first(where: { $0.role == .leader && $0.term == term && $0.hasCommittedInTerm }) else {
+            return self.locks.unled += Self.lookInterval
+        }
+        let isStalled = leader.commit == self.locks.lastCommit && leader.last > leader.commit
+        if isStalled { self.locks.stalled += Self.lookInterval }
+        self.locks.lastCommit = leader.commit
     }
 
     /// What a client asks for with the operation of this number.
@@ -47,10 +54,13 @@ extension World {
     /// It follows a majority's clocks at once for as much as this, and farther where they stay so for a minute.
     private static let leap = Nanoseconds.seconds(1)
 
-    func checkLifetime(by number: Int) throws {
+    func checkLifetime(by number: Int, at node: SimulatedNode) throws {
         guard self.options.workload == .locks, let last = self.locks.all.last else { return }
         let operation = self.clients.operations[number]
-        if number == last { self.locks.unledBefore = self.locks.unled }
+        if number == last {
+            self.locks.unledBefore = self.locks.unled
+            self.locks.stalled = 0
+        }
         let lock = self.clients.operations[last]
         // Where a crash cuts off what it was set with it never was.
         guard operation.kind == .get, operation.key == lock.key, lock.outcome == .done, lock.toldAt <= operation.time,
@@ -60,7 +70,8 @@ extension World {
         let lifetime = self.lifetime(of: last)
         let age = self.now - lock.time
         if value != nil {
-            guard operation.time - lock.toldAt > self.longest(lifetime) else { return }
+            let unknown = node.startedAt > lock.toldAt ? self.locks.stalled : 0
+            guard operation.time - lock.toldAt > self.longest(lifetime) + unknown else { return }
         } else {
             guard age + lifetime / 50 + Self.leap < lifetime, self.now < .seconds(60) else { return }
         }

@@ -122,7 +122,7 @@ extension World {
         case .unknown, .refused, .pending, .lost:
             self.clients.answer(number, outcome, at: self.now)
         }
-        try self.checkLifetime(by: number)
+        try self.checkLifetime(by: number, at: self.nodes[self.clients.slots[slot].node])
         let code: UInt64 =
             switch outcome {
             case .done: 1

@@ -1,0 +1,34 @@
+import Replication
+
+/// A read that waits for the state's time, because its key has expired by this node's clock and not by the last entry's.
+///
+/// The next entry usually settles it, but that entry may be old:
+///
+/// 1. A write is proposed, and the disks stall for a second. A key expires meanwhile.
+/// 2. A read of that key waits. The write is committed, with the time at which it was proposed.
+/// 3. By that time the key is alive, although it has been over for most of a second.
+///
+/// So the read asks a second time, and only an entry beyond the log of that moment overrules this node's clock.
+struct AwaitedTime {
+    /// The applied index at the last try.
+    private var triedAt: LogIndex?
+    /// The end of the log at the second try.
+    private var logEnd: LogIndex?
+
+    /// - Parameter logEnd: the present one. A new leader may have cut the log short.
+    func isWorthTrying(at applied: LogIndex, logEnd: LogIndex) -> Bool {
+        guard let triedAt else { return true }
+        return applied > triedAt && (self.logEnd == nil || self.isSettled(at: applied) || applied == logEnd)
+    }
+
+    /// Whether the state's time holds, whatever this node takes the present to be.
+    func isSettled(at applied: LogIndex) -> Bool { self.logEnd.map { applied > $0 } ?? false }
+
+    /// - Returns: whether to ask for a time entry.
+    mutating func triedInVain(at applied: LogIndex, logEnd: LogIndex) -> Bool {
+        defer { self.triedAt = applied }
+        guard self.logEnd == nil else { return false }
+        if self.triedAt != nil { self.logEnd = logEnd }
+        return true
+    }
+}
