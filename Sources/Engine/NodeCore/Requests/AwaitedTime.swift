@@ -15,11 +15,8 @@ struct AwaitedTime {
     /// The end of the log at the second try.
     private var logEnd: LogIndex?
 
-    /// - Parameter logEnd: the present one. A new leader may have cut the log short.
-    func isWorthTrying(at applied: LogIndex, logEnd: LogIndex) -> Bool {
-        guard let triedAt else { return true }
-        return applied > triedAt && (self.logEnd == nil || self.isSettled(at: applied) || applied == logEnd)
-    }
+    /// It depends on the applied index alone, which stays while a try is paused.
+    func isWorthTrying(at applied: LogIndex) -> Bool { self.triedAt.map { applied > $0 } ?? true }
 
     /// Whether the state's time holds, whatever this node takes the present to be.
     func isSettled(at applied: LogIndex) -> Bool { self.logEnd.map { applied > $0 } ?? false }

@@ -57,8 +57,7 @@ extension NodeCore {
                 return false
             }
             let item = batch.items[batch.next]
-            let logEnd = group.replica.lastIndex
-            guard batch.awaitedTime.isWorthTrying(at: group.appliedIndex, logEnd: logEnd) else { return false }
+            guard batch.awaitedTime.isWorthTrying(at: group.appliedIndex) else { return false }
             let isSettled = batch.awaitedTime.isSettled(at: group.appliedIndex)
             let clock = isSettled ? group.appliedTime : max(self.time(of: group), group.appliedTime)
             self.call.clearReply()
@@ -96,7 +95,8 @@ extension NodeCore {
                 if let guest = batch.guest { self.answer(guest.visitor, ticket: guest.ticket, with: nil) }
                 self.deliver(.noTime, to: item.client, of: .read)
             case .needsTime:
-                if batch.awaitedTime.triedInVain(at: group.appliedIndex, logEnd: logEnd) { self.askForTime(group) }
+                let asks = batch.awaitedTime.triedInVain(at: group.appliedIndex, logEnd: group.replica.lastIndex)
+                if asks { self.askForTime(group) }
                 return false
             }
         }
