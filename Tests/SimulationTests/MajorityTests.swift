@@ -113,7 +113,8 @@ import Testing
                 try world.start(scene.follower)
                 try checkOnceOpen(scene)
             }
-            #expect(throws: SimulationFailure.self) { try world.run() }
+            let failure = #expect(throws: SimulationFailure.self) { try world.run() }
+            #expect(failure?.detail == over.detail)
         }
         #expect(holes > 0)
     }

@@ -52,8 +52,7 @@ import Testing
             cluster.completeOneBatch()
         }
         #expect(cluster.replies[2] == ["+OK\r\n"])
-        #expect(cluster.replies[3]?.count == 1)
-        #expect(cluster.replies[3] != ["$2\r\nme\r\n"])
+        #expect(cluster.replies[3] == ["_\r\n"])
     }
 
     /// A lock of 2 s is free after 2 to 3 s.
