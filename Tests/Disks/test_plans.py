@@ -47,6 +47,8 @@ def running(folder, disks):
 
 @pytest.fixture
 def cluster(running):
+    # An earlier test's filler counts until the nodes have measured their disks again.
+    eventually("the nodes to have room", lambda: min(measured_free(running).values()) > 2 * MARGIN)
     eventually("the nodes to be well", lambda: survives(running, "default") == 1)
     yield running
     for listed in running.ask("space", "list")["spaces"][1:]:
@@ -55,6 +57,11 @@ def cluster(running):
 
 def survives(cluster, name):
     return space(cluster, f"show {name}")["survives"]
+
+
+def measured_free(cluster):
+    reports = cluster.ask("top")["nodes"]
+    return {each["id"]: each["resources"].get("disk_free_bytes", 0) for each in reports}
 
 
 def cache(cluster, created):
@@ -140,10 +147,24 @@ def test_a_rewrite_does_not_take_the_margin(cluster, disks):
         assert all(accepts(shop, ROW) for _ in range(40))
         for disk in disks.values():
             stack.enter_context(disk.filled(leaving=MARGIN // 2))
-        eventually("the margin to be known", lambda: "has only" in cluster.say("status"))
+        eventually("the margin to be known", lambda: max(measured_free(cluster).values()) < MARGIN)
         eventually("the refusal", lambda: not accepts(shop, "update t set line = repeat(md5(random()::text), 6250)"))
         assert shop.execute("select count(*) from t").fetchone() == (40,)
         assert accepts(shop, "delete from t")
+
+
+def test_a_node_reports_the_room_that_it_judges_writes_by(cluster, disks):
+    # With one copy, no message is between the measurement and the judgement.
+    (node,) = space(cluster, "create shop --kind database --copies 1")["nodes"]
+    with connect(cluster, "shop") as shop:
+        shop.execute("create table t (line text)")
+        for _ in range(3):
+            with disks[node].filled(leaving=MARGIN // 4):
+                eventually("the shortage", lambda: measured_free(cluster)[node] < MARGIN)
+                assert not accepts(shop, ROW)
+                assert f"the disk of node {node} has only" in cluster.say("status").lower()
+            eventually("room", lambda: measured_free(cluster)[node] > MARGIN)
+            assert accepts(shop, ROW)
 
 
 def test_a_plan_counts_the_chunks_of_a_bucket(cluster, disks):

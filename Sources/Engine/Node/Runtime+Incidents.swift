@@ -44,12 +44,13 @@ extension Runtime {
         self.logger.notice("incident \(fault.state)", metadata: metadata)
     }
 
-    /// Once a second: leaves a sign of life for the next run, and checks the free space.
+    /// Once a second: measures the disk, and leaves a sign of life for the next run if this one has served.
+    /// Writes, plans and `status` all go by this measurement, so that they agree.
     func checkDirectory() {
-        guard self.hasServed, !self.isCheckingDirectory else { return }
+        guard !self.isCheckingDirectory else { return }
         self.isCheckingDirectory = true
-        self.snapshots.perform { [directory, gauge, inbox, segmentBytes = self.configuration.segmentBytes] in
-            directory.markAlive()
+        self.snapshots.perform { [directory, gauge, inbox, hasServed, segmentBytes = self.configuration.segmentBytes] in
+            if hasServed { directory.markAlive() }
             gauge.measureJournal(in: directory.journalPath, segmentBytes: segmentBytes)
             inbox.checkedDirectory(isFull: directory.isSpaceExhausted, room: gauge.room(around: directory.path))
         }
@@ -57,6 +58,9 @@ extension Runtime {
 
     func checkedDirectory(isFull: Bool, room: DiskRoom) {
         self.isCheckingDirectory = false
+        self.monitoring.room = room
+        // Until then the core may not know that an earlier run has recorded the same shortage.
+        guard self.hasServed else { return }
         self.begin()
         self.core.checkedFreeSpace(isExhausted: isFull)
         self.core.room = room

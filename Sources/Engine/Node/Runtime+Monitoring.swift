@@ -16,6 +16,8 @@ struct Monitoring {
     static let maxIncidents = 100
 
     var isStopping = false
+    /// The last measurement of the disk. The core has the same one, once the node has served.
+    var room = DiskRoom.unlimited
     fileprivate var due = Clock.now
     fileprivate var secondBegan = Clock.now
     fileprivate var load = LoadHistory()
@@ -76,9 +78,6 @@ extension Runtime {
             requests, seconds: Double(elapsed) / 1e9, endingAt: Int(Clock.wall.nanoseconds / 1_000_000_000))
         self.monitoring.clients = ClientCensus.take(of: self.servers.compactMap { $0 as? any CountingServer })
         self.monitoring.slowest = monitor.slowest
-        // Behind a stuck disk these jobs would pile up.
-        guard self.core.disk.fault != .stuck else { return }
-        self.snapshots.perform { [path = self.directory.path] in monitor.disk = Files.space(around: path) }
     }
 
     func latestIncidents() -> [UInt8] {
@@ -94,7 +93,6 @@ extension Runtime {
     func report() -> NodeReport {
         let admin = AdminService(node: self)
         let now = Clock.now
-        let disk = self.configuration.monitor?.disk
         var report = NodeReport(
             cluster: "\(self.identity.cluster)", status: admin.status(), nodes: admin.nodeList().nodes,
             spaces: admin.knownSpaces, scrub: admin.scrub(now: false))
@@ -107,9 +105,12 @@ extension Runtime {
         report.resources.memory_bytes = self.core.usedMemory(with: .system)
         report.resources.memory_pinned_bytes = self.core.pinnedMemory
         report.resources.memory_limit_bytes = self.configuration.maxMemory
-        report.resources.disk_free_bytes = disk?.free
-        report.resources.disk_size_bytes = disk?.total
-        report.resources.disk_margin_bytes = self.core.room.margin
+        let room = self.monitoring.room
+        if room != .unlimited {
+            report.resources.disk_free_bytes = room.free
+            report.resources.disk_size_bytes = room.total
+        }
+        report.resources.disk_margin_bytes = room.margin
         report.full_spaces = self.core.spaces.filter { self.core.isFull($0.group.id) }.map(\.name)
         if self.core.accounts.keys.isRotating { report.rotates_key = true }
         report.follows_incidents = self.core.hasOpenIncidents

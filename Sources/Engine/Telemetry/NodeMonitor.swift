@@ -41,7 +41,6 @@ package final class NodeMonitor: Sendable {
     private struct Published {
         var snapshot: NodeSnapshot?
         var time: UInt64 = 0
-        var disk: (free: Int, total: Int)?
         var console: String?
         var relay: Relay?
     }
@@ -72,12 +71,6 @@ package final class NodeMonitor: Sendable {
             published.snapshot = snapshot
             published.time = now
         }
-    }
-
-    /// Bytes of the data directory's file system, which the core loop must not ask itself.
-    package var disk: (free: Int, total: Int)? {
-        get { self.published.withLock { $0.disk } }
-        set { self.published.withLock { $0.disk = newValue } }
     }
 
     /// The console's URL, if its port is open.
