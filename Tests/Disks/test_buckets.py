@@ -158,6 +158,27 @@ def test_uploads_that_keep_failing_are_one_incident_and_never_healthy(tmp_path):
         assert len(nodes) == len(set(nodes))
 
 
+def test_a_shortage_stays_one_open_incident_through_restarts(tmp_path):
+    def states():
+        incidents = cluster.ask("incidents")["incidents"]
+        return sorted((each["node"], each["state"]) for each in incidents if each["cause"] == "disk full")
+
+    def stops():
+        return [each["state"] for each in cluster.ask("incidents")["incidents"] if each["cause"] == "stopped"]
+
+    with on_small_disks(tmp_path, segment="1mb") as cluster:
+        space(cluster, "create photos --kind files")
+        fill(cluster, 2, leaving=MARGIN // 2)
+        eventually("the incident", lambda: states() == [(2, "open")])
+        for count in (1, 2):
+            cluster.stop(2)
+            cluster.start(2)
+            eventually("the node to be back", lambda count=count: stops() == ["closed"] * count)
+            assert states() == [(2, "open")]
+        (cluster.folder / "2" / "filler").unlink()
+        eventually("its end", lambda: states() == [(2, "closed")])
+
+
 def test_a_bucket_is_full_if_only_a_node_that_is_down_could_complete_its_majority(tmp_path):
     with on_small_disks(tmp_path) as cluster:
         space(cluster, "create photos --kind files")

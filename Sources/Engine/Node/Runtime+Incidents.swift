@@ -58,11 +58,8 @@ extension Runtime {
 
     func checkedDirectory(isFull: Bool, room: DiskRoom) {
         self.isCheckingDirectory = false
-        self.monitoring.room = room
-        // Until then the core may not know that an earlier run has recorded the same shortage.
-        guard self.hasServed else { return }
         self.begin()
-        self.core.checkedFreeSpace(isExhausted: isFull)
+        if self.hasServed { self.core.checkedFreeSpace(isExhausted: isFull) }
         self.core.room = room
         self.scheduleTurn()
     }

@@ -16,8 +16,6 @@ struct Monitoring {
     static let maxIncidents = 100
 
     var isStopping = false
-    /// The last measurement of the disk. The core has the same one, once the node has served.
-    var room = DiskRoom.unlimited
     fileprivate var due = Clock.now
     fileprivate var secondBegan = Clock.now
     fileprivate var load = LoadHistory()
@@ -105,7 +103,7 @@ extension Runtime {
         report.resources.memory_bytes = self.core.usedMemory(with: .system)
         report.resources.memory_pinned_bytes = self.core.pinnedMemory
         report.resources.memory_limit_bytes = self.configuration.maxMemory
-        let room = self.monitoring.room
+        let room = self.core.room
         if room != .unlimited {
             report.resources.disk_free_bytes = room.free
             report.resources.disk_size_bytes = room.total

@@ -157,6 +157,7 @@ final class Runtime {
         var detector = FailureDetector.Options()
         detector.sickAfter = .milliseconds(UInt64(parts.configuration.sickAfterMilliseconds))
         self.core = NodeCore(core, recovered: parts.groups, detector: FailureDetector(detector), now: Clock.now)
+        self.core.room = parts.room
         self.transport = PeerTransport(loop: loop, local: parts.local, peers: parts.peers, logger: parts.logger)
         self.releases[parts.identity.node] = parts.configuration.release
         self.transport.setDelegate(self)

@@ -260,6 +260,7 @@ package final class Server: Sendable {
             isJournalDamaged: !recovered.damage.isEmpty, services: services, contents: contents,
             serverLoop: servers)
         start.damageAtStart = damage
+        start.room = gauge.room(around: directory.path)
         for (name, bytes) in snapshots.tails() {
             do { start.keptTails.append(KeptTail(name: name, try Quarantine.decode(bytes))) } catch {
                 start.damageAtStart.append(.tail(name: name, reason: "\(error)"))
@@ -429,4 +430,6 @@ struct StartParts: Sendable {
     var keptTails: [KeptTail] = []
     var damageAtStart: [Rot] = []
     var restoration: Restoration?
+    /// Measured before the core loop runs, which must not wait for the disk.
+    var room = DiskRoom.unlimited
 }

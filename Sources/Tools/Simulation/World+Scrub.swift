@@ -98,4 +98,11 @@ extension World {
 
     /// What rotted on a running node is put right: all disks are clean.
     var isClean: Bool { self.present.allSatisfy { $0.isRunning && self.rot(on: $0).isEmpty } }
+
+    /// For a failure of progress.
+    var remainingRot: String {
+        self.present.filter(\.isRunning).flatMap { node in
+            self.rot(on: node).map { "\n  node \(node.number) still has \($0)" }
+        }.joined()
+    }
 }

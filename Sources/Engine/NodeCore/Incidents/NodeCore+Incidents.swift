@@ -82,6 +82,8 @@ extension NodeCore {
 
     private func isBack(_ node: NodeID, from cause: Incident.Cause) -> Bool {
         if node == self.configuration.me.node {
+            // A shortage outlasts a restart. Only the catalog tells whether a space suffers from it.
+            if cause == .diskFull, !self.isCatalogCurrent || self.stopsGrowth { return false }
             return self.isInPlace(self.configuration.me) && self.groups.allSatisfy { $0.healing == nil }
         }
         // One that was removed is missed by nobody.

@@ -206,7 +206,7 @@ extension NodeCore {
     }
 
     /// Whether this node's disk is too full for one of the spaces to grow. A supervisor reports on its own.
-    private var stopsGrowth: Bool {
+    var stopsGrowth: Bool {
         self.room.isShort(for: .contents)
             && self.spaces.contains { space in
                 !space.rules.isSupervised && self.groups[space.group.id] != nil

@@ -102,6 +102,7 @@ extension World {
     private var stateOfAffairs: String {
         var text = "\((self.now - self.healedAt) / 1_000_000) ms after the healing, phase \(self.phase):"
         if self.phase == .settling { text += " lacks \(self.unsettled.joined(separator: ", "))" }
+        text += self.remainingRot
         for node in self.nodes {
             text += "\n  node \(node.number) \(node.power)\(node.isPaused ? ", paused" : "")"
             guard let core = node.core else { continue }
