@@ -190,9 +190,9 @@ struct RecordSource {
             HardState(term: self.groups[at].term, votedFor: self.random.chance(1, in: 3) ? nil : vote))
     }
 
-    mutating func truncate(_ at: Int) -> [JournalRecord] {
+    mutating func truncate(_ at: Int, keeping: Int? = nil) -> [JournalRecord] {
         guard !self.groups[at].log.isEmpty else { return [] }
-        let keep = Int(self.random.below(UInt64(self.groups[at].log.count)))
+        let keep = keeping ?? Int(self.random.below(UInt64(self.groups[at].log.count)))
         self.groups[at].log.removeLast(self.groups[at].log.count - keep)
         self.groups[at].term += 1
         return [

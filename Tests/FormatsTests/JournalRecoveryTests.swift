@@ -77,6 +77,40 @@ import Testing
         #expect(journal.files.count <= 3)
     }
 
+    /// Group 0 loses 50 entries, takes a snapshot of the rest, and stays idle. Group 1 goes on.
+    @Test(arguments: [false, true]) func truncatedEntriesHoldNoSegment(restarts: Bool) {
+        var source = RecordSource(seed: 7, identity: MemoryJournal.identity)
+        var journal = MemoryJournal(segmentBlocks: 16)
+        var model = JournalModel()
+        func write(_ records: [JournalRecord]) {
+            journal.write(records)
+            model.apply(records)
+        }
+        for _ in 0..<6 { write(source.entries(10, bytes: 1000) + source.entries(1, group: 1, bytes: 10)) }
+        write(source.truncate(0, keeping: 10))
+        write([source.mark(0, last: true)!])
+        if restarts { journal.reopen() }
+        for _ in 0..<60 { write(source.entries(4, group: 1, bytes: 2000) + [source.mark(1, last: true)!]) }
+        #expect(journal.files.count <= 4)
+        let recovered = journal.recover()
+        #expect(model.difference(from: recovered) == nil)
+        #expect(recovered.damage.isEmpty)
+    }
+
+    /// Such a segment is free, so the newest batch may have been written over its first blocks.
+    @Test func unreadableBlocksBeforeTruncatedEntriesMayHideTheNewestBatch() {
+        var source = RecordSource(seed: 8, identity: MemoryJournal.identity)
+        var journal = MemoryJournal(segmentBlocks: 16)
+        for _ in 0..<3 { journal.write(source.entries(1, bytes: 10)) }
+        let first = journal.lastPlan!.file
+        journal.beginSegment()
+        journal.write(source.truncate(0, keeping: 1))
+        journal.write([source.mark(0, last: true)!])
+        #expect(journal.writer.freeFiles == 1)
+        journal.overwrite(first, at: 0, with: ArraySlice(repeating: 0, count: 2 * JournalFormat.blockBytes))
+        #expect(journal.recover().lost == "the newest batch may be unreadable")
+    }
+
     /// A loop of starts with nothing written between them neither fills the disk nor lengthens the batch.
     @Test func restartsWithoutWritesTakeNoSpace() {
         var source = RecordSource(seed: 6, identity: MemoryJournal.identity)

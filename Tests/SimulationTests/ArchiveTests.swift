@@ -46,6 +46,8 @@ import Testing
         "520028+nodes=5+workload=database+faults=rot+archive=failing",
         // The only replica with the next entries had restarted, and did not know that they were agreed.
         "520192+strategy=in-sync+workload=files+faults=any-file+archive=healthy",
+        // Truncated entries of an idle group kept a rotten segment in use.
+        "9002+workload=files+faults=rot,death-after-rot+archive=promoted",
     ]) func runsThatOnceFailed(token: String) throws {
         _ = try self.run(token)
     }

@@ -61,34 +61,6 @@ public struct RecoveredJournal: Sendable {
     public var isWhole: Bool { !self.isLost && self.groups.allSatisfy(\.isWhole) }
 }
 
-/// A segment file and what it is still needed for.
-package struct JournalSegment: Sendable, Equatable {
-    package var file: UInt32
-    package var generation: UInt64
-    /// Highest index of each group in it, sorted by group.
-    package var highest: [(group: GroupID, index: LogIndex)] = []
-    /// Where its last batch ends, the one that is being written included.
-    package var endBlock = 0
-
-    package init(file: UInt32, generation: UInt64) {
-        self.file = file
-        self.generation = generation
-    }
-
-    package static func == (a: JournalSegment, b: JournalSegment) -> Bool {
-        a.file == b.file && a.generation == b.generation
-    }
-
-    mutating func note(_ group: GroupID, _ index: LogIndex) {
-        let at = self.highest.place(of: group) { $0.group }
-        if at < self.highest.count, self.highest[at].group == group {
-            self.highest[at].index = max(self.highest[at].index, index)
-        } else {
-            self.highest.insert((group, index), at: at)
-        }
-    }
-}
-
 extension RecoveredJournal {
     /// Puts the segments together. Pure; O(batches).
     ///
@@ -136,8 +108,8 @@ extension RecoveredJournal {
 
         var previous: UInt64?
         var home: Int?
-        /// Segments whose first blocks are unreadable.
-        var headless: [(at: Int, segment: JournalSegment)] = []
+        /// Segments whose first blocks are unreadable, by their places in `ordered`.
+        var headless: [Int] = []
         // What is reported of gaps between segments, and of torn ends right before them.
         var stale: [Int] = []
         var tornEnd = 0..<0
@@ -184,7 +156,7 @@ extension RecoveredJournal {
                 if !scan.isFreeAfterEnd { state.batchIsMissing() }
                 if !self.damagedFiles.contains(file) { self.damagedFiles.append(file) }
             }
-            if scan.isHeadLost { headless.append((at, segment)) }
+            if scan.isHeadLost { headless.append(at) }
         }
         if let at = torn.last, (previous ?? 0) &+ 1 < lastSequence {
             // A batch is written when the sync of the one before it has returned. So the torn one tells what was durable, though
@@ -217,7 +189,8 @@ extension RecoveredJournal {
         if home.map({ ordered[$0].scan.isTornAfterEnd }) ?? false || ordered.last?.scan.isTornAfterEnd ?? false {
             self.hasTornTail = true
         }
-        for (at, segment) in headless where at != home {
+        let headlessFiles = headless.filter { $0 != home }.map { ordered[$0].file }
+        for segment in self.segments where headlessFiles.contains(segment.file) {
             // Free files alone are written over, from their begin on: one that is still needed was not.
             let isNeeded = segment.highest.contains { group, index in
                 state.states.contains { $0.group == group && index > $0.log.snapshot?.index ?? 0 }
@@ -437,7 +410,10 @@ extension RecoveredJournal {
                 switch record {
                 case .entry(let entry), .repair(let entry): segment.note(entry.group, entry.index)
                 case .hole(let group, let hole): segment.note(group, hole.index)
-                case .truncate, .hardState, .snapshot, .end, .drop: break
+                case .truncate(let group, let after):
+                    segment.truncate(group, after: after)
+                    for earlier in self.segments.indices { self.segments[earlier].truncate(group, after: after) }
+                case .hardState, .snapshot, .end, .drop: break
                 }
                 if !state.apply(record, isAfterUnknown: isHeaderLost), case .repair(let entry) = record {
                     self.report(

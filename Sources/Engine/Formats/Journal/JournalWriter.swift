@@ -365,8 +365,9 @@ package struct JournalWriter: Sendable {
         case .entry(let entry):
             self.groups[at].append(entry.index, entry.term)
             self.segments[segment].note(entry.group, entry.index)
-        case .truncate(_, let after):
+        case .truncate(let group, let after):
             self.groups[at].truncate(after: after)
+            for each in self.segments.indices { self.segments[each].truncate(group, after: after) }
         case .hardState(_, let state):
             self.groups[at].hardState = state
         case .snapshot(_, let mark, let standing):

@@ -133,6 +133,6 @@ package struct SegmentExtent: Sendable, Equatable {
     package var generation: UInt64
     /// Blocks from the first on that hold durable batches.
     package var durableBlocks: Int
-    /// Highest index of each group that it holds.
+    /// Highest index of each group that it holds, without what was truncated.
     package var highest: [JournalRot.Range]
 }
