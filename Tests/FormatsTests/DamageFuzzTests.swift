@@ -153,7 +153,7 @@ import Testing
                 for hole in group.holes {
                     // What an installed snapshot covered the model does not have.
                     if let entry = whole.model.groups[group.group]?.entries[hole.index],
-                        hole.matches(entry) || (hole.hash == nil && hole.term ?? entry.term == entry.term)
+                        hole.matches(entry) || (hole.hash == nil && hole.term == nil)
                     {
                         repairs.append(.repair(entry))
                     } else {
