@@ -19,6 +19,16 @@ import Testing
         #expect(second.reporting(first.running!) == nil)
     }
 
+    @Test func theArchiveIsNotTestedBeforeItHasAMomentToRestore() {
+        var status = self.hourly
+        status.schedule?.continuous = true
+        status.archive = ArchiveStatus(node: 1)
+        status.archive?.spaces = [.init(name: "carts", state: .archiving, periods: [])]
+        #expect(!status.isVerificationDue(at: 3600))
+        status.archive?.spaces[0].periods = [.init(from_ms: 1000, until_ms: 2000)]
+        #expect([3599, 3600].map(status.isVerificationDue) == [false, true])
+    }
+
     @Test(arguments: [true, false])
     func aFailureIsRetriedSoonerAndAWrongClockSuspendsNothing(succeeds: Bool) throws {
         let running = try #require(self.claim(self.hourly, by: 1, at: 10_000))

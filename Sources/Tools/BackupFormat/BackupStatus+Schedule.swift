@@ -43,7 +43,7 @@ extension BackupStatus {
     package func isVerificationDue(at now: UInt32) -> Bool {
         let day: UInt32 = 86_400
         guard let schedule, self.isContinuous, self.fenced != true, let spaces = self.archive?.spaces,
-            spaces.contains(where: { $0.state == .archiving })
+            spaces.contains(where: { $0.state == .archiving && !$0.periods.isEmpty })
         else { return false }
         guard let last = self.last_verified else {
             return Int(now) - Int(schedule.since) >= min(schedule.every_seconds, day)
