@@ -103,6 +103,10 @@ def test_events_name_the_tables_and_leave_ordinary_work_out(kintsugi, target, ki
 
 @pytest.mark.long
 def test_old_batches_and_chunks_expire_and_the_rest_replays(kintsugi, target):
+    def chunks():
+        # One chunk may be stored for more than one batch, whose number is the suffix.
+        return {path.stem for path in (target[0] / "chunks").iterdir()}
+
     photos = Objects.create(kintsugi, "photos")
     write(photos, [0])
     kintsugi("backup", "schedule", *target, "--continuous", "--every", "3s", "--keep", 2)
@@ -110,10 +114,10 @@ def test_old_batches_and_chunks_expire_and_the_rest_replays(kintsugi, target):
     write(photos, [4])
     archived(kintsugi, "photos")
     photos.connect(REDIS).delete_object(Bucket="photos", Key="4")
-    assert len(list((target[0] / "chunks").iterdir())) == 2
+    assert len(chunks()) == 2
     first = min((target[0] / "log").iterdir())
     eventually("the first batch to expire", lambda: not first.exists(), 300)
-    eventually("the deleted object's chunk to expire", lambda: len(list((target[0] / "chunks").iterdir())) == 1)
+    eventually("the deleted object's chunk to expire", lambda: len(chunks()) == 1)
     assert "error" not in eventually("the schedule's test", lambda: kintsugi.status().get("last_verified"))
     kintsugi("backup", "restore", *target, "--space", "photos", "--as", "copy")
     assert Objects(kintsugi, "copy").read(REDIS) == {0}

@@ -83,10 +83,15 @@ def test_a_space_that_does_not_fit_is_refused(disks, shop, refusal):
 def test_a_full_primary_hands_over_and_is_not_cloned(cluster, disks, shop):
     a, b, _ = shop.roles()
     inode = (shop.path(a) / "data").stat().st_ino
+    earlier = len(shop.failovers())
+
+    def failovers():
+        return [(each["from"], each["cause"]) for each in shop.failovers()[earlier:]]
+
     with disks[a].filled():
         eventually("the handover", lambda: shop.info().get("leader") not in (a, None))
         shop.run("insert into t select generate_series(1, 50000)", b)
-        eventually("the incident", lambda: [(f["from"], f["cause"]) for f in shop.failovers()] == [(a, "disk full")])
+        eventually("the incident", lambda: failovers() == [(a, "disk full")])
     shop.roles()
     assert (shop.path(a) / "data").stat().st_ino == inode
 
