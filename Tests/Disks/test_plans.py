@@ -48,7 +48,7 @@ def running(folder, disks):
 @pytest.fixture
 def cluster(running):
     # An earlier test's filler counts until the nodes have measured their disks again.
-    eventually("the nodes to have room", lambda: min(measured_free(running).values()) > 2 * MARGIN)
+    eventually("the nodes to have room", lambda: report_free(running, NODES, above=2 * MARGIN))
     eventually("the nodes to be well", lambda: survives(running, "default") == 1)
     yield running
     for listed in running.ask("space", "list")["spaces"][1:]:
@@ -59,9 +59,11 @@ def survives(cluster, name):
     return space(cluster, f"show {name}")["survives"]
 
 
-def measured_free(cluster):
+def report_free(cluster, nodes, above=0, below=DISK_MEGABYTES << 20):
+    """Whether all these nodes answer, and have measured so many free bytes."""
     reports = cluster.ask("top")["nodes"]
-    return {each["id"]: each["resources"].get("disk_free_bytes", 0) for each in reports}
+    free = {each["id"]: each["resources"]["disk_free_bytes"] for each in reports if each.get("resources")}
+    return all(node in free and above < free[node] < below for node in nodes)
 
 
 def cache(cluster, created):
@@ -147,7 +149,8 @@ def test_a_rewrite_does_not_take_the_margin(cluster, disks):
         assert all(accepts(shop, ROW) for _ in range(40))
         for disk in disks.values():
             stack.enter_context(disk.filled(leaving=MARGIN // 2))
-        eventually("the margin to be known", lambda: max(measured_free(cluster).values()) < MARGIN)
+        eventually("the margin to be known", lambda: report_free(cluster, NODES, below=MARGIN))
+        eventually("the verdict", lambda: "has only" in cluster.say("status"))
         eventually("the refusal", lambda: not accepts(shop, "update t set line = repeat(md5(random()::text), 6250)"))
         assert shop.execute("select count(*) from t").fetchone() == (40,)
         assert accepts(shop, "delete from t")
@@ -160,10 +163,10 @@ def test_a_node_reports_the_room_that_it_judges_writes_by(cluster, disks):
         shop.execute("create table t (line text)")
         for _ in range(3):
             with disks[node].filled(leaving=MARGIN // 4):
-                eventually("the shortage", lambda: measured_free(cluster)[node] < MARGIN)
+                eventually("the shortage", lambda: report_free(cluster, [node], below=MARGIN))
                 assert not accepts(shop, ROW)
                 assert f"the disk of node {node} has only" in cluster.say("status").lower()
-            eventually("room", lambda: measured_free(cluster)[node] > MARGIN)
+            eventually("room", lambda: report_free(cluster, [node], above=MARGIN))
             assert accepts(shop, ROW)
 
 
