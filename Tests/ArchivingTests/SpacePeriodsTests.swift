@@ -38,6 +38,16 @@ import Testing
         #expect(try self.space(in: half, basedAt: [1, 5]).periods.isEmpty)
     }
 
+    @Test func aMomentIsApproachedByTheSlowestShardOfASpaceThatIsFollowed() throws {
+        let other = StreamID(GroupID(space: 6, shard: 0))
+        var index = self.index([(.catalog, 50), (.space(parts: 2), 30), (.space(other, parts: 2), 40)])
+        let followed = try self.space(in: index, basedAt: [1, 5, 7])
+        let answers = [30, 31, 90, 91].map { followed.isApproaching(second($0), within: .seconds(60)) }
+        #expect(answers == [false, true, true, false])
+        for at in index.chains.indices.dropFirst() { index.chains[at].state = .dropped }
+        #expect(try !self.space(in: index, basedAt: [1, 5, 7]).isApproaching(second(41), within: .seconds(60)))
+    }
+
     @Test func aGapLeavesEarlierMomentsRestorable() throws {
         var uploader = Uploader(continuing: self.index([(.catalog, 50), (.space(), 10)]), nextNumber: 9)
         uploader.follow(SourceList([.catalog, .space()], dropped: []))

@@ -71,6 +71,28 @@ def test_a_moment_is_opened_restored_or_refused(kintsugi, target):
     assert "kintsugi_archive_failing 0" in metrics
 
 
+def test_a_moment_that_has_just_passed_is_waited_for(tmp_path, target):
+    with one_node(tmp_path / "k", PORT) as kintsugi:
+        wide = Keys.create(kintsugi, "wide", "--shards", 3)
+        kintsugi("backup", "schedule", *target, "--continuous")
+        archived(kintsugi, "wide")
+        restore = ("backup", "restore", *target, "--space", "wide")
+        write(wide, [1])
+        kintsugi(*restore, "--at", moment(), "--as", "recent")
+        assert Keys(kintsugi, "recent").read(REDIS) == {1}
+
+        write(wide, [2])
+        wide.destroy(wide.connect(REDIS))
+        [event] = eventually("the event", lambda: kintsugi("backup", "events", *target)["events"])
+        kintsugi(*restore, "--before", event["id"], "--replace")
+        assert wide.read(REDIS) == {1, 2}
+
+    # Nothing archives any more, so the wait ends. The archive's end could hold the very mistake, and is not advised.
+    refusal = Command().refusal("backup", "open", *target, "--at", moment())
+    assert "the nearest moment is" in refusal
+    assert "latest" not in refusal
+
+
 @pytest.mark.parametrize("kind", [Rows, StockRows])
 def test_events_name_the_tables_and_leave_ordinary_work_out(kintsugi, target, kind):
     rows = kind.create(kintsugi, "shop")

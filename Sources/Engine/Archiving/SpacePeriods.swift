@@ -51,4 +51,10 @@ package struct SpacePeriods: Equatable, Sendable {
     }
 
     package func contains(_ moment: WallTime) -> Bool { self.periods.contains { $0.contains(moment) } }
+
+    /// Whether its slowest stream is still followed, and ends at most `lag` before the moment.
+    package func isApproaching(_ moment: WallTime, within lag: Nanoseconds) -> Bool {
+        guard let end = self.chains.filter({ $0.state == .open }).map(\.until).min(), end < moment else { return false }
+        return moment.nanoseconds - end.nanoseconds <= lag
+    }
 }

@@ -8,6 +8,8 @@ package import Replication
 package struct Uploader: Sendable {
     /// An idle cluster still stores a batch this often, which shows that it is alive and its archive complete.
     package static let heartbeat = Nanoseconds.seconds(5)
+    /// An archive that gets no batch for so long has no uploader.
+    package static let longestSilence = 2 * heartbeat + .seconds(2)
     /// At least one of so many consecutive batches has an index.
     package static let indexDistance: UInt64 = 16
     /// No more is fetched for a batch of this size, nor for buckets while so much waits for its chunks.

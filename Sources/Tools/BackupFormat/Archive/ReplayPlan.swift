@@ -115,11 +115,9 @@ package struct ReplayPlan {
             let before = periods.map(\.upperBound).filter { $0 < moment }.max().map { timestamp($0) }
             let after = periods.filter { $0.lowerBound > moment }.map(\.firstMillisecond).min().map { timestamp($0) }
             let nearest = [before, after].compactMap { $0 }
-            let advice = after == nil ? ", which `--at latest` takes" : ""
             return BackupError(
                 "\(subject) cannot be restored to \(timestamp(moment)): the nearest "
-                    + "\(nearest.count == 1 ? "moment is" : "moments are") \(nearest.joined(separator: " and "))\(advice)"
-            )
+                    + "\(nearest.count == 1 ? "moment is" : "moments are") \(nearest.joined(separator: " and "))")
         }
         return BackupError("these spaces are in different archives: restore them one by one")
     }

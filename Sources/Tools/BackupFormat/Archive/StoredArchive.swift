@@ -1,6 +1,7 @@
+import AdminAPI
 package import Archiving
 import ByteText
-import Replication
+package import Replication
 
 /// A finished backup that holds bases.
 package struct BaseBackup: Sendable {
@@ -70,6 +71,15 @@ package struct StoredArchive {
     package var catalog: SpacePeriods? { self.spaces.first { $0.parent == .system } }
     /// Those that clients know.
     package var namedSpaces: [SpacePeriods] { self.spaces.filter { $0.parent != .system } }
+
+    /// Whether the next batches should bring the catalog or one of these spaces up to the moment. An idle stream trails a busy
+    /// one, so the archive can show a change some seconds before it has the moment of that change.
+    ///
+    /// - Parameter names: empty for all.
+    package func isApproaching(_ moment: WallTime, in names: [String]) -> Bool {
+        let needed = self.spaces.filter { names.isEmpty || $0.parent == .system || names.contains($0.name) }
+        return needed.contains { $0.isApproaching(moment, within: .milliseconds(ArchiveStatus.maxLagMilliseconds)) }
+    }
 
     /// Oldest first.
     package func bases(of chain: Chain) -> [(backup: BaseBackup, part: BaseBackup.Part)] {

@@ -5,6 +5,7 @@ import Backup
 import BackupFormat
 import ByteText
 import Catalog
+import Glibc
 import Platform
 import PointInTime
 import Replication
@@ -13,6 +14,7 @@ import Terminal
 /// Which moment of a continuous archive is wanted.
 struct ArchiveMoment: ParsableArguments {
     private static let end = "latest"
+    private static let pollMicroseconds: UInt32 = 500_000
 
     @Option(
         help: ArgumentHelp(
@@ -48,7 +50,8 @@ struct ArchiveMoment: ParsableArguments {
     func plan(of spaces: [String], id: String?, in repository: Repository) throws -> ReplayPlan {
         // A time such as '10m ago' must not move while the target is read.
         var moment = try self.time()
-        let archives = try StoredArchive.all(in: repository, upTo: id)
+        var archives = try StoredArchive.all(in: repository, upTo: id)
+        if let moment { archives = try Self.wait(for: moment, of: spaces, in: archives, from: repository) }
         if id != nil, !self.isGiven, let archive = archives.first, let backup = archive.backups.last {
             let named = archive.spaces.filter { spaces.contains($0.name) }
             let ends = (named.isEmpty ? archive.spaces.filter(\.isCurrent) : named).compactMap(
@@ -58,6 +61,21 @@ struct ArchiveMoment: ParsableArguments {
         var plan = try ReplayPlan(spaces, at: moment, from: archives)
         plan.isBeforeEvent = self.before != nil
         return plan
+    }
+
+    /// Returns the archives once they have reached a recent moment, or as they are when the wait ends.
+    private static func wait(
+        for moment: WallTime, of spaces: [String], in archives: [StoredArchive], from repository: Repository
+    ) throws -> [StoredArchive] {
+        let deadline = monotonicNow() + Uploader.longestSilence
+        return try archives.map { found in
+            var archive = found
+            while archive.isApproaching(moment, in: spaces), monotonicNow() < deadline {
+                usleep(Self.pollMicroseconds)
+                archive = try StoredArchive(archive.backups, in: repository)
+            }
+            return archive
+        }
     }
 }
 

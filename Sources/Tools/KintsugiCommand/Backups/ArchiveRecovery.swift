@@ -12,9 +12,6 @@ import Terminal
 
 /// `kintsugi recover --from`: makes a cluster of the end of a continuous archive, and fences the one that wrote it.
 struct ArchiveRecovery: ParsableArguments {
-    /// A cluster that runs stores a batch at each heartbeat.
-    private static let watchTime = 2 * Uploader.heartbeat + .seconds(2)
-
     @Option(
         help: ArgumentHelp(
             "The target of a continuous schedule: a directory, or s3://bucket/prefix.", valueName: "target"))
@@ -91,10 +88,9 @@ struct ArchiveRecovery: ParsableArguments {
             switch promotion.step {
             case .list: promotion.listed(latest: try latest())
             case .watch:
-                note(
-                    "Watching the archive for \(Self.watchTime / .seconds(1)) s, to see that the old cluster has stopped."
-                )
-                let deadline = monotonicNow() + Self.watchTime
+                let seconds = Uploader.longestSilence / .seconds(1)
+                note("Watching the archive for \(seconds) s, to see that the old cluster has stopped.")
+                let deadline = monotonicNow() + Uploader.longestSilence
                 let first = try latest()
                 while monotonicNow() < deadline, try latest() == first { sleep(1) }
                 promotion.done()
