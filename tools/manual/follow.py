@@ -168,7 +168,8 @@ def check(page: str, step: Step, session: Session) -> None:
         time.sleep(0.2)
     expected = ["--- the page shows", *step.expected] if step.expected else []
     report = [f"{page}:{step.line}: {step.command}", *expected, f"--- exit status {status}, with", output.rstrip()]
-    raise Failure("\n".join([*report, session.log_tails()]))
+    # The report comes last, because summaries show only the end of a log.
+    raise Failure("\n".join([session.log_tails(), *report]))
 
 
 def follow(page: str, kintsugi: Path) -> None:
