@@ -76,6 +76,19 @@ def test_a_restore_outlasts_a_node(tmp_path, shim, kind):
             space.write(LIVE)
 
 
+def test_every_node_serves_a_restored_database_as_soon_as_it_is_listed(tmp_path, shim):
+    with three_nodes(tmp_path / "k") as (_, kintsugi):
+        space = backed_up(kintsugi, tmp_path / "b", "postgres")
+        space.name = "old"
+        with restoring(kintsugi, shim, tmp_path / "b", "--space", "shop", "--as", "old") as restore:
+            eventually("the swap", lambda: "old" in listed(kintsugi))
+            for node in NODES:
+                space.port = PORT + node
+                assert space.read() == SAVED
+            code, said = restore.finish()
+        assert code == 0, said
+
+
 def fill(client, megabytes):
     for at in range(megabytes * 4):
         client.set(f"key{at}", os.urandom(250_000))

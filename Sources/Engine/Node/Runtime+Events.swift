@@ -8,7 +8,9 @@ extension Runtime {
     func react(to event: NodeEvent) {
         switch event {
         case .suspected(let node, _): for server in self.servers { server.misses(node) }
-        case .catalogChanged: for server in self.servers { server.spacesChanged() }
+        case .catalogChanged:
+            for server in self.servers { server.spacesChanged() }
+            self.tellServices(.spacesChanged)
         case .contentsDue: self.contents?.spacesChanged()
         case .contentsApplied: self.contents?.entriesApplied()
         case .outageChanged: self.followOutage()

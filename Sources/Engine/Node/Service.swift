@@ -144,6 +144,8 @@ package enum ServiceEvent: Sendable {
     case second
     /// Logins may have to end: see `Authenticator.renewed`.
     case accountsChanged
+    /// `SpaceDirectory` may answer otherwise from now on. A space can get a name without being opened here.
+    case spacesChanged
     case spaceOpened(GroupID)
     case spaceDropped(GroupID)
     /// The space has another state machine now. `hasSkipped`: it never applied some of the commands.

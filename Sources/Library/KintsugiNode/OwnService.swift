@@ -28,7 +28,7 @@ private final class StatusReporter: RunningService {
     func handle(_ event: ServiceEvent) {
         switch event {
         case .beganServing, .tick: self.report()
-        case .second, .accountsChanged, .spaceOpened, .spaceDropped, .stateReplaced: break
+        case .second, .accountsChanged, .spacesChanged, .spaceOpened, .spaceDropped, .stateReplaced: break
         }
     }
 

@@ -95,6 +95,7 @@ extension RedisFrontEnd: RunningService {
             self.catchUpShards()
             self.confirmTrackedSpaces()
         case .accountsChanged: self.server.followAccounts()
+        case .spacesChanged: break
         case .spaceOpened(let group):
             self.measure(group)
             // It may be the first state of a space that a client has tracked since the node's start.

@@ -46,7 +46,6 @@ final class SpaceReplacement {
         }
         try self.restorer.swap([staged], into: order.definition.name)
         self.temporaries.removeAll { $0 == staged }
-        if order.definition.kind == "postgres" { self.restorer.awaitRoutes(to: order.definition.name) }
         try self.restorer.protect(order.definition)
     }
 

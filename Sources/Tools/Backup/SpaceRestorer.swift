@@ -17,7 +17,6 @@ final class SpaceRestorer {
     static let nothingReplaced = "This restore has not replaced it"
     /// In which nodes free the memory and the files of a dropped space.
     private static let freeingTime: UInt64 = 10_000_000_000
-    private static let routingTime: UInt64 = 5_000_000_000
 
     let cluster: ClusterClient
     /// False during a rolling upgrade.
@@ -180,20 +179,6 @@ final class SpaceRestorer {
         }
         self.lastDrop = monotonicNow()
         self.awaitCatalogs()
-    }
-
-    /// A node routes a renamed `postgres` space up to a second after its catalog has the name, unless a drop comes with it.
-    func awaitRoutes(to name: String) {
-        let deadline = monotonicNow() + Self.routingTime
-        for address in self.cluster.nodes.compactMap({ $0.address(of: "postgres") }) {
-            while monotonicNow() < deadline {
-                let client = try? PostgresClient(
-                    host: address.host, port: address.port, database: name, access: self.cluster.access,
-                    timeoutMilliseconds: 2000)
-                if client != nil { break }
-                usleep(100_000)
-            }
-        }
     }
 
     func space(named name: String) throws -> SpaceInfo? {

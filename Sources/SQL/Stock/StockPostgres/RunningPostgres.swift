@@ -68,7 +68,7 @@ final class RunningPostgres {
 
     func handle(_ event: ServiceEvent) {
         switch event {
-        case .beganServing, .spaceOpened, .spaceDropped, .second: self.followCatalog()
+        case .beganServing, .spacesChanged, .spaceOpened, .spaceDropped, .second: self.followCatalog()
         case .tick:
             for space in self.spaces.values { self.refresh(space) }
             self.stopIfRelieved()
