@@ -29,6 +29,15 @@ import Testing
         #expect([3599, 3600].map(status.isVerificationDue) == [false, true])
     }
 
+    @Test func theUploaderHurriesUntilANewSpaceHasTheAwaitedMoment() {
+        var archive = ArchiveStatus(node: 1)
+        archive.complete_until_ms = 2000
+        archive.spaces = [.init(name: "carts", state: .archiving, periods: [])]
+        #expect([3000, 11_000].map { archive.keepsWaiting(since: 1000, at: $0) } == [true, false])
+        archive.spaces[0].periods = [.init(from_ms: 1500, until_ms: 2000)]
+        #expect([nil, 1000, 2001].map { archive.keepsWaiting(since: $0, at: 3000) } == [false, false, true])
+    }
+
     @Test(arguments: [true, false])
     func aFailureIsRetriedSoonerAndAWrongClockSuspendsNothing(succeeds: Bool) throws {
         let running = try #require(self.claim(self.hourly, by: 1, at: 10_000))

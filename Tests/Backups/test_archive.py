@@ -45,6 +45,7 @@ def test_a_moment_is_opened_restored_or_refused(kintsugi, target):
 
     [event] = kintsugi("backup", "events", *target)["events"]
     assert (event["space"], event["kind"]) == ("carts", "dropped space")
+    assert "it had not been dropped or replaced yet" in kintsugi.refusal(*restore, "--at", moment())
     assert "is no event" in kintsugi.refusal(*restore, "--before", event["id"][:-2] + event["id"][-1])
     kintsugi(*restore)
     assert carts.read(REDIS) == {1, 2}
@@ -91,6 +92,19 @@ def test_a_moment_that_has_just_passed_is_waited_for(tmp_path, target):
     refusal = Command().refusal("backup", "open", *target, "--at", moment())
     assert "the nearest moment is" in refusal
     assert "latest" not in refusal
+
+
+def test_a_schedule_archives_the_last_writes_before_it_ends_or_moves(kintsugi, target, tmp_path, key):
+    carts = Keys.create(kintsugi, "carts")
+    other = (tmp_path / "other", *key)
+    kintsugi("backup", "schedule", *target, "--continuous")
+    for item, (ending, last) in enumerate([(["schedule", *other, "--continuous"], target), (["unschedule"], other)]):
+        archived(kintsugi, "carts")
+        write(carts, [item])
+        written = moment()
+        kintsugi("backup", *ending)
+        kintsugi("backup", "restore", *last, "--space", "carts", "--at", written, "--as", f"copy{item}")
+        assert Keys(kintsugi, f"copy{item}").read(REDIS) == set(range(item + 1))
 
 
 @pytest.mark.parametrize("kind", [Rows, StockRows])

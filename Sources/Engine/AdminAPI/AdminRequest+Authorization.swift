@@ -42,7 +42,7 @@ extension AdminRequest {
             false
         case .node(.change(_, _, let isDryRun)), .quarantine(.replay(_, let isDryRun)): !isDryRun
         case .backup(.spaces), .backup(.allSpaces), .backup(.status), .backup(.report), .backup(.archive),
-            .backup(.note(.gap, _)):
+            .backup(.flush), .backup(.note(.gap, _)):
             false
         case .backup(.schedule), .backup(.note(.restored, _)), .space(.swap), .space(.protect): true
         case .authority(let request): request != .show

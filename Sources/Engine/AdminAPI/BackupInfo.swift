@@ -10,6 +10,8 @@ package enum BackupRequest: Codable, Equatable, Sendable {
     case schedule(BackupStatus, secrets: String)
     /// The uploader's `ArchiveRequest`, in Base64. The reply is binary.
     case archive(String)
+    /// Answers once the archive has every write so far. Refused if that takes too long.
+    case flush
     /// Enters an incident of the archive in the ledger.
     case note(ArchiveIncident, actions: [String])
 
@@ -19,6 +21,7 @@ package enum BackupRequest: Codable, Equatable, Sendable {
         case ("SPACES", 1, _): self = .spaces
         case ("SPACES", 2, _) where words[1].uppercased() == "ALL": self = .allSpaces
         case ("STATUS", 1, _): self = .status
+        case ("FLUSH", 1, _): self = .flush
         case ("REPORT", 2, let status?): self = .report(status)
         case ("SCHEDULE", 3, let status?): self = .schedule(status, secrets: words[2])
         case ("ARCHIVE", 2, _): self = .archive(words[1])
@@ -35,6 +38,7 @@ package enum BackupRequest: Codable, Equatable, Sendable {
         case .spaces: return ["SPACES"]
         case .allSpaces: return ["SPACES", "ALL"]
         case .status: return ["STATUS"]
+        case .flush: return ["FLUSH"]
         case .report(let status): return ["REPORT", text(status)]
         case .schedule(let status, let secrets): return ["SCHEDULE", text(status), secrets]
         case .archive(let request): return ["ARCHIVE", request]
@@ -129,7 +133,7 @@ package struct BackupStatus: Codable, Equatable, Sendable {
     package var history: Int?
     /// Another site has recovered from the archive, so this cluster serves no client.
     package var fenced: Bool?
-    /// A drop waits for the archive to reach this time, in milliseconds since 1970.
+    /// A command waits for the archive to reach this time, in milliseconds since 1970.
     package var awaited_ms: UInt64?
 
     package init() {}

@@ -23,7 +23,7 @@ extension Runtime {
 
     /// So that the drop can be undone.
     func dropOnceArchived(_ name: String, _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void) {
-        self.awaitArchive(of: [name]) { isArchived in
+        self.awaitArchive(of: self.droppable([name])) { isArchived in
             guard !isArchived else { return self.change(.drop(name: name), answer) }
             let reason = """
                 the archive lacks the last writes to '\(name)', so nothing is dropped: see `kintsugi backup status`, or give \
@@ -36,16 +36,17 @@ extension Runtime {
     /// A restore may be urgent, so it goes on if the archive does not catch up. The uploader records that as a gap.
     func swapOnceArchived(_ staged: [String], _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void) {
         let replaced = self.core.spaces.filter { $0.isStaged && staged.contains($0.name) }.map(\.lastingName)
-        self.awaitArchive(of: replaced) { _ in self.change(.swap(staged: staged), answer) }
+        self.awaitArchive(of: self.droppable(replaced)) { _ in self.change(.swap(staged: staged), answer) }
     }
 
-    /// Waits until it has the last writes of those spaces that it follows, and that could be dropped.
-    private func awaitArchive(of names: [String], _ done: @escaping (Bool) -> Void) {
+    private func droppable(_ names: [String]) -> [Space] {
+        self.core.spaces.filter { names.contains($0.name) && !$0.isProtected && $0.group.id != .default }
+    }
+
+    /// Waits until it has the last writes of those of the spaces that it follows.
+    func awaitArchive(of wanted: [Space], _ done: @escaping (Bool) -> Void) {
         var status = self.backupStatus
-        let spaces = self.core.spaces.filter { space in
-            names.contains(space.name) && !space.isStaged && !space.isProtected && space.group.id != .default
-                && status.schedule?.covers(space.name) == true
-        }
+        let spaces = wanted.filter { !$0.isHidden && !$0.isStaged && status.schedule?.covers($0.name) == true }
         guard status.isContinuous, !spaces.isEmpty else { return done(true) }
 
         let now = Clock.wall.milliseconds

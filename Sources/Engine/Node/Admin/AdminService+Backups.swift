@@ -31,8 +31,16 @@ extension AdminService {
                 status.fenced = (status.fenced ?? current.fenced) == true ? true : nil
                 self.store(status, secrets: Array(secrets.utf8), completion)
             case .note(let incident, let actions): self.record(incident, actions, completion)
+            case .flush: self.flushArchive(completion)
             case .archive: break
             }
+        }
+    }
+
+    private func flushArchive(_ completion: @escaping AdminCompletion) {
+        self.node.awaitArchive(of: self.core.spaces) { [node] isArchived in
+            guard isArchived else { return completion(.failure(.refused("the archive has not caught up in time"))) }
+            completion(.success(.backupStatus(node.backupStatus)))
         }
     }
 

@@ -76,7 +76,7 @@ final class Archiver {
     private func isDue(_ status: ArchiveStatus, awaited: UInt64?) -> Bool {
         guard let (last, time) = self.reported else { return true }
         guard status != last else { return false }
-        let isAwaited = awaited.map { last.complete_until_ms ?? 0 < $0 } ?? false
+        let isAwaited = last.keepsWaiting(since: awaited, at: realTime() / 1_000_000)
         let hasNews = status.error != last.error || status.spaces.map(\.state) != last.spaces.map(\.state)
         return isAwaited || hasNews || monotonicNow() - time >= Self.reportInterval
     }
@@ -93,9 +93,7 @@ final class Archiver {
         status.error = status.error.map { String(decoding: $0.utf8.prefix(500), as: UTF8.self) }
         guard let index = state.index, let bases = state.bases else { return status.error == nil ? nil : status }
         status.batch = state.batch
-        status.complete_until_ms =
-            index.chains.filter { $0.state == .open }.map { max($0.until, $0.since) }.min()?.milliseconds
-        status.list(SpacePeriods.all(in: index, bases: bases))
+        status.describe(index, bases: bases)
         return status
     }
 

@@ -31,8 +31,6 @@ struct BatchUploader {
     private static let interval = Nanoseconds.seconds(1)
     /// For so long a round waits for the chunks that its entries name.
     private static let patienceForChunks = Nanoseconds.milliseconds(300)
-    /// For so long a drop may wait.
-    private static let awaitedTime = Nanoseconds.seconds(10)
 
     private let context: ArchiveContext
     private let progress: ArchiveProgress
@@ -82,8 +80,9 @@ struct BatchUploader {
 
     private var isAwaited: Bool {
         guard let awaited = self.context.status.awaited_ms else { return false }
-        let hasPassed = self.uploader.archived.until?.milliseconds ?? 0 >= awaited
-        return !hasPassed && self.now.milliseconds < awaited &+ Self.awaitedTime / 1_000_000
+        var stored = ArchiveStatus(node: self.context.node)
+        stored.describe(self.uploader.archived, bases: self.progress.value.bases ?? [])
+        return stored.keepsWaiting(since: awaited, at: self.now.milliseconds)
     }
 
     private mutating func followSpaces() throws {
@@ -92,7 +91,7 @@ struct BatchUploader {
         let selection = self.context.selection
         self.cutShort += self.uploader.archived.chains.filter {
             $0.state == .open && list.dropped.contains($0.source.stream)
-                && $0.until.nanoseconds + Self.awaitedTime < self.now.nanoseconds
+                && $0.until.milliseconds + ArchiveStatus.awaitedMilliseconds < self.now.milliseconds
         }
         self.uploader.follow(list) { $0.stream == .system || selection.contains($0.space) }
         if let bases = self.progress.value.bases { self.uploader.forgetChains(without: bases) }

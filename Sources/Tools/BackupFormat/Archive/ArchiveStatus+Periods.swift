@@ -7,8 +7,25 @@ extension ArchiveStatus {
     private static let maxPeriods = 4
     private static let maxBytes = 10_000
 
+    /// For so long the uploader hurries for a command that waits.
+    package static let awaitedMilliseconds: UInt64 = 10_000
+
+    package mutating func describe(_ index: ArchiveIndex, bases: [Base]) {
+        let ends = index.chains.filter { $0.state == .open }.map { max($0.until, $0.since) }
+        self.complete_until_ms = ends.min()?.milliseconds
+        self.list(SpacePeriods.all(in: index, bases: bases))
+    }
+
+    /// Whether a command that began to wait at `awaited` still needs more. A new space's first period can begin after all
+    /// streams have passed that time, and the command needs the period.
+    package func keepsWaiting(since awaited: UInt64?, at now: UInt64) -> Bool {
+        guard let awaited, now < awaited &+ Self.awaitedMilliseconds else { return false }
+        let lacksPeriod = self.spaces.contains { $0.isFollowed && $0.periods.last?.until_ms ?? 0 < awaited }
+        return lacksPeriod || self.complete_until_ms ?? 0 < awaited
+    }
+
     /// Lists as many as fit.
-    package mutating func list(_ all: [SpacePeriods]) {
+    private mutating func list(_ all: [SpacePeriods]) {
         let spaces = all.filter { $0.parent != .system }.map(Space.init).filter { $0.isFollowed || !$0.periods.isEmpty }
         let needy = spaces.filter { $0.state == .awaitingBase }
         let others = spaces.filter { $0.state == .archiving } + spaces.filter { !$0.isFollowed }.reversed()

@@ -102,24 +102,35 @@ package struct ReplayPlan {
         for name in names.isEmpty ? [Source.systemName] : names {
             let subject = names.isEmpty ? "the cluster" : "'\(name)'"
             let spaces = all.filter { $0.name == name && ($0.parent == .system) == names.isEmpty }
-            let periods = spaces.flatMap(\.periods)
             guard !spaces.isEmpty || names.isEmpty else {
                 let held = Set(archives.flatMap(\.namedSpaces).map(\.name)).sorted().joined(separator: ", ")
                 return BackupError("the archive has no space '\(name)', only \(held)")
             }
-            guard !periods.isEmpty else {
+            guard spaces.contains(where: { !$0.periods.isEmpty }) else {
                 return BackupError(
                     "no moment of \(subject) can be restored: the archive lacks its base, or the catalog's")
             }
             guard let moment, !spaces.contains(where: { $0.contains(moment) }) else { continue }
-            let before = periods.map(\.upperBound).filter { $0 < moment }.max().map { timestamp($0) }
-            let after = periods.filter { $0.lowerBound > moment }.map(\.firstMillisecond).min().map { timestamp($0) }
-            let nearest = [before, after].compactMap { $0 }
-            return BackupError(
-                "\(subject) cannot be restored to \(timestamp(moment)): the nearest "
-                    + "\(nearest.count == 1 ? "moment is" : "moments are") \(nearest.joined(separator: " and "))")
+            let advice = Self.nearest(to: moment, in: spaces)
+            return BackupError("\(subject) cannot be restored to \(timestamp(moment)): \(advice)")
         }
         return BackupError("these spaces are in different archives: restore them one by one")
+    }
+
+    /// - Parameter spaces: all that have had one name.
+    private static func nearest(to moment: WallTime, in spaces: [SpacePeriods]) -> String {
+        let periods = spaces.flatMap(\.periods)
+        let before = periods.map(\.upperBound).filter { $0 < moment }.max()
+        let after = periods.filter { $0.lowerBound > moment }.map(\.firstMillisecond).min()
+        let times = [before, after].compactMap { $0 }.map { timestamp($0) }
+        var text = "the nearest \(times.count == 1 ? "moment is" : "moments are") \(times.joined(separator: " and "))"
+        if let before, spaces.contains(where: { $0.isDropped && $0.contains(before) }) {
+            text += ". At \(timestamp(before)) it had not been dropped or replaced yet"
+        }
+        if after == nil, spaces.contains(where: { $0.isFollowed && !$0.isCurrent }) {
+            text += ". Later moments follow once its base is stored"
+        }
+        return text
     }
 }
 

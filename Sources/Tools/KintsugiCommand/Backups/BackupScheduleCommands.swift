@@ -64,6 +64,7 @@ extension BackupCommand {
             try job.check()
             if self.continuous { try job.checkIsUnfenced(history: status.history ?? 0) }
             let secrets = String(decoding: AdminJSON.encode(destination), as: UTF8.self)
+            if status.isContinuous { cluster.flushArchiveOrWarn() }
             try cluster.changeStatus { .schedule($0.following(schedule), secrets: secrets) }
             if destination.hasSessionToken {
                 note(
@@ -101,7 +102,9 @@ extension BackupCommand {
         @OptionGroup var target: Target
 
         func perform() throws {
-            try self.target.backupClient().changeStatus { current in
+            let cluster = try self.target.backupClient()
+            if try cluster.ask(.backup(.status), for: BackupStatus.self).isContinuous { cluster.flushArchiveOrWarn() }
+            try cluster.changeStatus { current in
                 var status = current.following(nil)
                 if self.unfence { status.fenced = false }
                 return .schedule(status, secrets: "")
@@ -204,6 +207,15 @@ extension BackupCommand {
             let units: [(seconds: UInt32, name: String)] = [(86_400, "d"), (3600, "h"), (60, "m")]
             return units.first { seconds.isMultiple(of: $0.seconds) }.map { "\(seconds / $0.seconds)\($0.name)" }
                 ?? "\(seconds)s"
+        }
+    }
+}
+
+extension ClusterClient {
+    /// Before a continuous schedule ends or changes. That has to work with a failing target too, so this only warns.
+    fileprivate func flushArchiveOrWarn() {
+        do { _ = try self.ask(.backup(.flush), for: BackupStatus.self) } catch {
+            note("Warning: the archive may lack the latest writes: \(error).")
         }
     }
 }
