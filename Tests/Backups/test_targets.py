@@ -201,7 +201,8 @@ def test_unschedule_releases_the_locks_of_a_backup_whose_target_hangs(kintsugi, 
 
     s3.script = script
     with every_kind.sql("shop") as session:
-        session.execute("create table log as select repeat(md5(n::text), 30) from generate_series(1, 40000) n")
+        # The dump must not fit into the sockets' buffers, which can grow to tens of megabytes.
+        session.execute("create table log as select repeat(md5(n::text), 30000) from generate_series(1, 200) n")
         try:
             kintsugi("backup", "schedule", VAULT, "--every", "1h", "--space", "shop")
             assert is_hanging.wait(TIMEOUT)

@@ -124,7 +124,11 @@ struct PlacementCommandTests {
             until(lambda: space()["settled"] and space()["strategy"] == "consensus")
             assert client(4).incr("n") == 2
             for node in 1, 2: kintsugi(f"cluster restart --node {node}")
-            until(lambda: holders() == [3, 4, 5])
+            # A space that has had no leader for some seconds is refused at once, until it has one again.
+            def serves(client):
+                try: return client.dbsize() >= 0
+                except redis.BusyLoadingError: return False
+            until(lambda: holders() == [3, 4, 5] and serves(other))
             assert other.get("x") == b"1" and client(1).incr("n") == 3
             """)
     }
