@@ -3,7 +3,7 @@ SHELL := /bin/bash
 BUILD := .build/release
 PREFIX := /usr/local
 DIST := dist
-LAST_RELEASE := 41717ba
+LAST_RELEASE := 52979747
 PYTHON := .build/python/bin/python
 HARNESS := PYTHONPATH=Benchmarks $(PYTHON) -B
 SWIFT_FILES := Package.swift Sources Tests

@@ -50,6 +50,14 @@ package enum Feature: Sendable {
     case mountFeed
     /// A renamed object is new for S3, a directory outlives its object, and only a mount changes an inode in place.
     case agreeingFiles
+    /// The catalog records crashes, and the commands that all replicas skip.
+    case crashContainment
+    /// A script is charged for the work that it did, and the oldest scripts of `EVAL` give way to new ones.
+    case meteredScripts
+    /// Each founding and each recovery begins a history of its own in a backup target.
+    case histories
+    /// A mount's request names the bucket that it was meant for, and its edits drop checksums that they outdate.
+    case boundMounts
 
     /// The protocol version that introduced it.
     @inlinable
@@ -68,6 +76,7 @@ package enum Feature: Sendable {
             .chunkRooms, .relocations, .archives, .authority, .redis74, .orderedDefinitions, .emptyRecovery,
             .postgresRoles, .readLeases, .mountFeed, .agreeingFiles:
             8
+        case .crashContainment, .meteredScripts, .histories, .boundMounts: 9
         }
     }
 }
