@@ -256,9 +256,12 @@ package final class CacheMachine {
         }
         if id == .exec {
             let start = reply.bytes.count
+            // A transaction fails only before its first command. One that resumes may add nothing to its reply.
+            let isResumed = self.long.transaction != nil
             let begun = self.statistics.map { _ in CommandStatistics.now } ?? 0
             guard self.execute(reader, reply: &reply) else { return false }
-            self.statistics?.note(.exec, nil, CommandStatistics.now &- begun, hasFailed: reply.bytes[start] == 0x2d)
+            let hasFailed = !isResumed && reply.bytes[start] == 0x2d
+            self.statistics?.note(.exec, nil, CommandStatistics.now &- begun, hasFailed: hasFailed)
             return true
         }
         if id == .define { return self.define(reader, reply: &reply) }
