@@ -60,7 +60,7 @@ extension AdminRequest {
 
 extension SpaceRequest {
     package static let usage = AdminError.refused(
-        "usage: KINTSUGI SPACE LIST | DROP name | PROTECT name | UNPROTECT name | SWAP name… | COPY name | RECOVER name nodes | REBUILD name node | ALTER name [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds] | CREATE name [KIND k] [SHARDS n] [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds]; the last two with [MAXMEMORY bytes] [MAXMEMORY-POLICY p] [MAX-DISK bytes] [FORCE YES] [EXTENSION name]… [UPDATE-EXTENSION name]… [DROP-EXTENSION name]… [SET name=value]… [LOCALE l] [ALLOW-ROLES YES|NO] [LOGICAL-DECODING YES|NO]"
+        "usage: KINTSUGI SPACE LIST | DROP name | PROTECT name | UNPROTECT name | SWAP name… | COPY name | RECOVER name nodes | REBUILD name node | SKIP name ACCEPT-LOSS | ALTER name [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds] | CREATE name [KIND k] [SHARDS n] [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds]; the last two with [MAXMEMORY bytes] [MAXMEMORY-POLICY p] [MAX-DISK bytes] [FORCE YES] [EXTENSION name]… [UPDATE-EXTENSION name]… [DROP-EXTENSION name]… [SET name=value]… [LOCALE l] [ALLOW-ROLES YES|NO] [LOGICAL-DECODING YES|NO]"
     )
 
     fileprivate init(words: [String]) throws(AdminError) {
@@ -74,6 +74,7 @@ extension SpaceRequest {
         case ("COPY", 2): self = .copy(name: words[1])
         case ("RECOVER", 3):
             self = .recover(name: words[1], compared: words[2].split(separator: ",").compactMap { Int($0) })
+        case ("SKIP", 3) where words[2].uppercased() == "ACCEPT-LOSS": self = .skip(name: words[1])
         case ("REBUILD", 3):
             guard let node = Int(words[2]) else { throw Self.usage }
             self = .rebuild(name: words[1], node: node)
@@ -139,6 +140,7 @@ extension SpaceRequest {
         case .protect(let name, let isOn): [isOn ? "PROTECT" : "UNPROTECT", name]
         case .copy(let name): ["COPY", name]
         case .recover(let name, let compared): ["RECOVER", name, compared.map { "\($0)" }.joined(separator: ",")]
+        case .skip(let name): ["SKIP", name, "ACCEPT-LOSS"]
         case .rebuild(let name, let node): ["REBUILD", name, "\(node)"]
         case .create(let name, nil, let settings): ["CREATE", name] + settings.words
         case .create(let name, let kind?, let settings): ["CREATE", name, "KIND", kind] + settings.words

@@ -45,6 +45,8 @@ package enum SpaceRequest: Codable, Equatable, Sendable {
     case recover(name: String, compared: [Int])
     /// Clones that node's copy of a space of kind `postgres` again.
     case rebuild(name: String, node: Int)
+    /// Accepts the loss of the command that the space has halted before.
+    case skip(name: String)
 }
 
 /// Nil leaves a setting as it is, or at its default.

@@ -11,6 +11,7 @@ package enum AdminResponse: Equatable, Sendable {
     case spaces(SpaceList)
     case spaceCopy(SpaceCopy)
     case spaceRecovered(SpaceRecovery)
+    case skipped(HaltedCommand)
     case nodes(NodeList)
     case nodePlan(NodePlan)
     /// The file that a new node starts from. It is text, not JSON, and holds the cluster's secrets.
@@ -54,6 +55,7 @@ package enum AdminResponse: Equatable, Sendable {
         case .spaces(let value): AdminJSON.encode(value)
         case .spaceCopy(let value): AdminJSON.encode(value)
         case .spaceRecovered(let value): AdminJSON.encode(value)
+        case .skipped(let value): AdminJSON.encode(value)
         case .nodes(let value): AdminJSON.encode(value)
         case .nodePlan(let value): AdminJSON.encode(value)
         case .joinFile(let text): Array(text.utf8)
@@ -91,7 +93,7 @@ package enum AdminResponse: Equatable, Sendable {
         case .userSecrets, .keyRotation, .authority, .backupStatus, .archive: false
         case .report, .reports, .quarantineContents, .filesUsage, .fileCopies, .accessKeys, .snapshots: true
         case .scrub, .resumed, .transfer, .spaceCopy, .spaceRecovered, .nodePlan, .joinFile, .incidents, .quarantine,
-            .replayed, .quarantineDropped, .filesEnvironment, .accessKey, .snapshot:
+            .replayed, .quarantineDropped, .filesEnvironment, .accessKey, .snapshot, .skipped:
             false
         }
     }

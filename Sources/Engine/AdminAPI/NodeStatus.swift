@@ -99,6 +99,8 @@ package struct NodeStatus: Codable, Equatable, Sendable {
     package var chunks: Chunks?
     /// The spaces that it cannot serve.
     package var unserved: [String]?
+    /// In the whole cluster. Missing if there are none.
+    package var halted: [HaltedCommand]?
     /// If it waits because its disk is an older copy: what the operator can do.
     @Nullable package var rolled_back: String?
 

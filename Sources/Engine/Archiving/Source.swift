@@ -28,6 +28,8 @@ package struct StreamID: Hashable, Comparable, Sendable, ArchiveCodable {
 /// A stream, and the space that it is a part of.
 package struct Source: Equatable, Sendable, ArchiveCodable {
     package static let systemName = "system"
+    /// Added to the kind. A release that does not know skips then refuses the archive.
+    private static let hasSkips: UInt8 = 0x80
 
     package var stream: StreamID
     /// The space's first group, which tells it from other spaces that have had its name.
@@ -40,6 +42,8 @@ package struct Source: Equatable, Sendable, ArchiveCodable {
     package var parts: Int
     /// Of a shard.
     package var slots: Range<Int>?
+    /// The commands of its log that the replicas have skipped.
+    package var skips: [CommandKey] = []
 
     package init(_ stream: StreamID, of parent: GroupID, named space: String, kind: SpaceKind?, parts: Int) {
         self.stream = stream
@@ -53,10 +57,11 @@ package struct Source: Equatable, Sendable, ArchiveCodable {
         self.stream.encode(into: &out)
         out.put(self.parent)
         out.put(self.space)
-        out.append(self.kind?.rawValue ?? 0)
+        out.append((self.kind?.rawValue ?? 0) | (self.skips.isEmpty ? 0 : Self.hasSkips))
         for number in [self.parts, self.slots?.lowerBound ?? 0, self.slots?.count ?? 0] {
             out.append(littleEndian: UInt16(number))
         }
+        if !self.skips.isEmpty { self.skips.encode(into: &out) }
     }
 
     package init(_ reader: inout ByteReader) throws(MalformedBytes) {
@@ -64,7 +69,7 @@ package struct Source: Equatable, Sendable, ArchiveCodable {
         self.parent = try reader.group()
         self.space = try reader.text()
         let kind = try reader.read(UInt8.self)
-        self.kind = SpaceKind(rawValue: kind)
+        self.kind = SpaceKind(rawValue: kind & ~Self.hasSkips)
         guard kind == 0 || self.kind != nil else {
             throw MalformedBytes("a kind of space that a later release has added")
         }
@@ -72,6 +77,20 @@ package struct Source: Equatable, Sendable, ArchiveCodable {
         let firstSlot = Int(try reader.read(UInt16.self))
         let slotCount = Int(try reader.read(UInt16.self))
         self.slots = slotCount == 0 ? nil : firstSlot..<firstSlot + slotCount
+        if kind & Self.hasSkips != 0 { self.skips = try [CommandKey](&reader) }
+    }
+}
+
+extension CommandKey: ArchiveCodable {
+    package func encode(into out: inout [UInt8]) {
+        out.append(littleEndian: self.origin.rawValue)
+        for word in [self.run, self.sequence] { out.append(littleEndian: word) }
+    }
+
+    package init(_ reader: inout ByteReader) throws(MalformedBytes) {
+        self.init(
+            origin: NodeID(try reader.read(UInt32.self)), run: try reader.read(UInt64.self),
+            sequence: try reader.read(UInt64.self))
     }
 }
 

@@ -65,6 +65,7 @@ package struct Uploader: Sendable {
         let sources = list.sources
         self.round += 1
         self.sources = Dictionary(sources.filter(isWanted).map { ($0.stream, $0) }) { first, _ in first }
+        for source in sources where !source.skips.isEmpty { self.addSkips(of: source) }
         let existing = Set(sources.map(\.stream))
         for stream in self.followed where self.sources[stream] == nil {
             if list.dropped.contains(stream) {
@@ -72,6 +73,15 @@ package struct Uploader: Sendable {
             } else if existing.contains(stream) {
                 self.close(stream, as: .broken)
             }
+        }
+    }
+
+    /// None is ever taken back: the catalog may be behind, or have forgotten an old one.
+    private mutating func addSkips(of source: Source) {
+        guard let at = self.places[source.stream] else { return }
+        for key in source.skips where !self.index.chains[at].source.skips.contains(key) {
+            self.index.chains[at].source.skips.append(key)
+            self.hasChainsChanged = true
         }
     }
 

@@ -37,6 +37,9 @@ package enum CatalogCommand: Sendable {
     case protect(name: String, isOn: Bool)
     /// From version 8 on. 0 removes the limit. Answered with the space.
     case setDiskQuota(name: String, bytes: UInt64)
+    /// From version 9 on, as is the next. It becomes an incident, with these actions.
+    case crashed(CrashLedger.Crash, summary: [String])
+    case halt(CrashLedger.Command, CrashLedger.Change)
 
     /// A command's first byte. The numbers are in the log for ever.
     enum Opcode: UInt8 {
@@ -62,6 +65,8 @@ package enum CatalogCommand: Sendable {
         case setDiskQuota = 23
         /// u8 read mode, and then as `alter`.
         case alterWithReads = 24
+        case crashed = 25
+        case halt = 26
 
         init?(of command: UnsafeRawBufferPointer) {
             guard let first = command.first else { return nil }
@@ -80,6 +85,7 @@ package enum CatalogCommand: Sendable {
             case .stage, .swap, .protect: .spaceSwaps
             case .setDiskQuota: .diskQuotas
             case .alterWithReads: .readLeases
+            case .crashed, .halt: .crashContainment
             }
         }
     }
@@ -109,6 +115,8 @@ package enum CatalogCommand: Sendable {
         case .swap: .swap
         case .protect: .protect
         case .setDiskQuota: .setDiskQuota
+        case .crashed: .crashed
+        case .halt: .halt
         }
     }
 
@@ -158,6 +166,12 @@ package enum CatalogCommand: Sendable {
         case .backups(let record):
             record.encode(into: &out)
         case .layout(let change):
+            change.encode(into: &out)
+        case .crashed(let crash, let summary):
+            crash.encode(into: &out)
+            out.list(summary) { $0.put($1) }
+        case .halt(let command, let change):
+            command.encode(into: &out)
             change.encode(into: &out)
         case .raise(let version):
             out.put(version)

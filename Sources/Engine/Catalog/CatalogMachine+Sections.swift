@@ -6,6 +6,7 @@ extension CatalogMachine {
         case accounts = 13
         case backups = 14
         case layout = 15
+        case crashes = 25
     }
 
     var encodedSections: [UInt8] {
@@ -16,6 +17,7 @@ extension CatalogMachine {
             case .accounts: if self.accounts != AccountRecords() { self.accounts.encode(into: &body) }
             case .backups: if self.backups != BackupRecord() { self.backups.encode(into: &body) }
             case .layout: if self.layout != Layout() { self.layout.encode(into: &body) }
+            case .crashes: if self.crashes != CrashLedger() { self.crashes.encode(into: &body) }
             }
             if !body.bytes.isEmpty { out.put(section: section.rawValue, body.bytes) }
         }
@@ -37,6 +39,9 @@ extension CatalogMachine {
             case .layout:
                 guard let layout = Layout(&body) else { throw Malformed() }
                 self.layout = layout
+            case .crashes:
+                guard let crashes = CrashLedger(&body) else { throw Malformed() }
+                self.crashes = crashes
             }
             guard body.isAtEnd else { throw Malformed() }
         }

@@ -19,7 +19,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
     package static let firstVersion: UInt16 = 2
     /// What the reply to an accepted command begins with.
     private static let done: [UInt8] = [1]
-    /// Counts changes of `spaces`, `register` and `retired` here: no part of the state.
+    /// Counts changes of `spaces`, `register`, `retired` and `crashes` here: no part of the state.
     package private(set) var changes: UInt64 = 0
     /// Of the groups that do not vote.
     package private(set) var records = GroupRecords()
@@ -28,6 +28,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
     package internal(set) var accounts = AccountRecords()
     package internal(set) var backups = BackupRecord()
     package internal(set) var layout = Layout()
+    package internal(set) var crashes = CrashLedger() { didSet { self.changes += 1 } }
     /// The checkpoint under way, and how much of it has been handed on.
     private var checkpoint: (bytes: [UInt8], offset: Int) = ([], 0)
     /// What came of a checkpoint that is read back.
@@ -66,6 +67,8 @@ package final class CatalogMachine: StateMachine, DigestedState {
             case .raise: self.raise(&reader)
             case .place: self.place(&reader)
             case .layout: self.changeLayout(&reader)
+            case .crashed: self.addCrash(&reader, at: call.time)
+            case .halt: self.changeHalt(&reader)
             case .backups: call.reply.append(contentsOf: self.backups.apply(command))
             case .changeNodes:
                 try self.changeNodes(&reader)
@@ -106,6 +109,18 @@ package final class CatalogMachine: StateMachine, DigestedState {
         guard let change = Layout.Change.read(&reader), reader.isAtEnd else { return }
         self.layout.apply(change)
         self.layout.follow(self.register, self.spaces)
+    }
+
+    private func addCrash(_ reader: inout FieldReader, at time: WallTime) {
+        guard let crash = CrashLedger.Crash(&reader), let summary = reader.list({ $0.text() }), self.crashes.add(crash)
+        else { return }
+        CatalogCommand.report(crash.incident(summary, reportedAt: time)).encoded().withUnsafeBytes { _ = self.take($0) }
+    }
+
+    private func changeHalt(_ reader: inout FieldReader) {
+        guard let command = CrashLedger.Command(&reader), let change = CrashLedger.Change(&reader) else { return }
+        self.crashes.apply(change, to: command, heldBy: self.holders(of: command.group))
+        if change == .skipped { self.tails.keep(skipped: command) }
     }
 
     private func retire(_ reader: inout FieldReader) {

@@ -30,12 +30,17 @@ package struct DiagnosedFault: Sendable {
     /// A lost disk that the ledger cannot record, because too few disks are left.
     private var lacksMajority = false
     private let accounts: [Incident.Account]
+    /// What the nodes have reported from their crash notes.
+    let crashes: [Incident]
 
     // MARK: What it was
 
-    init(_ records: [LedgerRecord]) {
+    init(_ all: [LedgerRecord]) {
+        // A note names the cause. The other records time the fault, if there are any.
+        self.crashes = all.map(\.incident).filter { $0.cause == .crashed }
+        let records = self.crashes.count == all.count ? all : all.filter { $0.cause != .crashed }
         let first = records.min { $0.span.start < $1.span.start }!
-        self.id = records[0].number
+        self.id = all[0].number
         self.accounts = records.flatMap(\.incident.accounts)
         (self.kind, self.cause, self.nodes, self.timing) = (
             first.incident.kind, first.cause.text, [first.node], first.incident
@@ -67,6 +72,9 @@ package struct DiagnosedFault: Sendable {
         } else {
             self.timing = (witnessed.first(where: \.incident.isPlanned) ?? witnessed.first ?? first).incident
             (self.cause, self.isPlanned) = (self.timing.cause.text, self.timing.isPlanned)
+        }
+        if self.kind == .node, !self.crashes.isEmpty {
+            (self.cause, self.isPlanned) = (Incident.Cause.crashed.text, false)
         }
     }
 

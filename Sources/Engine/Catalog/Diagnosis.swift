@@ -138,6 +138,10 @@ struct LedgerRecord {
                 && (isSameRun || other.span.start >= self.span.start || other.span.hasEnded)
         case .allDown:
             return other.incident.kind == .node && other.cause != .diskLost && self.span.coincides(with: other.span)
+        case .crashed:
+            // The peers saw the same run end. A core dump can keep it silent before that.
+            return isSameRun
+                && ([.killed, .restarted, .allDown].contains(other.cause) || other.cause == .silent && overlaps)
         case .diskStuck: return isSameRun && overlaps && other.cause == .silent
         case .diskFull:
             // Each part of a node finds the disk full by itself, and so does its next run.
@@ -148,7 +152,7 @@ struct LedgerRecord {
             return isSameRun && [.killed, .restarted, .stopped].contains(other.cause)
                 && self.span.starts(with: other.span) && self.span.gap(to: other.span) < .milliseconds(100)
         case .silent, .rot, .diverged, .rolledBack, .diskReadOnly, .diskError, .clock, .noAnswer, .slowLink, .chunkPort,
-            .postgresFailed, .corruptPage, .archiveGap, .restored:
+            .postgresFailed, .corruptPage, .archiveGap, .restored, .halted:
             return false
         }
     }

@@ -49,8 +49,10 @@ extension DiagnosedFault {
                 """
         }
         let recovery = self.outage.map { "[\(milliseconds($0)),\(milliseconds($0 &+ authority.window))]" } ?? "null"
+        let noted: [String] =
+            self.crashes.flatMap(\.authority.actions).filter { !authority.actions.contains($0) } + authority.actions
         let actions =
-            authority.actions.map(quoted)
+            noted.map(quoted)
             + changes.map { "\"node \($0.to) leads \(name($0.group)) in term \($0.term.numberInEra)\"" }
             + (closed != nil ? ["\"node \(self.timing.node) is in full service\""] : [])
         return """

@@ -49,6 +49,11 @@ package struct Incident: Sendable, Equatable {
         case archiveGap = 48
         /// An operator has restored a space from it.
         case restored = 49
+        // Of our own bugs, from version 9 on.
+        /// It left a crash note.
+        case crashed = 56
+        /// One of its replicas stopped before a command that crashes it.
+        case halted = 57
     }
 
     package struct GroupChange: Sendable, Equatable, BitwiseCopyable {
@@ -187,6 +192,7 @@ package struct Incident: Sendable, Equatable {
         self.kind == report.kind && self.node == report.node && self.run == report.run
             && (self.cause == .diskLost) == (report.cause == .diskLost)
             && (self.cause == .allDown) == (report.cause == .allDown)
+            && (self.cause == .crashed) == (report.cause == .crashed)
             && (self.kind == .node || self.cause == report.cause)
     }
 

@@ -18,9 +18,12 @@ package struct TailLedger: Equatable, Sendable {
         /// Its files go.
         package var isDropped = false
 
+        /// It holds a command that the replicas have skipped, and belongs to no change of primary.
+        package var isSkippedCommand: Bool { self.term == 0 }
+
         /// Acknowledged, or perhaps so.
         package var writes: UInt64 {
-            self.told.reduce(self.files.map(\.writes).max() ?? 0) { $0 &+ $1.writes }
+            self.isSkippedCommand ? 1 : self.told.reduce(self.files.map(\.writes).max() ?? 0) { $0 &+ $1.writes }
         }
         package var bytes: UInt64 { self.files.map(\.bytes).max() ?? 0 }
         /// The nodes that have any of its files, sorted.
@@ -156,6 +159,13 @@ package struct TailLedger: Equatable, Sendable {
         self.change(group, beginning) { $0.files.append(file) }
     }
 
+    mutating func keep(skipped command: CrashLedger.Command) {
+        guard self.item(with: command.fileName, of: nil) == nil else { return }
+        self.add(of: command.group, term: 0, after: command.index &- 1) {
+            $0.files = [File(node: Self.nobody, name: command.fileName, writes: 1, bytes: 0, origins: [])]
+        }
+    }
+
     mutating func lose(_ writes: UInt64, _ node: NodeID, _ group: GroupID, _ beginning: TermHistory.Beginning) {
         self.change(group, beginning) { item in
             guard !item.told.contains(where: { $0.node == node }) else { return }
@@ -169,8 +179,12 @@ package struct TailLedger: Equatable, Sendable {
         if let at = self.items.firstIndex(where: { $0.group == group && $0.term == beginning.term }) {
             return body(&self.items[at])
         }
+        self.add(of: group, term: beginning.term, after: beginning.after, body)
+    }
+
+    private mutating func add(of group: GroupID, term: Term, after index: LogIndex, _ body: (inout Item) -> Void) {
         self.lastNumber &+= 1
-        var item = Item(number: self.lastNumber, group: group, term: beginning.term, after: beginning.after)
+        var item = Item(number: self.lastNumber, group: group, term: term, after: index)
         body(&item)
         self.items.append(item)
         if self.items.count > Self.maxItems { self.items.removeFirst() }

@@ -207,7 +207,8 @@ package final class DataDirectory: Sendable {
 
     /// Of the machine, not of the disk's content: a new file system has `lost+found`, and the node's settings stay.
     static func isBystander(_ name: String) -> Bool {
-        ["lost+found", "LOCK", "chunks.list", SpareRoom.name].contains(name) || name.hasPrefix("serve.settings")
+        ["lost+found", "LOCK", "chunks.list", SpareRoom.name, CrashNotes.folder].contains(name)
+            || name.hasPrefix("serve.settings")
             || (Self.nodeFiles + [ClusterSeed.Authority.certificateFile]).contains { name.hasPrefix($0) }
     }
 

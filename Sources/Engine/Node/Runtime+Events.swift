@@ -1,6 +1,7 @@
 import Formats
 import Journal
 import NodeCore
+import Platform
 import Replication
 
 extension Runtime {
@@ -13,6 +14,7 @@ extension Runtime {
             self.tellServices(.spacesChanged)
         case .contentsDue: self.contents?.spacesChanged()
         case .contentsApplied: self.contents?.entriesApplied()
+        case .bansChanged(let bans): RequestWatch.enforce(bans)
         case .outageChanged: self.followOutage()
         case .groupOpened(let group):
             self.requireServices()

@@ -143,6 +143,18 @@ extension Runtime {
                 metadata: ["ahead_ms": "\(ahead / 1_000_000)"])
         case .clock(nil):
             self.logger.notice("this machine's clock is right again")
+        case .halted(let group, let index, let hasMissedSkip):
+            self.logger.error(
+                hasMissedSkip
+                    ? "this replica has run a command that the others have skipped: it takes their state"
+                    : "this replica has halted before a command that crashes nodes: see `kintsugi status`",
+                metadata: self.about(group, ["index": "\(index)"]))
+        case .commandSkipped(let group, let index, _):
+            self.logger.warning(
+                "a command is skipped: see `kintsugi quarantine list`",
+                metadata: self.about(group, ["index": "\(index)"]))
+        case .bansChanged(let bans):
+            self.logger.notice("requests that have crashed nodes are refused", metadata: ["requests": "\(bans.count)"])
         case .diskRecovered:
             self.logger.notice("the disk is healthy again")
         case .diverged(let group, let index, let node):

@@ -156,7 +156,13 @@ final class Runtime {
         }
         var detector = FailureDetector.Options()
         detector.sickAfter = .milliseconds(UInt64(parts.configuration.sickAfterMilliseconds))
-        self.core = NodeCore(core, recovered: parts.groups, detector: FailureDetector(detector), now: Clock.now)
+        let crashes = parts.crashNotes.map {
+            CrashHistory(
+                of: parts.identity.node, notes: $0, build: parts.configuration.build,
+                previousRun: parts.identity.history.marks.dropLast().last, makeRecorder: SignalRecorder.init)
+        }
+        self.core = NodeCore(
+            core, recovered: parts.groups, detector: FailureDetector(detector), crashes: crashes, now: Clock.now)
         self.core.room = parts.room
         self.transport = PeerTransport(loop: loop, local: parts.local, peers: parts.peers, logger: parts.logger)
         self.releases[parts.identity.node] = parts.configuration.release
@@ -199,6 +205,7 @@ final class Runtime {
     func close() {
         self.configuration.monitor?.publish(nil)
         self.authenticator.withdraw()
+        if self.core.containment != nil { RequestWatch.enforce([]) }
         self.waiters = Waiters()
         self.detachServices()
         self.transport.stop()

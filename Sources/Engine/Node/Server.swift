@@ -162,6 +162,8 @@ package final class Server: Sendable {
         let configuration = self.configuration
         let identity = directory.identity
         let nodes = directory.present
+        let crashes = configuration.ownsProcess ? CrashNotes(in: directory.path) : nil
+        crashes?.record(identity.history.last, build: configuration.build, allowsTraps: configuration.allowsTraps)
         var local = LocalPeer(
             cluster: identity.cluster, member: identity.member,
             history: identity.history, key: nodes.key,
@@ -260,6 +262,7 @@ package final class Server: Sendable {
             isJournalDamaged: !recovered.damage.isEmpty, services: services, contents: contents,
             serverLoop: servers)
         start.damageAtStart = damage
+        start.crashNotes = crashes?.read()
         start.room = gauge.room(around: directory.path)
         for (name, bytes) in snapshots.tails() {
             do { start.keptTails.append(KeptTail(name: name, try Quarantine.decode(bytes))) } catch {
@@ -429,6 +432,8 @@ struct StartParts: Sendable {
     var serverLoop: any EventLoop
     var keptTails: [KeptTail] = []
     var damageAtStart: [Rot] = []
+    /// Nil if this process leaves none.
+    var crashNotes: [CrashNote]?
     var restoration: Restoration?
     /// Measured before the core loop runs, which must not wait for the disk.
     var room = DiskRoom.unlimited

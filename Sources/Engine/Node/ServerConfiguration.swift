@@ -61,7 +61,10 @@ package struct ServerConfiguration: Sendable {
     package var logger: Logger?
     /// The process exists for this node, so the core loop may take a table of descriptors of its own, which makes its sockets close
     /// sooner when the process is killed. That table would keep open whatever another program has open at the node's start.
+    /// Only such a node handles fatal signals.
     package var ownsProcess = true
+    /// For tests and drills: a request with one of the words of `kintsugi_record_crashes` crashes the node.
+    package var allowsTraps = false
     /// Where the node publishes its state and counts requests; nil if nothing reads them.
     package var monitor: NodeMonitor?
     /// Called once, when the node has locked its directory and before it reads its data. Sockets that are opened earlier
@@ -71,6 +74,9 @@ package struct ServerConfiguration: Sendable {
     package var version: String
     /// Such as 0.8.0, for the other nodes; nil in a program that embeds the node.
     package var release: String?
+
+    /// Tells programs apart, of which one may crash on a command and the other not.
+    var build: String { self.version + (self.allowsTraps ? " with traps" : "") }
 
     /// What the log and its checkpoints can take of the disk. See `DiskRoom`.
     package var wantedDiskMargin: Int { 4 * self.segmentBytes + min(self.maxMemory, .max / 2) }

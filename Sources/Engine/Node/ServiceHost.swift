@@ -1,3 +1,4 @@
+import CKintsugi
 import Catalog
 import Journal
 package import NodeCore
@@ -23,6 +24,7 @@ package struct ServiceHost {
     ) throws(Refusal) -> Admission {
         self.node.begin()
         self.node.scheduleTurn()
+        kintsugi_note_client(client)
         return try self.node.core.submit(kind, command: command, from: client, to: space, mayWait: mayWait)
     }
 

@@ -77,7 +77,10 @@ extension NodeCore {
     ///
     /// 1. Node 1 alone counts in `carts`, and dies. Nobody leads that space; all others serve.
     /// 2. Nodes 2 and 3 are restarted, one after the other. Were they to wait for `carts`, nothing would be served any more.
-    package var mayServe: Bool { self.groups.allSatisfy { self.isReady($0) || self.isStranded($0) } }
+    package var mayServe: Bool {
+        self.groups.allSatisfy { self.isReady($0) || self.isStranded($0) || $0.halt != nil }
+            && self.containment?.delaysService != true
+    }
 
     /// Whether a node that has served still does, but for spaces that are between two primaries, or have none.
     package var isReadyForOthers: Bool {

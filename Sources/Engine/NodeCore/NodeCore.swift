@@ -112,11 +112,13 @@ package final class NodeCore {
     var ledgerCheckedAt = Instant(nanoseconds: 0)
     var confirmations = Confirmations()
     var tails: TailReports
+    /// Nil in a process that leaves no crash notes.
+    package private(set) var containment: Containment?
 
     /// - Parameter recovered: what the journal held, by group; groups it does not name begin empty.
     package init(
         _ configuration: NodeConfiguration, recovered: [GroupID: RecoveredGroup], detector: FailureDetector,
-        now: Instant
+        crashes: CrashHistory? = nil, now: Instant
     ) {
         self.configuration = configuration
         self.now = now
@@ -147,6 +149,7 @@ package final class NodeCore {
         // So that a late answer to an earlier run's question is no answer to one of this run.
         self.lastReadTicket = self.random.next() >> 1
         self.recovered = recovered
+        self.containment = crashes.map { Containment($0, in: self) }
         for group in recovered.values where group.isDropped {
             // Whether its files went is not known.
             self.effects.obsoleteSnapshots.append((group.group, below: .max, keeping: []))
@@ -209,6 +212,7 @@ package final class NodeCore {
             self.superviseDisks(of: group)
             self.superviseJournalling(of: group)
             self.superviseDivergence(of: group)
+            self.containment?.supervise(group)
             self.superviseEligibility(of: group)
         }
         self.proposeCheckpoints()
@@ -229,6 +233,7 @@ package final class NodeCore {
         self.considerOwnLeave()
         self.considerSpares()
         self.considerVersion()
+        self.containment?.tick()
         self.tickIncidents()
         self.reportTails()
         self.copyTails()
@@ -290,6 +295,7 @@ package final class NodeCore {
         self.sendOrQueue(group)
         self.proposeQueued(group)
         self.askForReads(group)
+        if group.crashGuard?.needsReadIndex == true { self.containment?.askForReadIndex(of: group) }
         group.replica.flush(now: self.now, into: &group.effects)
         self.drain(group)
         let applied = group.appliedIndex
@@ -314,6 +320,7 @@ package final class NodeCore {
         group.effects.sendNow.empty()
         for answer in group.effects.reads where !self.confirmations.answered(answer.ticket, answer.index) {
             group.reads.answer(answer.ticket, answer.index)
+            group.crashGuard?.answered(answer.ticket, with: LogPosition(term: group.replica.term, index: answer.index))
         }
         group.effects.reads.empty()
         for ticket in group.effects.failedReads where !self.confirmations.answered(ticket, nil) {

@@ -189,6 +189,12 @@ package enum NodeEvent: Sendable {
     case divergenceEnded(GroupID, LogIndex)
     /// Replicas differ, no majority says which is right, and applying the log again did not tell.
     case divergenceStuck(GroupID, LogIndex)
+    /// The replica goes no further than this entry: a command in it crashes, or it skips one that the state has run.
+    case halted(GroupID, LogIndex, hasMissedSkip: Bool)
+    /// The replica has left a command of this entry out.
+    case commandSkipped(GroupID, LogIndex, CommandKey)
+    /// These requests are refused from now on, and no others.
+    case bansChanged([Ban])
     /// The log comes near its limit, as no snapshot can be written or none is confirmed: writes are refused. Or no more.
     case logClosed(GroupID, bytes: Int)
     case logOpened(GroupID, bytes: Int)

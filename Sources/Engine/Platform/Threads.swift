@@ -65,6 +65,7 @@ package final class JoinableThread: @unchecked Sendable {
             { argument in
                 let body = Unmanaged<Body>.fromOpaque(argument!).takeRetainedValue()
                 kintsugi_name_thread(body.name)
+                kintsugi_prepare_thread()
                 body.run()
                 return nil
             }, body)

@@ -152,7 +152,8 @@ public enum Refusal: Error, Sendable, BitwiseCopyable {
     case disksFull
     /// Fewer copies are there than the space asks for.
     case tooFewCopies
-    /// The group's replicas differ, and nobody can tell which is right.
+    /// The group's replicas differ, and nobody can tell which is right. Or this node's has halted before a command that
+    /// crashes it.
     case diverged
     /// The group is gone, or never was.
     case unknownGroup

@@ -2,17 +2,29 @@ import Cache
 import Glibc
 import NIOCore
 import NodeCore
+import Platform
 import Replication
 
 /// What each request does. Texts as in Redis.
 extension RedisConnection {
     func run(_ arguments: RedisArguments) {
+        let spec = CommandTable.spec(named: arguments[0])
+        let watch = RequestWatch(in: self.space, user: self.user?.label ?? CrashLabel(literal: "default"))
+        if let reason = watch.ban(on: arguments.all) {
+            return spec?.id == .exec ? self.abort(reason) : self.fail("ERR \(reason)")
+        }
+        watch.begin(spec?.name ?? "unknown", arguments.all)
+        self.run(arguments, as: spec)
+        watch.end()
+    }
+
+    private func run(_ arguments: RedisArguments, as spec: CommandSpec?) {
         switch self.port {
         case .plain: break
         case .sentinel: return self.runAsSentinel(arguments)
         case .cluster: if self.interceptForCluster(arguments) { return }
         }
-        guard let spec = CommandTable.spec(named: arguments[0]) else { return self.unknown(arguments) }
+        guard let spec else { return self.unknown(arguments) }
         var fullName = spec.name
         var isAccepted = spec.accepts(argumentCount: arguments.count - 1)
         if arguments.count > 1, CommandTable.hasSubcommands(spec.id) {

@@ -3,7 +3,9 @@ import DequeModule
 import Logging
 import NIOCore
 import NodeCore
+import Platform
 import Replication
+import Sharding
 
 /// What goes to the node, and waits there for its reply.
 extension RedisConnection {
@@ -44,11 +46,19 @@ extension RedisConnection {
         guard let backend = self.server.backend else { return self.refuse("ERR the node is stopping", command) }
         self.usedSpace = space
         guard backend.hasServed else { return self.postponeUntilServing(kind, command, to: space, since: since) }
+        if RequestWatch.hasBans, let reason = self.ban(on: command, in: space) {
+            return self.refuse(saying: "ERR \(reason)", command)
+        }
         switch backend.submit(kind, command, from: self.id, to: space, mayWait: !self.isInputEnded) {
         case .success(.accepted): break
         case .success(.queued): self.postpone(PostponedRequest(work: .queued(command)))
         case .failure(let refusal): self.refuse(refusal, command)
         }
+    }
+
+    private func ban(on command: [UInt8], in space: GroupID) -> String? {
+        let groups = self.server.backend?.shards(of: space)?.shards.map(\.group) ?? [space]
+        return groups.compactMap { command.withUnsafeBytes(RequestWatch(in: $0).ban) }.first
     }
 
     func refuse(_ refusal: Refusal, _ command: [UInt8]) {
@@ -73,8 +83,8 @@ extension RedisConnection {
         case .diverged:
             self.refuse(
                 """
-                NOQUORUM nothing was written: the replicas differ, and no majority says which is right \
-                (see kintsugi incidents)
+                NOQUORUM nothing was written: the replicas differ, and no majority says which is right, \
+                or this one has halted before a command that crashes it (see kintsugi incidents)
                 """, command)
         }
     }
@@ -143,7 +153,9 @@ extension RedisConnection {
                 bytes: bytes))
     }
 
-    func refuse(_ text: StaticString, _ command: [UInt8]) {
+    func refuse(_ text: StaticString, _ command: [UInt8]) { self.refuse(saying: "\(text)", command) }
+
+    private func refuse(saying text: String, _ command: [UInt8]) {
         self.owed.removeLast()
         self.invalidations.noteRefused()
         // Never within the reply of a transaction, whose local commands submit nothing.
@@ -154,7 +166,7 @@ extension RedisConnection {
         self.server.endWaiting(self)
         let id = command.withUnsafeBytes { CommandReader($0)?.id }
         if let id { self.server.statistics.rejected(id) }
-        if id == .exec { self.abort("\(text)") } else { self.answer { $0.error(text) } }
+        if id == .exec { self.abort(text) } else { self.answer { $0.error(text) } }
     }
 
     func watch(_ keys: [[UInt8]], _ spec: CommandSpec, _ arguments: RedisArguments) {

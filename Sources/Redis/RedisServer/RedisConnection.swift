@@ -477,6 +477,11 @@ struct RedisArguments {
 
     var count: Int { self.ranges.count }
 
+    /// From the first argument to the last, as they came.
+    var all: UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(rebasing: self.bytes[self.ranges[0].lowerBound..<self.ranges[self.count - 1].upperBound])
+    }
+
     subscript(index: Int) -> UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: self.bytes[self.ranges[index]]) }
 
     func text(_ index: Int) -> String { String(decoding: self[index], as: UTF8.self) }

@@ -1,5 +1,6 @@
 package import Files
 package import NIOCore
+import Platform
 package import Replication
 
 /// A space of files, or a snapshot of it.
@@ -124,6 +125,7 @@ package struct FilesClient: Sendable {
 
     package func ask(_ query: FilesQuery, in group: GroupID) async throws -> FilesReply {
         let bytes = query.encoded
+        try RequestWatch(in: group).check(bytes)
         return try Self.reply(in: await self.onCore { node, answer in node.gateway.read(bytes, in: group, answer) })
     }
 
@@ -135,6 +137,7 @@ package struct FilesClient: Sendable {
     /// For commands without a `demand`. The others go through `ChunkStore.send`.
     package func send(_ command: FilesCommand, to group: GroupID) async throws -> FilesReply {
         let bytes = command.encoded
+        try RequestWatch(in: group).check(bytes)
         return try Self.reply(in: await self.onCore { node, answer in node.gateway.write(bytes, to: group, answer) })
     }
 

@@ -87,6 +87,8 @@ private final class RunningFiles: RunningService {
 
     func handle(_ event: ServiceEvent) { if case .accountsChanged = event { self.s3.followAccounts() } }
 
+    func describe(_ command: [UInt8]) -> [[String]] { [command.withUnsafeBytes { try? FilesCommand($0) }?.words ?? []] }
+
     func administer(_ request: FilesRequest, completion: @escaping (Result<AdminResponse, SpaceRefusal>) -> Void) {
         self.s3.administer(request, completion)
     }

@@ -1,6 +1,7 @@
 import Chunks
 import Files
 import NIOHTTP1
+import Platform
 import Replication
 
 /// A refusal as S3 words it: clients act on `code` and `status`.
@@ -97,6 +98,7 @@ struct S3Error: Error {
         switch error {
         case let error as S3Error: self = error
         case let failure as ChunkFailure: self = .slowDown(failure.description)
+        case let ban as BannedRequest: self.init(.badRequest, "InvalidRequest", ban.reason)
         case let failure as FilesFailure: self.init(failure)
         default: return nil
         }
@@ -131,7 +133,8 @@ struct S3Error: Error {
                 "Nothing was written: the disks of a majority of the nodes are full or failing. Reads still work.")
         case .unknownGroup: self = .noSuchBucket
         case .diverged:
-            self = .slowDown("The replicas of this space have diverged, and no majority agrees yet.")
+            self = .slowDown(
+                "The replicas of this space have diverged, or have halted before a command that crashes them.")
         case .tooFewCopies: self = .slowDown("Fewer copies are available than the space's min-copies.")
         case .busy, .logFull: self = .slowDown("Too much is under way. Please reduce your request rate.")
         }

@@ -121,6 +121,16 @@ struct S3Request {
 
     // MARK: Values
 
+    /// What recognizes the request when it is sent again, with a new signature and to another node.
+    var identity: [UInt8] {
+        var bytes = Array("\(self.method.rawValue) \(self.bucket)/".utf8) + self.key
+        for name in self.parameters { bytes += Array("&\(name)=".utf8) + (self.bytes(name) ?? []) }
+        for name in ["content-length", "range", "x-amz-content-sha256", "x-amz-copy-source"] {
+            bytes += " \(self.headers.first(name: name) ?? "")".utf8
+        }
+        return bytes
+    }
+
     func has(_ name: String) -> Bool { self.query.contains { $0.name == name } }
     func bytes(_ name: String) -> [UInt8]? { self.query.first { $0.name == name }?.value }
     func value(_ name: String) -> String? { self.bytes(name).map { String(decoding: $0, as: UTF8.self) } }

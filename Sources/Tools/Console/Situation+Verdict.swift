@@ -5,7 +5,8 @@ extension Situation {
 
     var verdict: Verdict {
         let findings: [[Finding]] = [
-            self.lockouts.map(Self.finding), self.findingsOnStates, self.findingsOnService, self.findingsOnData,
+            self.lockouts.map(Self.finding), self.findingsOnHalts, self.findingsOnStates, self.findingsOnService,
+            self.findingsOnData,
             self.reports.flatMap(Self.findingsOnMachine), self.own.spaces.flatMap(self.findingsOnSpace),
             self.findingsOnBackups, self.findingsOnKey, self.findingsOnLedger,
         ]
@@ -126,6 +127,19 @@ extension Situation {
     }
 
     // MARK: Data
+
+    private var findingsOnHalts: [Finding] {
+        (self.own.status.halted ?? []).map { command in
+            let problem = "\(command.space) has halted on \(named(command.nodes)), before a command that crashes nodes"
+            guard command.needs_operator else { return Finding(problem) }
+            let remedy = Answer(
+                title: "Get \(command.space) past entry \(command.index)",
+                detail:
+                    "Start the nodes that are down, or install a release that can run it. Otherwise skip it, although it may have been acknowledged.",
+                command: "kintsugi space skip \(command.space) --accept-loss")
+            return Finding(problem, remedy: remedy)
+        }
+    }
 
     private var findingsOnData: [Finding] {
         var findings: [Finding] = []

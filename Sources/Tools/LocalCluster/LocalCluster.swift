@@ -235,10 +235,18 @@ package struct LocalCluster: Codable, Sendable {
             Glibc.kill(self.nodes[at].pid, SIGTERM)
             try self.awaitEnd(of: self.nodes[at])
         }
-        self.nodes[at].pid = try self.spawn(self.nodes[at], directory: directory, program: program, options: options)
+        try self.respawn(id, directory: directory, program: program, options: options)
         let node = self.nodes[at]
-        try Self.note(node, in: directory)
         try Self.awaitService(progress: progress) { () throws(LocalClusterError) in node }
+    }
+
+    /// Starts a node that has ended, and returns at once.
+    package mutating func respawn(_ id: Int, directory: String, program: String, options: [String])
+        throws(LocalClusterError)
+    {
+        let at = try self.index(of: id)
+        self.nodes[at].pid = try self.spawn(self.nodes[at], directory: directory, program: program, options: options)
+        try Self.note(self.nodes[at], in: directory)
     }
 
     /// Starts one more node, and returns when it serves.

@@ -103,6 +103,8 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case plansAreSound
     /// When a database has filled the disks, its rows can be deleted, and it then takes new ones.
     case deletionMakesRoom
+    /// Without an operator, only a command is skipped that no replica has got past.
+    case skipsOnlyUnseen
     /// The archive holds no entry that a failover has taken back.
     case archiveHoldsAgreed
     /// A replay from any base reaches the end of its chain, and has the replicas' state at every index.
@@ -220,6 +222,7 @@ package struct SimulationReport: Sendable {
     package var disksRestored = 0
     /// Turns at whose end a leader held a read lease.
     package var turnsWithLease = 0
+    package var traps = TrapReport()
     /// Of spaces on some of the nodes.
     package var copiesDeleted = 0
     /// Moves that balancing began while faults happened.

@@ -8,7 +8,7 @@ extension SimulationOptions {
     }
 
     /// Sets of faults, with the ticks that each needs to take effect. With those that the workload `files` adds they
-    /// have every kind but `torn-sector`, which is outside the fault model.
+    /// have every kind but the traps, which are drawn apart, and `torn-sector`, which is outside the fault model.
     package static let campaignFaults: [(model: FaultModel, ticks: UInt64)] = [
         (FaultModel(), 150), (FaultModel(), 150), (.elections, 150), (.disks, 150), (.states, 150), (.rot, 150),
         (.fullLogs, 150), (.anyFile, 150), (.networks, 1000), (.nodes, 400), (.strategies, 150), (.tails, 150),
@@ -25,12 +25,13 @@ extension SimulationOptions {
         }
         var workload = pick(pick([others, [.database], [.files]]))
         let strategy = pick(Array(Strategy.allCases))
-        let faults = pick(Self.campaignFaults)
+        var faults = pick(Self.campaignFaults)
         var nodes = pick(workload == .placed ? [4, 5] : [3, 3, 3, 5])
         if workload == .placed { workload = pick([.placed, .zoned, .sharded]) }
         if workload == .database, pick([true, false, false, false]) { (workload, nodes) = (.moving, pick([4, 5])) }
 
         let reads = pick([ReadMode.quorum, .quorum, .lease])
+        if random.chance(1, in: 16) { faults = (.traps, 300) }
 
         var options = self
         if drawn.contains(.reads) { options.reads = reads }

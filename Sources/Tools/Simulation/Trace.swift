@@ -5,7 +5,7 @@ package import Replication
 package struct TraceEvent: Sendable, BitwiseCopyable {
     package enum Kind: UInt8, Sendable, BitwiseCopyable {
         case started = 1
-        case crashed, lostPower, stopping, stopped, paused, resumed, ended
+        case crashed, lostPower, stopping, stopped, paused, resumed, ended, trapped, halted, skipped
         case connected, disconnected, refused, message, turn
         case journalWritten, syncFailed, snapshotDone
         case role, suspected, trusted, checkpoint, installed, sessionRefused, gap, diverged
@@ -52,6 +52,9 @@ extension TraceEvent: CustomStringConvertible {
         switch self.kind {
         case .started: "starts as run \(self.a)\(self.b == 1 ? ", after a crash during recovery" : "")"
         case .crashed: "is killed"
+        case .trapped: "traps on a command of group \(GroupID(rawValue: self.a))"
+        case .halted: "halts at \(self.b) in group \(GroupID(rawValue: self.a))"
+        case .skipped: "skips a command at \(self.b) in group \(GroupID(rawValue: self.a))"
         case .lostPower: "loses power"
         case .stopping: "is asked to stop"
         case .stopped: "has stopped"

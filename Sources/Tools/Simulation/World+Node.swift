@@ -128,6 +128,7 @@ extension World {
         }
         node.core = NodeCore(
             configuration, recovered: groups, detector: FailureDetector(detector),
+            crashes: self.traps?.history(of: node, after: identity.history.marks.dropLast().last),
             now: node.instant(at: self.now))
 
         self.begin(node)
@@ -199,6 +200,7 @@ extension World {
             self.leave(node, isTold: false)
         }
         node.power = .off
+        self.traps?.lostPower(node)
         node.disk.losePower(&draw, tearsSectors: self.happens(.tornSector))
         node.bootOffset = 1_000_000_000 + draw.below(1 << 42)
     }

@@ -43,7 +43,13 @@ extension World {
             }
             node.restores = (restoration, run)
         case .restorationEnded: self.endRestoration(of: node)
-        case .rollbackWaits, .outageChanged, .tailDamaged: break
+        case .rollbackWaits, .outageChanged, .tailDamaged, .bansChanged: break
+        case .halted(let group, let index, let hasMissedSkip):
+            self.traps?.halted(hasMissedSkip: hasMissedSkip)
+            self.note(.halted, node, raw(group), index)
+        case .commandSkipped(let group, let index, let key):
+            self.note(.skipped, node, raw(group), index)
+            try self.traps?.checkSkip(of: key, in: group)
         case .superseded:
             throw Violation(.runsGrow, "node \(node.number) gives way to another process, and there is none")
         case .detached(let group):

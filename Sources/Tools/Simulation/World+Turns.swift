@@ -30,6 +30,7 @@ extension World {
         }
         node.core!.endTurn(now: self.options.bug == .readsByOldClock ? node.begunAt : node.instant(at: self.now))
         node.hasBegun = false
+        if self.traps?.endsTurn(of: node) == true { return }
         self.repeatDecision(of: node)
         self.springAmbush(at: node)
         try self.carryOut(node)
@@ -111,8 +112,9 @@ extension World {
         self.flush(node)
         if core.effects.hasNewRegister { self.keepRegister(of: node) }
         self.noteSkips(core.effects.events, node)
-        for reply in core.effects.replies where reply.client < NodeChanges.firstClient {
+        for var reply in core.effects.replies where reply.client < NodeChanges.firstClient {
             let bytes = core.effects.replyBytes[reply.offset..<reply.offset + reply.count]
+            if self.traps != nil, bytes.starts(with: "-ERR nothing was written".utf8) { reply.outcome = .notWritten }
             if self.takeForTracking(reply, bytes, node) { continue }
             if try self.takeForShards(reply, bytes, node) || reply.outcome == .admitted { continue }
             if try self.takePlaced(reply, bytes, node) || self.takeForDatabase(reply, bytes, node) { continue }

@@ -84,6 +84,8 @@ package final class World {
     let evicting: EvictingLoad?
     let access: AccessLoad?
     var archive: SimulatedArchive?
+    /// Nil in runs without such faults. Their nodes contain no crashes.
+    var traps: SimulatedTraps?
     var tails = Tails()
     var ambush: Ambush?
     var isAuditing = false
@@ -200,6 +202,7 @@ package final class World {
 
     private func runToEnd() throws {
         self.drawClockDrifts()
+        if self.options.faults[.trap] + self.options.faults[.latentTrap] > 0 { self.traps = SimulatedTraps(self) }
         self.archive = self.options.archive.map { SimulatedArchive(self, $0) }
         for node in self.nodes { self.queue.add(.start(node.index, life: 0), at: self.random.below(30_000_000)) }
         for slot in self.clients.slots.indices {
@@ -274,6 +277,7 @@ package final class World {
         report.revocations = self.access?.revocations ?? 0
         report.keyRotations = self.access?.rotations ?? 0
         report.archive = self.archive?.report
+        report.traps = self.traps?.report ?? TrapReport()
         report.turnsWithLease = self.leases.turnsWithLease
         report.disksRestored = self.counts.disksRestored
         report.copiesDeleted = self.counts.copiesDeleted

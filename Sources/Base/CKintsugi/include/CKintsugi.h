@@ -1,6 +1,7 @@
 #pragma once
 #include "kintsugi_commands.h"
 #include "kintsugi_commit.h"
+#include "kintsugi_crash.h"
 #include "kintsugi_crc32c.h"
 #include "kintsugi_io.h"
 #include "kintsugi_death.h"

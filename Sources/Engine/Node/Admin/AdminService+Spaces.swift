@@ -45,6 +45,7 @@ extension AdminService {
             guard name.utf8.count <= UInt8.max else { return completion(.failure(SpaceRequest.usage)) }
             self.withSwapVersion(completion) { self.node.change(.protect(name: name, isOn: isOn), reply) }
         case .copy(let name): completion(self.copy(of: name))
+        case .skip(let name): self.skip(in: name, completion)
         case .rebuild(let name, _):
             completion(
                 .failure(

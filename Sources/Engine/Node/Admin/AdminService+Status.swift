@@ -43,6 +43,7 @@ extension AdminService {
             full: self.core.isMemoryFull,
             clock_ahead_ms: self.core.clockAhead.map { $0 / 1_000_000 }, listeners: listeners, chunks: chunks,
             unserved: unserved.map(\.name), rolled_back: node.rollbackAdvice)
+        status.halted = self.haltedCommands
         if node.configuration.tls?.lack != nil { status.lacks_certificate = true }
         return status
     }

@@ -48,6 +48,8 @@ package struct ArchiveFeed {
     package func sources(followed: [StreamID]) -> SourceList? {
         guard self.core.system.hasState else { return nil }
         let spaces = Dictionary(grouping: self.core.spaces, by: \.parent)
+        let skipped = Dictionary(
+            grouping: self.core.catalog.crashes.cases.filter(\.isSkipped).map(\.command), by: \.group)
         var sources = [Source(.system, of: .system, named: Source.systemName, kind: nil, parts: 1)]
         for first in self.core.spaces where !first.isHidden && !first.isStaged {
             let parts = spaces[first.parent] ?? []
@@ -58,6 +60,7 @@ package struct ArchiveFeed {
                         StreamID(part.group.id, isWAL: isWAL), of: first.parent, named: first.name,
                         kind: first.kind, parts: parts.count * streams.count)
                     source.slots = part.shard?.slots
+                    source.skips = skipped[part.group.id]?.map(\.key) ?? []
                     sources.append(source)
                 }
             }
@@ -105,7 +108,8 @@ package struct ArchiveFeed {
 
     private func stretch(of group: Group, after: StreamPosition, room: Int) -> Stretch {
         var stretch = Stretch(of: StreamID(group.id), at: after, until: WallTime(nanoseconds: 0))
-        while stretch.to.index < group.replica.agreedIndex, stretch.body.count < room,
+        let end = self.lastToArchive(of: group)
+        while stretch.to.index < end, stretch.body.count < room,
             group.replica.log.hole(at: stretch.to.index + 1) == nil
         {
             stretch.append(group.replica.entry(at: stretch.to.index + 1))
@@ -117,6 +121,15 @@ package struct ArchiveFeed {
             stretch.confirmed = group.digests[self.core.configuration.me, mark.index].map(ConfirmedState.init)
         }
         return stretch
+    }
+
+    /// A command that crashes the replicas would crash a restore too. So it waits until it has run, or is listed as skipped.
+    private func lastToArchive(of group: Group) -> LogIndex {
+        guard group.crashGuard != nil else { return group.replica.agreedIndex }
+        let undecided = self.core.catalog.crashes.cases.filter {
+            $0.command.group == group.id && $0.maySkip && !$0.isSkipped
+        }
+        return undecided.reduce(min(group.replica.agreedIndex, group.appliedIndex)) { min($0, $1.command.index &- 1) }
     }
 
     /// The others may have had a new leader for as long as it stood still, and it has yet to hear of that.

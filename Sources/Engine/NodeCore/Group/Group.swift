@@ -79,6 +79,11 @@ final class Group: Entrance {
     var divergence: Divergence? {
         didSet { self.replica.isReluctant = self.isRebuildingState }
     }
+    /// Nil if crashes are not contained.
+    var crashGuard: ReplicaGuard?
+    var halt: Halt? {
+        didSet { self.replica.isReluctant = self.isRebuildingState }
+    }
     /// As its leader in this term: who has committed entries that are not this log's.
     var contradicting: (term: Term, members: Set<MemberID>) = (0, [])
     /// When this replica last said what its state is at checkpoints that nobody confirmed.
@@ -141,9 +146,10 @@ final class Group: Entrance {
     /// Whether this node's clients are answered from it.
     var hasClients: Bool { !(self.host?.isBesideGuest ?? false) }
     var isLeader: Bool { self.replica.role == .leader }
-    /// There is an applied state to serve from: none is being read back, none is lost, and it is in no doubt.
+    /// There is an applied state to serve from: none is being read back, none is lost, and it is neither in doubt nor halted.
     var hasState: Bool {
         self.incoming?.machine == nil && !(self.healing?.lacksState ?? false) && self.divergence == nil
+            && self.halt == nil
     }
     /// How far the log may be applied; nil: not at all. A state that is made anew is not served from, so it goes no
     /// further than the checkpoint that tells whether it is right: what follows has replies that clients wait for.
@@ -160,7 +166,7 @@ final class Group: Entrance {
             && self.bound.closedAt == nil
             && self.incoming == nil && self.outgoing.isEmpty && self.withheld.isEmpty
             && self.healing == nil && self.holes == nil && self.divergence == nil && self.isPlacementSettled
-            && !self.hasBadPages
+            && !self.hasBadPages && self.crashGuard?.needsReadIndex != true
     }
     /// Some pages of its state cannot be read from the disk. All else is served, and the log applied.
     var hasBadPages: Bool { self.paged?.stored?.isDamaged ?? false }

@@ -13,10 +13,13 @@ package struct LogReplay {
     package var snapshotBlockBytes = NodeConfiguration.standardSnapshotBlockBytes
     /// Called while a command runs on a thread of its own.
     package var pause: () -> Void = {}
+    /// The commands that the replicas have skipped.
+    package var skips: [CommandKey] = []
     private var sessions = SessionTable()
     /// The first blocks of a snapshot, until its sessions are whole.
     private var sessionBytes: [UInt8]? = []
     private var call = Call()
+    private var leftOut: Set<CommandKey> = []
 
     /// - Parameter machine: an empty one.
     package init(_ machine: any StateMachine) { self.machine = machine }
@@ -97,7 +100,11 @@ package struct LogReplay {
         case .decision: try self.decide(entry.payload)
         case .commands: try entry.payload.withUnsafeBytes { try self.apply(commands: $0, applied) }
         case .membership: membership = Membership(encoded: entry.payload) ?? membership
-        case .time, .checkpoint: break
+        case .checkpoint:
+            guard let key = entry.skippedCommand, self.leftOut.remove(key) == nil else { break }
+            throw MalformedBytes(
+                "entry \(entry.index) skips a command whose effect this state has: choose an earlier moment")
+        case .time: break
         }
         self.machine.advance(&self.call)
         self.call.notices.removeAll()
@@ -127,8 +134,15 @@ package struct LogReplay {
         while let block = CommandsPayload.next(&cursor) {
             guard case .new(let at, var sequence, var commands) = self.sessions.begin(block) else { continue }
             while sequence < block.end, let command = CommandsPayload.nextCommand(&commands) {
-                self.apply(command, sequence, of: block.run, session: at)
-                if command.baseAddress != nil { applied(command) }
+                let key = CommandKey(origin: block.origin, run: block.run, sequence: sequence)
+                if self.skips.contains(key) {
+                    self.leftOut.insert(key)
+                    let reply = self.machine.replyToSkipped
+                    reply.withUnsafeBytes { self.sessions[at].remember($0) }
+                } else {
+                    self.apply(command, sequence, of: block.run, session: at)
+                    if command.baseAddress != nil { applied(command) }
+                }
                 sequence += 1
             }
         }

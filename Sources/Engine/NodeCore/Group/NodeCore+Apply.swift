@@ -1,3 +1,4 @@
+import Catalog
 import Formats
 import Replication
 
@@ -5,7 +6,7 @@ extension NodeCore {
     /// Applies what is committed, in slices: a long stretch (a restart, a catch-up), and a long command, leave room for other
     /// work between.
     func apply(_ group: Group) {
-        guard let limit = group.applyLimit else { return }
+        guard let limit = group.applyLimit, group.halt == nil, group.crashGuard?.isInformed != false else { return }
         let commit = min(group.replica.applicableIndex, limit)
         var budget = 1 << 20
         // A long read goes on first.
@@ -57,7 +58,10 @@ extension NodeCore {
             }
             group.lastEffectiveIndex = entry.index
         case .checkpoint:
-            break
+            if let key = entry.skippedCommand, group.crashGuard?.reachedSkipEntry(of: key) == false {
+                self.containment?.halt(group, .missedSkip)
+                return false
+            }
         }
         group.appliedIndex = entry.index
         group.machine.advance(&self.call)
@@ -132,7 +136,10 @@ extension NodeCore {
             (self.call.stateLimit, self.call.version) = CommandsPayload.head(&cursor)
             guard self.knows(self.call.version) else { return false }
             while !cursor.isAtEnd, let block = CommandsPayload.next(&cursor) {
-                guard self.applyBlock(block, to: group) else { return false }
+                let start = LogPoint(
+                    LogPosition(term: entry.term, index: entry.index),
+                    offset: UInt32(cursor.offset - block.commands.count))
+                guard self.applyBlock(block, at: start, to: group) else { return false }
             }
             return true
         }
@@ -142,7 +149,7 @@ extension NodeCore {
     /// missing, when it applies this entry itself.
     ///
     /// - Returns: false where the turn's work is done before the block is, or a command is worked on elsewhere.
-    private func applyBlock(_ block: CommandsPayload.Block, to group: Group) -> Bool {
+    private func applyBlock(_ block: CommandsPayload.Block, at start: LogPoint, to group: Group) -> Bool {
         let isOwn = block.origin == self.configuration.me.node && block.run == group.origin.run
         switch group.sessions.begin(block) {
         case .refused:
@@ -156,7 +163,8 @@ extension NodeCore {
             group.machine.announce(commands.rest, count: Int(block.end - sequence))
             defer { group.machine.announcedEnd() }
             while sequence < block.end, let command = CommandsPayload.nextCommand(&commands) {
-                guard self.apply(command, sequence, of: block, session: at, isOwn: isOwn, to: group) else {
+                let point = LogPoint(start.entry, offset: start.offset + UInt32(commands.offset - command.count))
+                guard self.apply(command, sequence, at: point, of: block, session: at, isOwn: isOwn, to: group) else {
                     return false
                 }
                 sequence += 1
@@ -167,8 +175,8 @@ extension NodeCore {
 
     /// Applies the next command of a session, and hands its reply on where it is this node's own.
     private func apply(
-        _ command: UnsafeRawBufferPointer, _ sequence: UInt64, of block: CommandsPayload.Block, session at: Int,
-        isOwn: Bool, to group: Group
+        _ command: UnsafeRawBufferPointer, _ sequence: UInt64, at point: LogPoint, of block: CommandsPayload.Block,
+        session at: Int, isOwn: Bool, to group: Group
     ) -> Bool {
         guard self.call.budget > 0 else {
             self.effects.wantsTurn = true
@@ -178,8 +186,14 @@ extension NodeCore {
         if isOwn { self.answerReads(before: sequence, in: group) }
         let replyLimit = group.sessions[at].replyLimit(keeping: self.configuration.maxKeptReplyBytes)
         self.call.beginCommand(sequence, of: block.run, replyLimit: replyLimit)
-        if command.baseAddress != nil {
-            switch group.machine.apply(command, &self.call) {
+        let key = CommandKey(origin: block.origin, run: block.run, sequence: sequence)
+        if group.crashGuard?.isSuspect(key) == true {
+            let suspect = CrashLedger.Command(key, in: group.id, at: point)
+            guard self.containment?.leavesOut(suspect, command, in: group) == true else { return false }
+            self.call.reply = group.machine.replyToSkipped
+        } else if command.baseAddress != nil {
+            let sender = isOwn ? group.origin.client(ofNext: sequence) : 0
+            switch group.run(command, as: key, at: point, from: sender, &self.call) {
             case .done, .needsTime: break
             case .paused:
                 self.effects.wantsTurn = true

@@ -111,7 +111,7 @@ extension NodeCore {
     func beginCheckpoint(_ group: Group, at entry: Entry) {
         group.checkpoint.reached(entry, now: self.now, journalBytes: self.journalBytes)
         // One at a time: where the disk is so slow that the last is not done, this one is left out.
-        guard group.checkpoint.running == nil else { return }
+        guard group.checkpoint.running == nil, group.crashGuard?.awaitsSkipEntry != true else { return }
         // A state that is made anew has to show itself at one checkpoint; no other is to be under way then.
         if let divergence = group.divergence, entry.index < divergence.index { return }
         let mark = SnapshotMark(

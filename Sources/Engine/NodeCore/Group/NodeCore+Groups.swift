@@ -64,6 +64,7 @@ extension NodeCore {
             self.groups[space.group.id]?.diskQuota = space.diskQuota
             if let group = self.groups[space.group.id] { self.followReadPolicy(of: space, in: group) }
         }
+        self.containment?.followCatalog()
     }
 
     private func followReadPolicy(of space: Space, in group: Group) {
@@ -123,6 +124,7 @@ extension NodeCore {
         group.agenda = self.agenda
         self.agenda.add(group)
         self.controller.groupOpened()
+        self.containment?.opened(group)
         group.replica.abstain(!self.identity.isProven)
         group.replica.roundTrip = self.roundTrip
         group.namedMembers.formUnion(founders)
@@ -157,6 +159,8 @@ extension NodeCore {
         of group: Group, with machine: any StateMachine, madeOf index: LogIndex = 0, hasGoneBack: Bool = false
     ) {
         group.machine = machine
+        group.halt = nil
+        group.crashGuard?.stateReplaced()
         group.host?.backlog = Backlog(after: index)
         guard group.hasClients else { return }
         self.effects.events.append(.stateReplaced(group.id, hasSkipped: hasGoneBack || index > group.noticedIndex))
@@ -225,6 +229,7 @@ extension NodeCore {
         self.groups.remove(at: self.groups.place(of: group.id))
         group.deadline = nil
         group.agenda = nil
+        group.crashGuard = nil
         self.namedSnapshotsVersion += 1
         for visitor in group.host?.visitors ?? [] { self.endVisit(of: visitor, to: group) }
         // What it wrote in this turn must not follow the record that it is gone: the journal would have it again.

@@ -165,6 +165,7 @@ extension NodeCore {
             ? self.borrows(piece.mark, group)
             : group.replica.acceptSnapshot(from: member, term: piece.term, now: self.now, into: &group.effects)
         guard isTaken else { return }
+        if piece.mark.index > group.replica.commitIndex, piece.mark.index < group.indexPastHalt ?? 0 { return }
         guard piece.mark.index > group.replica.commitIndex || self.restores(piece.mark, group) else {
             // Had already, by log or by an earlier transfer; where the disk has not all of it yet, it is asked again.
             guard group.replica.durableIndex >= piece.mark.index else { return }
@@ -173,7 +174,8 @@ extension NodeCore {
         }
         if let incoming = group.incoming, incoming.machine != nil { return }
         // A state that lives on meanwhile may be writing a file of that very name, or be about to.
-        let replacesState = piece.mark.index <= group.replica.commitIndex && group.healing?.lacksState == false
+        let replacesState =
+            piece.mark.index <= group.replica.commitIndex && group.healing?.lacksState == false && group.halt == nil
         if replacesState, group.appliedIndex < piece.mark.index || group.checkpoint.running?.index == piece.mark.index {
             return
         }
@@ -238,6 +240,9 @@ extension NodeCore {
 
     /// Whether a snapshot within our own log gives a group its state back: it is the one of the log's entry there.
     private func restores(_ mark: SnapshotMark, _ group: Group) -> Bool {
+        if let least = group.indexPastHalt, group.healing?.lacksState != true {
+            return mark.index >= least && group.replica.log.hash(at: mark.index) == mark.hash
+        }
         guard self.wantsReplacement(group), group.incoming?.machine == nil else { return false }
         guard group.healing!.lacksState || mark.index >= group.checkpoint.durable?.index ?? 0 else { return false }
         return group.replica.log.hash(at: mark.index) == mark.hash
@@ -348,6 +353,7 @@ extension NodeCore {
         self.replaceState(of: group, with: machine, madeOf: incoming.mark.index)
         group.sessions = sessions
         group.appliedIndex = incoming.mark.index
+        group.crashGuard?.reached(LogPoint(after: LogPosition(term: incoming.mark.term, index: incoming.mark.index)))
         group.isMidEntry = false
         group.appliedTime = incoming.mark.time
         group.checkpoint.loaded(incoming)

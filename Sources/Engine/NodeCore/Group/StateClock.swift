@@ -98,7 +98,7 @@ extension NodeCore {
 
     /// Those of further spaces fall together, once a second of the wall clock: one sync for all.
     func isTimeDue(for group: Group) -> Bool {
-        guard group.isLeader, let next = group.machine.nextChange else { return false }
+        guard group.isLeader, group.halt == nil, let next = group.machine.nextChange else { return false }
         let time = self.time(of: group)
         return next <= time
             && (group.id <= .default || time.milliseconds / 1000 > group.appliedTime.milliseconds / 1000)

@@ -68,6 +68,7 @@ extension NodeCore {
 
     /// The spaces that lack a majority or copies while this member of theirs is unreachable.
     private func spacesOut(without node: NodeID) -> [GroupID] {
+        if node == self.configuration.me.node { return self.containment?.spacesOut ?? [] }
         guard let at = self.place(ofPeer: node),
             self.peers[at].isUnreachable || self.peers[at].isStale || self.isRefilling(node)
         else { return [] }

@@ -50,6 +50,7 @@ extension NodeCore {
     /// Peers may not have seen the runs in between, so the time counts as well as the run.
     private func coversOwnAbsence(_ incident: Incident) -> Bool {
         guard incident.node == self.configuration.me.node, incident.kind == .node, incident.cause != .allDown,
+            incident.cause != .crashed,
             incident.run < self.configuration.run
         else { return false }
         if incident.run == self.configuration.run - 1, incident.cause != .silent { return true }

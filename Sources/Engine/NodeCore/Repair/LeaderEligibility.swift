@@ -33,8 +33,10 @@ struct TransferBackoff {
 }
 
 extension Group {
-    /// Its state is lost, or was discarded because it diverged.
-    var isRebuildingState: Bool { self.healing?.lacksState == true || self.divergence?.isStateDiscarded == true }
+    /// Its state is lost, was discarded because it diverged, or has halted.
+    var isRebuildingState: Bool {
+        self.healing?.lacksState == true || self.divergence?.isStateDiscarded == true || self.halt != nil
+    }
 }
 
 extension NodeCore {

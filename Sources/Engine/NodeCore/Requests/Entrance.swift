@@ -13,12 +13,14 @@ class Entrance {
             self.isReadPaused = false
             self.paged = self.machine as? any PagedState
             self.evicting = self.machine as? any EvictingState
+            self.describing = self.machine as? any DescribingState
         }
     }
     /// The same, where it lies on the disk.
     final private(set) var paged: (any PagedState)?
     /// The same, if it is a cache.
     final private(set) var evicting: (any EvictingState)?
+    final private(set) var describing: (any DescribingState)?
     /// See `Space.quota`.
     final var quota: Int?
     /// See `Space.diskQuota`.
@@ -59,6 +61,7 @@ class Entrance {
         self.machine = machine
         self.paged = machine as? any PagedState
         self.evicting = machine as? any EvictingState
+        self.describing = machine as? any DescribingState
         self.origin = origin
     }
 

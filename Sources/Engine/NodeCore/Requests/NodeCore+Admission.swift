@@ -62,7 +62,7 @@ extension NodeCore {
     }
 
     private func check(_ kind: RequestKind, _ command: UnsafeRawBufferPointer, in group: Entrance) throws(Refusal) {
-        if group.copy?.divergence?.isStuck ?? false { throw .diverged }
+        if let copy = group.copy, copy.divergence?.isStuck == true || copy.halt != nil { throw .diverged }
         switch kind {
         case .write:
             guard command.count <= self.configuration.maxCommandBytes else { throw .tooLarge }

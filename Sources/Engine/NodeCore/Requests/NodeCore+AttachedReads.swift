@@ -26,7 +26,7 @@ extension NodeCore {
         for command in commands {
             self.call.clearReply()
             self.call.random = self.random.next()
-            let completion = command.withUnsafeBytes { group.machine.read($0, &self.call) }
+            let completion = command.withUnsafeBytes { group.read($0, from: client, &self.call) }
             invariant(completion == .done, "\(group.id): a quick read is not done at once")
             self.call.budget -= self.call.reply.count
             self.giveNotices(of: group, for: client)

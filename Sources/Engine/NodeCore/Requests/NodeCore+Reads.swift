@@ -65,8 +65,9 @@ extension NodeCore {
             self.call.time = group.appliedTime
             self.call.clock = clock
             self.call.random = self.random.next()
-            let completion = machine.read(
-                UnsafeRawBufferPointer(rebasing: queries[item.offset..<item.offset + item.count]), &self.call)
+            let completion = group.read(
+                UnsafeRawBufferPointer(rebasing: queries[item.offset..<item.offset + item.count]), from: item.client,
+                &self.call)
             group.isReadPaused = false
             switch completion {
             case .done:

@@ -94,6 +94,10 @@ extension NodeCore {
     }
 
     package func tailCopied(_ name: String, isDurable: Bool) {
+        if let file = self.containment?.takeFile(named: name) {
+            if isDurable, !self.keptTails.contains(name) { self.tails.kept.append(file) }
+            return
+        }
         guard let tail = self.tails.fetch?.arrived, tail.name == name else { return }
         guard isDurable else {
             (self.tails.fetch!.arrived, self.tails.fetch!.askedAt) = (nil, self.now)

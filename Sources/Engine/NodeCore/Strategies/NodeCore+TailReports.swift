@@ -172,6 +172,7 @@ extension NodeCore {
         of item: TailLedger.Item, in entries: [Quarantine.Record]
     ) -> [(entry: Quarantine.Record, command: CommandList.Command)] {
         let ledger = self.catalog.tails
+        guard !item.isSkippedCommand else { return CommandList.commands(of: entries) }
         return CommandList.commands(of: entries).filter { _, command in
             ledger.end(of: command.run, from: command.origin, into: item.group).map { command.sequence <= $0.answered }
                 ?? item.concerns(command.origin)

@@ -2,12 +2,14 @@ import Accounts
 import Authentication
 import Cache
 import NIOCore
+import Platform
 import Replication
 
 /// A login's rights in one space, resolved once and shared by its connections.
 final class RedisUser {
     let login: Login
     let rules: CommandRules
+    let label: CrashLabel
     /// Follows the arguments of its scripts. Empty if nothing that a script can call is denied.
     let scriptTrailer: [UInt8]
     /// The node's lease, as last seen.
@@ -16,6 +18,7 @@ final class RedisUser {
     init(_ login: Login, in space: String) {
         self.login = login
         self.rules = CommandRules(login.account, in: space)
+        self.label = CrashLabel(login.account.name)
         self.scriptTrailer = login.account.redis == .unrestricted ? [] : self.rules.encoded
     }
 

@@ -6,6 +6,7 @@ import Files
 import Logging
 import NIOCore
 import NIOHTTP1
+import Platform
 import Replication
 
 /// One request and its answer.
@@ -100,7 +101,11 @@ final class Exchange {
             operation = try await self.admitPublic(to: bucket)
         }
         try self.request.checkTarget()
-        try await self.serve(operation, in: bucket, of: buckets)
+        try await RequestWatch(in: self.space, user: self.key?.login?.account.name).runInTask(
+            self.request.method.rawValue, self.request.identity
+        ) {
+            try await self.serve(operation, in: bucket, of: buckets)
+        }
     }
 
     /// Verifies the signature, and that its key may use this method on the bucket.

@@ -21,9 +21,21 @@ extension LocalCluster {
     }
 
     /// Stops the node gracefully if it runs, and returns when it serves again.
-    mutating func restart(_ node: Int) throws {
+    mutating func restart(_ node: Int, options: [String] = []) throws {
         let directory = self.directory
-        try withLocalCluster { try self.restart(node, directory: directory, program: program(), options: []) { _ in } }
+        try withLocalCluster {
+            try self.restart(node, directory: directory, program: program(), options: options) { _ in }
+        }
+    }
+
+    /// Starts the nodes that have died, as a service manager would, without waiting for them.
+    mutating func revive(options: [String]) throws {
+        let directory = self.directory
+        for node in self.nodes where waitpid(node.pid, nil, WNOHANG) != 0 {
+            try withLocalCluster {
+                try self.respawn(node.id, directory: directory, program: program(), options: options)
+            }
+        }
     }
 
     /// Empties the directory of a node that has ended.
@@ -33,10 +45,12 @@ extension LocalCluster {
     }
 
     /// - Parameter address: where the others reach the new node.
-    mutating func addSpare(at address: (LocalNode) throws(LocalClusterError) -> String) throws -> LocalNode {
+    mutating func addSpare(options: [String] = [], at address: (LocalNode) throws(LocalClusterError) -> String) throws
+        -> LocalNode
+    {
         let before = self
         return try withLocalCluster {
-            try self.join(directory: before.directory, program: program(), options: [], progress: { _ in }) {
+            try self.join(directory: before.directory, program: program(), options: options, progress: { _ in }) {
                 node throws(LocalClusterError) in
                 let request = NodeRequest.add(node: "\(node.id)=\(try address(node))", isSpare: true)
                 return try before.ask(.node(request), of: before.nodes[0].id).text!

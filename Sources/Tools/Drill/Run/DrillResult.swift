@@ -46,7 +46,8 @@ package struct DrillResult: Encodable {
         /// - Parameter entries: what the ledger has gained since the injection.
         mutating func compare(with entries: [LedgerEntry]) {
             self.incident = entries.first { entry in
-                entry.kind == self.fault.kind && Set(entry.blamed) == Set(self.targets)
+                self.fault == .crash
+                    ? entry.cause == "crashed" : entry.kind == self.fault.kind && Set(entry.blamed) == Set(self.targets)
             }
             self.other_incidents = entries.filter { [id = self.incident?.id] in $0.id != id }
             let times = [self.incident?.occurred.after, self.injected, self.incident?.occurred.before].compactMap {

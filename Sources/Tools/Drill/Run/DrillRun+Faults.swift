@@ -1,3 +1,5 @@
+import AdminAPI
+import Client
 import FoundationEssentials
 import Glibc
 import LocalCluster
@@ -28,7 +30,8 @@ extension DrillRun {
             try self.cluster.end(node, with: fault == .restart ? SIGTERM : SIGKILL)
             if fault == .wipe { try self.cluster.wipe(node) }
             sleep(2)
-            try self.cluster.restart(node)
+            try self.cluster.restart(node, options: Self.nodeOptions)
+        case .crash: try self.crash(through: node, mark: mark)
         case .freeze:
             mark()
             try self.cluster.send(SIGSTOP, to: node)
@@ -40,13 +43,32 @@ extension DrillRun {
         case .delay: impair(links, .delayed(.milliseconds(500)), seconds: 2 * Self.silenceSeconds)
         case .flip, .delete: try self.damageFile(of: node, deletes: fault == .delete, mark: mark)
         case .replace:
-            let spare = try self.cluster.addSpare { [proxy] spare throws(LocalClusterError) in
+            let spare = try self.cluster.addSpare(options: Self.nodeOptions) {
+                [proxy] spare throws(LocalClusterError) in
                 try proxy.add(node: spare.id, peerPort: spare.peerPort)
             }
             mark()
             try self.cluster.end(node)
             try self.cluster.replace(node, with: spare.id)
             self.workload.replace(node, with: spare)
+        }
+    }
+
+    /// Sends a command that traps, and restarts each node that dies of it until the replicas have skipped it.
+    private func crash(through node: Int, mark: () -> Void) throws {
+        func quarantined() throws -> [String] {
+            let items = try self.cluster.ask(.quarantine(.list), of: node).decoded(QuarantineList.self)?.items ?? []
+            return items.filter { $0.space == "default" }.map(\.id)
+        }
+        let before = try quarantined()
+        let client = try RedisClient(
+            host: "127.0.0.1", port: self.cluster.node(node).redisPort, timeoutMilliseconds: 1000)
+        mark()
+        // Each is another command, since one that has crashed the nodes is refused.
+        _ = try? client.command(["SET", "kintsugi-trap-command", "\(self.random.next())"])
+        try waitUntil("the replicas to skip the command") {
+            try self.cluster.revive(options: Self.nodeOptions)
+            return try !quarantined().allSatisfy(before.contains)
         }
     }
 

@@ -12,6 +12,8 @@ import Terminal
 package final class DrillRun {
     /// Adds spaces of kind `postgres`, which need PostgreSQL to be installed.
     package var usesPostgres = false
+    static let nodeOptions = ["--allow-traps"]
+
     let proxy = PeerProxy()
     var cluster = LocalCluster(nodes: [])
     var workload = Workload([], on: [])
@@ -73,7 +75,7 @@ package final class DrillRun {
             let seed = try ClusterSeed.founding(peers: peers, strategy: .consensus)
             return try LocalCluster.start(
                 directory: directory, count: count, basePort: base, protocols: ["postgres", "s3"], program: program(),
-                options: [],
+                options: Self.nodeOptions,
                 makeSeed: { _ in seed.text }, progress: { _ in })
         }
     }

@@ -1,10 +1,10 @@
 enum Fault: String, CaseIterable, Encodable {
-    case kill, freeze, restart, isolate, cut, deafen, delay, flip, delete, wipe, replace
+    case kill, freeze, restart, isolate, cut, deafen, delay, flip, delete, wipe, replace, crash
 
     /// The kind of incident that the ledger has to record.
     var kind: String {
         switch self {
-        case .kill, .freeze, .restart, .replace: "node"
+        case .kill, .freeze, .restart, .replace, .crash: "node"
         case .isolate, .cut, .deafen, .delay: "network"
         case .flip, .delete, .wipe: "data"
         }
@@ -16,6 +16,7 @@ enum Fault: String, CaseIterable, Encodable {
         case .freeze: "node \(node) frozen"
         case .restart: "node \(node) restarted"
         case .replace: "node \(node) killed and replaced"
+        case .crash: "a command crashes all nodes"
         case .isolate: "node \(node) isolated"
         case .cut: "link \(node)-\(other) cut"
         case .deafen: "links to node \(node) cut one way"

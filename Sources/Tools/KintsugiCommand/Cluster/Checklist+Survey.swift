@@ -1,4 +1,5 @@
 import AdminAPI
+import Catalog
 import Client
 import Console
 import Glibc
@@ -33,7 +34,8 @@ extension Checklist {
         let backups = try decoded(BackupStatus.self, view.askOne(.backup(.status)).text)
         let spaces = try decoded(SpaceList.self, view.askOne(.space(.list)).text).spaces
         let statuses = view.statuses()
-        let verdict = view.overview(of: statuses, ledger: view.ledger(by: statuses))?.verdict
+        let ledger = view.ledger(by: statuses)
+        let verdict = view.overview(of: statuses, ledger: ledger)?.verdict
         let reports = view.reports()
         let stranger = Access(tls: view.access.tls)
         let addresses = ClientAddresses(nodes: nodes, statuses: statuses)
@@ -45,6 +47,7 @@ extension Checklist {
                 .map(\.id),
             // Only a node's own machine has to reach the ports between nodes.
             ports: reports.flatMap { Self.ports(of: $0, addresses, withPeers: target.dir != nil) })
+        self.crashes = ledger?.filter { $0.cause == Incident.Cause.crashed.text } ?? []
         guard let directory = target.dir else { return }
         self.directory = KeptSettings.anchored(directory)
         let holders = Set(spaces.filter { $0.kind == "postgres" }.flatMap(\.nodes))

@@ -1,6 +1,8 @@
 import AdminAPI
 import ByteText
 import Client
+import Console
+import Journal
 import TLS
 import Terminal
 
@@ -54,6 +56,8 @@ struct Checklist {
     var ports: [Port]
     /// Of the node on this machine, if the command was given it.
     var directory: String?
+    /// The latest incidents that have a crash note.
+    var crashes: [LedgerEntry] = []
 
     var findings: [Finding] {
         let checks: [(name: String, run: (inout Check) -> Void)] = [
@@ -61,6 +65,7 @@ struct Checklist {
             ("users", self.checkUsers),
             ("backups", self.checkBackups), ("verification", self.checkVerification), ("zones", self.checkZones),
             ("clocks", self.checkClocks), ("disks", self.checkDisks), ("ports", self.checkPorts),
+            ("crashes", self.checkCrashes),
         ]
         return checks.flatMap { name, run -> [Finding] in
             var check = Check(name: name)
@@ -101,6 +106,14 @@ struct Checklist {
     }
 
     // MARK: Nodes
+
+    private func checkCrashes(_ check: inout Check) {
+        guard let last = self.crashes.last else { return }
+        check.add(
+            .advice, on: Array(Set(self.crashes.flatMap(\.blamed))),
+            "crashed, last in incident \(last.id); each crash has left a note in the data directory, under crashes/",
+            fix: CrashNotes.advice)
+    }
 
     private func checkHealth(_ check: inout Check) {
         if !self.isHealthy { check.add(.problem, self.health, fix: self.command("status")) }

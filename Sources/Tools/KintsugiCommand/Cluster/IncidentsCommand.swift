@@ -42,11 +42,11 @@ struct IncidentsCommand: ParsableCommand {
     }
 
     /// What the node has said of a fault of PostgreSQL that lasts, such as how much room a copy needs. And what a gap or a
-    /// restore has cost.
+    /// restore has cost, or what a node crashed on.
     private static func notes(on incident: IncidentInfo) -> [String] {
-        let isOfArchive = ["archive gap", "restored"].contains(incident.cause)
-        guard isOfArchive || incident.cause == "postgres failed" && incident.state != "closed" else { return [] }
-        return (incident.actions ?? []).filter { !$0.hasSuffix(" is in full service") }.map {
+        let hasStory = ["archive gap", "restored", "crashed", "halted"].contains(incident.cause)
+        guard hasStory || incident.cause == "postgres failed" && incident.state != "closed" else { return [] }
+        return (incident.actions ?? []).filter { !$0.hasSuffix(" is in full service") && !$0.contains(" leads ") }.map {
             "      " + $0.escapedForTerminal()
         }
     }

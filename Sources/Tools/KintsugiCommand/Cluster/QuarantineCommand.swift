@@ -7,7 +7,7 @@ import Terminal
 struct QuarantineCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "quarantine",
-        abstract: "Inspect, replay or delete writes that a primary-backup failover truncated.",
+        abstract: "Inspect, replay or delete writes that a failover truncated or the replicas skipped.",
         discussion: """
             A primary acknowledges writes before its backups have them. Writes that the next primary lacks are kept \
             in quarantine.

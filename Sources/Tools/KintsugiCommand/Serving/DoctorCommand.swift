@@ -2,6 +2,7 @@ import ArgumentParser
 import ByteText
 import Journal
 import Platform
+import Replication
 import Terminal
 
 struct DoctorCommand: ParsableCommand {
@@ -53,6 +54,10 @@ struct DoctorCommand: ParsableCommand {
     private func inspect(_ directory: String) throws {
         let report = DirectoryReport(directory: directory)
         print(self.target.json ? report.json : report.text)
+        if let crash = CrashNotes(in: directory).read().last, !self.target.json {
+            let summary = crash.summary.joined(separator: ", and ").escapedForTerminal()
+            print("Run \(crash.run.run) has crashed: it \(summary). Please \(CrashNotes.advice).")
+        }
         if Files.isLocked(directory + "/LOCK"), !self.target.json {
             note("To check the running cluster instead: kintsugi doctor --dir \(directory.shellQuoted)")
         }

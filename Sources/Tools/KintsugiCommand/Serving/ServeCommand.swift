@@ -37,6 +37,8 @@ struct ServeCommand: AsyncParsableCommand {
     @OptionGroup var flags: SettingFlags
     /// For the temporary node of a restore: its clock starts here, in nanoseconds since 1970.
     @Option(help: .private) var asOf: UInt64?
+    /// For tests and drills. It is no setting, so that no file, variable or earlier start can turn it on.
+    @Flag(help: .private) var allowTraps = false
 
     /// A temporary node reads most pages once, and often shares its machine with a node that serves.
     private static let temporaryPageCacheBytes = 32 << 20
@@ -52,6 +54,7 @@ struct ServeCommand: AsyncParsableCommand {
         if self.asOf != nil { settings.fill(from: [.tls: "off"], source: "the restore") }
         let pageCacheBytes = self.asOf == nil ? nil : Self.temporaryPageCacheBytes
         var configuration = try Self.configuration(from: settings, pageCacheBytes: pageCacheBytes)
+        configuration.allowsTraps = self.allowTraps
         if configuration.tls?.issuer != nil { settings.fill(from: [.tls: "required"], source: "the seed") }
         configuration.onOpen = { [settings, open = configuration.onOpen, directory = configuration.directory] logger in
             try await open?(logger)

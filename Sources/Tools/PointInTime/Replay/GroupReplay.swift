@@ -69,6 +69,7 @@ final class GroupReplay: StreamReplay {
         try room.snapshots.receive(group, head, read: reader.read)
         var replay = LogReplay(room.emptyMachine(for: part.chain.source))
         replay.pause = { usleep(100) }
+        replay.skips = part.chain.source.skips
         let loaded = try room.snapshots.load(group, head.mark) { try replay.load($0) }
         try replay.endLoading(at: head.mark, pages: loaded.pages)
         self.replay = replay

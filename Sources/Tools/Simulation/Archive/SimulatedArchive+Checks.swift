@@ -182,6 +182,7 @@ extension SimulatedArchive {
                     hashKey: HashKey(self.world.cluster), strategy: configuration.strategy,
                     maxLag: configuration.maxLag,
                     founders: configuration.founders))
+        replay.skips = source.skips
         replay.maxKeptReplyBytes = configuration.maxKeptReplyBytes
         replay.snapshotBlockBytes = configuration.snapshotBlockBytes
         return replay

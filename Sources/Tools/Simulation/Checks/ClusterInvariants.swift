@@ -26,6 +26,13 @@ struct ClusterInvariants {
     private(set) var committed: [[(hash: Hash128, term: Term)]] = Self.groups.map { _ in [] }
     private var digests: [Place: Hash128] = [:]
 
+    /// In the default group, from a command whose loss was accepted up to its skip entry. States may differ there.
+    private var exemptions: [CommandKey: Range<LogIndex>] = [:]
+
+    mutating func exemptStates(from index: LogIndex, until skipped: CommandKey) {
+        self.exemptions[skipped] = self.exemptions[skipped] ?? index..<LogIndex.max
+    }
+
     var leaderCount: Int { self.leaders.count }
 
     /// Of the entry that a term's leader has made at an index, if it has.
@@ -40,6 +47,9 @@ struct ClusterInvariants {
             switch record {
             case .entry(let found), .repair(let found): entry = found
             case .truncate, .hardState, .snapshot, .end, .hole, .drop: continue
+            }
+            if entry.group == .default, let key = entry.skippedCommand, let range = self.exemptions[key] {
+                self.exemptions[key] = range.lowerBound..<entry.index
             }
             let place = Place(group: entry.group, index: entry.index, term: entry.term)
             if let known = self.entries.updateValue(entry.hash, forKey: place), known != entry.hash {
@@ -134,6 +144,7 @@ struct ClusterInvariants {
     ) throws {
         guard view.applied > node.checkedApplied[at] else { return }
         node.checkedApplied[at] = view.applied
+        if group == .default, self.exemptions.values.contains(where: { $0.contains(view.applied) }) { return }
         guard node.wrongStates[group] == nil, let digest = core.stateDigest(group) else { return }
         let place = Place(group: group, index: view.applied, term: view.appliedTerm)
         if let known = self.digests.updateValue(digest, forKey: place), known != digest {

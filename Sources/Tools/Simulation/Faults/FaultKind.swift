@@ -82,6 +82,9 @@ package enum FaultKind: String, Sendable, CaseIterable {
     case forgetfulVoter = "forgetful-voter"
     case pauseInTurn = "pause-in-turn"
     case readsChange = "reads-change"
+    // See `SimulatedTraps`.
+    case trap
+    case latentTrap = "latent-trap"
 }
 
 /// How a kind of fault comes into a run.
@@ -287,6 +290,14 @@ extension FaultKind {
             FaultDefinition(
                 weight: 2, explanation: "a space goes back to reads by quorum for a moment",
                 inject: World.injectReadsChange, isOptional: true)
+        case .trap:
+            FaultDefinition(
+                weight: 8, explanation: "a command crashes one, some or all replicas",
+                inject: { world in { world.traps?.injectTrap(&$0) } }, isOptional: true)
+        case .latentTrap:
+            FaultDefinition(
+                weight: 3, explanation: "a command is answered, and crashes the replicas that replay it",
+                inject: { world in { world.traps?.injectLatentTrap(&$0) } }, isOptional: true)
         case .pauseAtRestore:
             .standing(1000, "when restored disks rejoin, the nodes with newer ones stand still", isOptional: true)
         case .deathAtElection:

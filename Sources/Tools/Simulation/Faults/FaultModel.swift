@@ -158,6 +158,16 @@ package struct FaultModel: Sendable, Equatable {
         return model
     }
 
+    /// Commands crash their replicas, and nodes fail in other ways meanwhile.
+    package static var traps: FaultModel {
+        var model = FaultModel.none
+        model.meanInterval = .milliseconds(700)
+        for kind in [FaultKind.trap, .latentTrap] { model[kind] = kind.definition.weight }
+        for kind in [FaultKind.processCrash, .powerCut, .gracefulStop, .pause, .partition, .slowDisk, .transfer, .wipe]
+        { model[kind] = 1 }
+        return model
+    }
+
     /// Second processes come under living nodes' numbers, while connections are made anew.
     package static var twins: FaultModel {
         var model = FaultModel.none
@@ -278,7 +288,7 @@ package struct FaultModel: Sendable, Equatable {
 
 /// As words, separated by commas: first a preset (`default`, `elections`, `disks`, `states`, `rot`,
 /// `full-logs`, `any-file`, `networks`, `nodes`, `strategies`, `tails`, `twins`, `clocks`, `ambushes`, `outages`, `links`,
-/// `rollbacks`, `deletions`, `none`; without one, `none`), then changes:
+/// `rollbacks`, `deletions`, `traps`, `none`; without one, `none`), then changes:
 /// `KIND` with its usual weight, `KIND=WEIGHT`, `no-KIND`, `every=MS` for the mean interval, `swarm` or `steady`.
 extension FaultModel: CustomStringConvertible {
     private static var presets: [(name: String, model: FaultModel)] {
@@ -287,7 +297,7 @@ extension FaultModel: CustomStringConvertible {
             ("states", .states), ("rot", .rot), ("full-logs", .fullLogs), ("any-file", .anyFile),
             ("networks", .networks), ("nodes", .nodes), ("strategies", .strategies),
             ("tails", .tails), ("twins", .twins), ("clocks", .clocks), ("ambushes", .ambushes), ("outages", .outages),
-            ("links", .links), ("rollbacks", .rollbacks), ("deletions", .deletions),
+            ("links", .links), ("rollbacks", .rollbacks), ("deletions", .deletions), ("traps", .traps),
         ]
     }
 

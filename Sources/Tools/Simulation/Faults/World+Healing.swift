@@ -90,6 +90,7 @@ extension World {
             ("files that serve, with all chunks", self.areFilesSettled),
             ("confirmed users and keys", self.isAccessSettled),
             ("an archive that has caught up", self.archive?.isOver ?? true),
+            ("no halted replica", self.traps?.isSettled ?? true),
             ("a complete ledger", self.isLedgerComplete),
             ("the quarantine on all nodes", self.isQuarantineCopied),
             ("right states", self.present.allSatisfy { !self.isWrong($0) && $0.core?.isReady ?? false }),
@@ -115,6 +116,7 @@ extension World {
             }
             text += "; incidents followed \(core.followedIncidents), lacking \(self.lackingIncidents(of: node))"
             text += "; tails untold \(core.untoldTails)"
+            for subject in core.containment?.openCases ?? [] { text += "; halted \(subject)" }
             if self.isZoned { text += "; \(core.pendingBalance)" }
             if !node.wrongStates.isEmpty { text += "; wrong \(node.wrongStates.keys.map { "\($0)" }.sorted())" }
             if !node.wrongFiles.isEmpty { text += "; wrong on disk \(node.wrongFiles.keys.map { "\($0)" }.sorted())" }

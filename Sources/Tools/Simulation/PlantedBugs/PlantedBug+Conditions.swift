@@ -47,6 +47,8 @@ extension PlantedBug {
         case .forgetsPromise: ["reads=lease", "faults=forgetful-voter,every=500", "ticks=600"]
         case .readsByOldClock: ["reads=lease", "faults=pause-in-turn,every=300", "ticks=600"]
 
+        case .provesAfterKill: ["faults=latent-trap,every=2000"]
+
         // Placement.
         case .countsPlacedCopies: ["workload=placed", "nodes=5"]
         case .balancesForEver: ["workload=zoned"]

@@ -1,4 +1,5 @@
 import Database
+import Platform
 import PostgresLanguage
 import SQLText
 
@@ -32,6 +33,7 @@ struct PostgresError: Error {
             self.init(
                 error.code, error.message, detail: error.detail, hint: error.hint, position: error.position)
         case let error as SQLiteError: self.init(error)
+        case let ban as BannedRequest: self.init("XX000", ban.reason)
         case let error as DatabaseError: self.init(error)
         case is LocksLost:
             self.init(

@@ -1,4 +1,5 @@
 import Database
+import Platform
 import PostgresLanguage
 import SQLText
 
@@ -12,6 +13,8 @@ struct Portal {
     var tag = ""
     /// Of its parameters and its result.
     var bytes = 0
+    /// Of the statement with its parameters, for crash notes.
+    var identity: [UInt8] = []
 }
 
 /// Parse, Bind, Describe, Execute, Sync.
@@ -75,10 +78,14 @@ extension PostgresSession {
     private func process(_ message: ClientMessage) throws {
         var reader = MessageReader(message.body)
         switch message.kind {
-        case UInt8(ascii: "P"): try self.parse(&reader)
-        case UInt8(ascii: "B"): try self.bind(&reader)
+        case UInt8(ascii: "P"):
+            try self.watch.run("parse", self.identity(of: message)) { try self.parse(&reader) }
+        case UInt8(ascii: "B"):
+            let identity = self.identity(of: message)
+            try self.watch.run("bind", identity) { try self.bind(&reader, identity) }
         case UInt8(ascii: "D"): try self.describe(&reader)
-        case UInt8(ascii: "E"): try self.run(&reader)
+        case UInt8(ascii: "E"):
+            try self.watch.run("execute", self.identity(of: message)) { try self.run(&reader) }
         case UInt8(ascii: "C"):
             let isStatement = try reader.byte() == UInt8(ascii: "S")
             let name = try reader.string()
@@ -96,6 +103,20 @@ extension PostgresSession {
             if self.block == .idle { self.portals = [:] }
             self.unit = []
             try self.ready()
+        }
+    }
+
+    /// Of Parse, Bind or Execute, without the names of statements and portals, which differ between sessions.
+    private func identity(of message: ClientMessage) -> [UInt8] {
+        let first = message.body.prefix { $0 != 0 }
+        let rest = message.body.dropFirst(first.count + 1)
+        switch message.kind {
+        case UInt8(ascii: "P"): return Self.identity(of: rest)
+        case UInt8(ascii: "B"):
+            let name = rest.prefix { $0 != 0 }
+            let text = self.statements[exactly: String(decoding: name, as: UTF8.self)]?.text ?? ""
+            return Self.identity(of: text.utf8) + Self.identity(of: rest.dropFirst(name.count))
+        default: return self.portals[exactly: String(decoding: first, as: UTF8.self)]?.identity ?? []
         }
     }
 
@@ -130,7 +151,7 @@ extension PostgresSession {
         self.out.message("1")
     }
 
-    private func bind(_ reader: inout MessageReader) throws {
+    private func bind(_ reader: inout MessageReader, _ identity: [UInt8]) throws {
         let portal = try reader.string()
         let name = try reader.string()
         guard var prepared = self.statements[exactly: name] else {
@@ -176,7 +197,7 @@ extension PostgresSession {
         let bytes = values.reduce(0) { $0 + $1.size }
         if !portal.isEmpty { try self.checkRoom(for: bytes) }
         self.portals[exactly: portal] = Portal(
-            prepared: prepared, values: values, formats: try formats(&reader), bytes: bytes)
+            prepared: prepared, values: values, formats: try formats(&reader), bytes: bytes, identity: identity)
         self.out.message("2")
     }
 

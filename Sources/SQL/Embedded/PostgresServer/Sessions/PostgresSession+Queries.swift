@@ -2,6 +2,7 @@ import Accounts
 import Authentication
 import Database
 import Pages
+import Platform
 import PostgresLanguage
 import SQLText
 
@@ -46,7 +47,7 @@ extension PostgresSession {
         let giveUp = Deadline.after(milliseconds: 20_000)
         while true {
             do {
-                try self.runText(text)
+                try self.watch.run("query", Self.identity(of: text.utf8)) { try self.runText(text) }
                 if self.block == .implicit {
                     do { try self.endImplicit() } catch {
                         // Nobody is told that it was done.
@@ -71,6 +72,12 @@ extension PostgresSession {
         try self.ready()
     }
 
+    /// What recognizes a statement or its parameters when they are sent again: their ends, and their length.
+    static func identity(of bytes: some BidirectionalCollection<UInt8>) -> [UInt8] {
+        guard bytes.count > 4096 else { return Array(bytes) }
+        return Array(bytes.prefix(2048)) + Array(bytes.suffix(2048)) + Array("\(bytes.count)".utf8)
+    }
+
     private func runText(_ text: String) throws {
         var isEmpty = true
         for part in try self.onLargeStack(text, { try PostgresLanguage.split(text) }) {
@@ -84,7 +91,7 @@ extension PostgresSession {
     /// The parser's stack grows with the text: a long one gets a thread of its own.
     func onLargeStack<Result>(_ text: String, _ body: @escaping () throws -> Result) throws -> Result {
         guard text.utf8.count > 8 << 10 else { return try body() }
-        return try runOnLargeStack(bytes: 1 << 30, body)
+        return try runOnLargeStack(bytes: 1 << 30, RequestWatch.handOver(body))
     }
 
     // MARK: Statements

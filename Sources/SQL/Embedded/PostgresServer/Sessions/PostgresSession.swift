@@ -31,6 +31,7 @@ final class PostgresSession {
     /// What functions in SQL ask for.
     let facts = Facts()
     var user: String { self.facts.user }
+    lazy var watch = RequestWatch(in: self.facts.database, user: self.user)
     var settings = Settings()
     var settingsAfter: SettingsAfter?
     var locks: [AdvisoryLocks.Hold: HeldLock] = [:]

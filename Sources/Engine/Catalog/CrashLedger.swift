@@ -1,0 +1,169 @@
+package import Replication
+
+/// The nodes' crashes, and the commands that replicas have halted before (docs/decisions/0065-contained-crashes.md).
+package struct CrashLedger: Equatable, Sendable {
+    package struct Crash: Equatable, Sendable {
+        package var node: NodeID
+        package var run: RunMark
+        package var time: WallTime
+        package var request: Fingerprint?
+
+        package init(of node: NodeID, _ note: CrashNote) {
+            self.node = node
+            self.run = note.run
+            self.time = note.time
+            self.request = note.request
+        }
+
+        /// It is over, since the node reports it after its restart.
+        func incident(_ summary: [String], reportedAt time: WallTime) -> Incident {
+            var account = Incident.Account(
+                observer: self.node, episode: self.time.nanoseconds, detected: self.time, window: 0)
+            account.repair = excess(time.nanoseconds, over: self.time.nanoseconds)
+            account.closed = account.repair
+            for action in summary { account.note(action: "node \(self.node) \(action)") }
+            return Incident(
+                kind: .node, cause: .crashed, node: self.node, run: self.run.run, isPlanned: false, accounts: [account])
+        }
+    }
+
+    package struct Command: Hashable, Sendable {
+        package var group: GroupID
+        package var key: CommandKey
+        package var point: LogPoint
+
+        package init(_ key: CommandKey, in group: GroupID, at point: LogPoint) {
+            self.group = group
+            self.key = key
+            self.point = point
+        }
+
+        package var index: LogIndex { self.point.entry.index }
+        /// In the quarantine, once it is skipped.
+        package var fileName: String { "\(self.group.rawValue)-\(self.index)-0-\(self.point.offset).tail" }
+    }
+
+    /// A replica has halted. It promises not to run the command while this stands.
+    package struct Testimony: Equatable, Sendable {
+        package var node: NodeID
+        /// If it has never got past the command: the `Reach.rosterVersion` of its proof.
+        package var proof: UInt64?
+
+        package init(of node: NodeID, proof: UInt64?) {
+            self.node = node
+            self.proof = proof
+        }
+    }
+
+    /// Why the group's leader may have the command skipped.
+    package enum Permission: UInt8, Sendable {
+        /// No replica has got past it, so no client has seen its effect.
+        case proved = 1
+        case lossAccepted = 2
+    }
+
+    package struct Case: Equatable, Sendable {
+        package var command: Command
+        package var halted: [Testimony] = []
+        package var permission: Permission?
+        /// The group's log has the entry that skips it.
+        package var isSkipped = false
+
+        package var maySkip: Bool { self.permission != nil || self.isSkipped }
+        package func testimony(of node: NodeID) -> Testimony? { self.halted.first { $0.node == node } }
+    }
+
+    package enum Change: Equatable, Sendable {
+        case halted(Testimony)
+        /// The node has another program, and wants to try the command again.
+        case withdrawn(NodeID)
+        /// The node's state is past the command.
+        case resumed(NodeID)
+        case lossAccepted
+        case skipped
+    }
+
+    /// The nodes that keep a copy of a group. The version grows whenever one leaves.
+    package typealias Holders = (nodes: [NodeID], version: UInt64)
+
+    package static let banLength = Nanoseconds.seconds(3600)
+    static let maxCrashes = 256
+    static let maxCases = 1000
+
+    /// Both oldest first.
+    package private(set) var crashes: [Crash] = []
+    package private(set) var cases: [Case] = []
+
+    package init() {}
+
+    init(crashes: [Crash], cases: [Case]) {
+        self.crashes = crashes
+        self.cases = cases
+    }
+
+    package subscript(command: Command) -> Case? { self.cases.first { $0.command == command } }
+
+    /// Also true of one that is too old to be kept.
+    package func has(_ crash: Crash) -> Bool {
+        self.crashes.contains { $0.node == crash.node && $0.run == crash.run }
+            || self.crashes.count == Self.maxCrashes && crash.time <= self.crashes[0].time
+    }
+
+    /// For each request that is banned at this time, the last crash on it.
+    package func repeatedCrashes(at now: WallTime) -> [Crash] {
+        func isRecent(_ crash: Crash, at time: WallTime) -> Bool {
+            excess(time.nanoseconds, over: crash.time.nanoseconds) < Self.banLength
+        }
+        return self.crashes.filter { crash in
+            guard crash.request != nil, isRecent(crash, at: now) else { return false }
+            let alike = self.crashes.filter { $0.request == crash.request && isRecent($0, at: crash.time) }
+            return alike.count >= 2 && alike.last == crash
+        }
+    }
+
+    // MARK: Changes
+
+    /// False if it is no news.
+    package mutating func add(_ crash: Crash) -> Bool {
+        guard !self.has(crash) else { return false }
+        self.crashes.insert(crash, at: self.crashes.firstIndex { $0.time > crash.time } ?? self.crashes.count)
+        if self.crashes.count > Self.maxCrashes { self.crashes.removeFirst() }
+        return true
+    }
+
+    package mutating func apply(_ change: Change, to command: Command, heldBy holders: Holders) {
+        var subject = self[command] ?? Case(command: command)
+        guard !subject.isSkipped else { return }
+        switch change {
+        case .halted(let testimony):
+            subject.halted = subject.halted.filter { $0.node != testimony.node } + [testimony]
+            let isProved = holders.nodes.allSatisfy { subject.testimony(of: $0)?.proof == holders.version }
+            if isProved, subject.permission == nil { subject.permission = .proved }
+        case .withdrawn(let node): if !subject.maySkip { subject.halted.removeAll { $0.node == node } }
+        case .resumed(let node): subject.halted.removeAll { $0.node == node }
+        case .lossAccepted: subject.permission = subject.permission ?? .lossAccepted
+        case .skipped: (subject.isSkipped, subject.halted) = (true, [])
+        }
+        subject.halted.removeAll { !holders.nodes.contains($0.node) }
+        self.cases.removeAll { $0.command == command }
+        if subject.isSkipped || !subject.halted.isEmpty { self.cases.append(subject) }
+        if self.cases.count > Self.maxCases { self.cases.remove(at: self.cases.firstIndex(where: \.isSkipped) ?? 0) }
+    }
+}
+
+extension CatalogMachine {
+    package func holders(of group: GroupID) -> CrashLedger.Holders {
+        self.spaces[group]?.placement.map { ($0.holders, $0.version) }
+            ?? (self.register.nodes.map(\.node), self.register.version)
+    }
+
+    package func bans(at now: WallTime) -> [Ban] {
+        let crashes = self.crashes.repeatedCrashes(at: now)
+        let faults = crashes.isEmpty ? [] : self.faults(latest: 4 * CrashLedger.maxCrashes)
+        return crashes.compactMap { crash in
+            let fault = faults.last { $0.crashes.contains { $0.node == crash.node && $0.run == crash.run.run } }
+            let end = WallTime(nanoseconds: saturating(crash.time.nanoseconds, CrashLedger.banLength))
+            return crash.request.map { Ban(on: $0, until: end, incident: fault?.id ?? 0) }
+        }
+    }
+}

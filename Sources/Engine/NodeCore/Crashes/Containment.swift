@@ -1,0 +1,256 @@
+package import Catalog
+import Formats
+import PageStore
+package import Replication
+
+/// Keeps a request that crashes its node from stopping the cluster (docs/decisions/0065-contained-crashes.md).
+///
+/// | A halted replica finds | and then |
+/// |---|---|
+/// | a leader that has got past the command | takes its snapshot |
+/// | the catalog's permission to skip | proposes the skip entry, if it leads |
+/// | that entry agreed | leaves the command out, and goes on |
+/// | that its program is another one | withdraws its testimony, and tries the command again |
+package final class Containment {
+    private static let pauseBeforeAsking = Nanoseconds.milliseconds(500)
+    /// Halted replicas cannot confirm the snapshot that they wait for.
+    private static let patienceForConfirmation = Nanoseconds.seconds(2)
+
+    private unowned let core: NodeCore
+    private var history: CrashHistory
+    /// Commands that this run has left out, until the catalog has that.
+    private var skipped: [CrashLedger.Command] = []
+    /// Their files, on the way to the quarantine.
+    private var unsaved: [KeptTail] = []
+    /// By the groups' ticks, since the last report.
+    private var hasHalted = false
+    private var bans: [Ban] = [] {
+        didSet { if self.bans != oldValue { self.core.effects.events.append(.bansChanged(self.bans)) } }
+    }
+
+    private var ledger: CrashLedger { self.core.catalog.crashes }
+    private var me: NodeID { self.core.configuration.me.node }
+
+    init(_ history: CrashHistory, in core: NodeCore) {
+        self.history = history
+        self.core = core
+    }
+
+    var delaysService: Bool { self.history.delaysService && self.core.hasAgreed(on: .crashContainment) }
+
+    /// The commands that replicas wait before, in the order of their logs.
+    package var openCases: [CrashLedger.Case] {
+        let open = self.ledger.cases.filter { subject in
+            !self.core.hasDropped(subject.command.group)
+                && self.holders(of: subject.command.group).contains { subject.testimony(of: $0) != nil }
+        }
+        return open.sorted { $0.command.point < $1.command.point }
+    }
+
+    package func holders(of group: GroupID) -> [NodeID] { self.core.catalog.holders(of: group).nodes }
+
+    // MARK: Following the catalog
+
+    func opened(_ group: Group) {
+        guard group.id != .system, !group.isSupervised else { return }
+        group.crashGuard = self.history.makeGuard(for: group.id)
+        self.inform(group)
+    }
+
+    func followCatalog() {
+        self.bans = self.core.catalog.bans(at: self.core.wall)
+        for group in self.core.groups { self.inform(group) }
+    }
+
+    private func inform(_ group: Group) {
+        guard let guarded = group.crashGuard, self.core.isCatalogCurrent else { return }
+        let before = guarded.suspects
+        guarded.bans = self.bans
+        guarded.follow(
+            suspects: self.history.suspects(in: group.id, by: self.ledger),
+            rosterVersion: self.core.catalog.holders(of: group.id).version)
+        if let name = self.core.space(of: group.id)?.name { guarded.recorder.record(name: name) }
+        guard guarded.suspects != before || guarded.needsReadIndex else { return }
+        group.isDue = true
+        self.core.effects.wantsTurn = true
+    }
+
+    func askForReadIndex(of group: Group) {
+        let (ticket, now) = (self.core.lastReadTicket + 1, self.core.now)
+        guard group.servedBy != nil, self.core.identity.isProven,
+            group.crashGuard?.asks(
+                group.replica.leader, ticket: ticket, now: now, patience: self.core.patienceForAnswer)
+                == true
+        else { return }
+        self.core.lastReadTicket = ticket
+        group.replica.read(ticket: ticket, now: now, into: &group.effects)
+    }
+
+    // MARK: Applying
+
+    /// The replica has come to a suspect. False if it halts.
+    func leavesOut(_ command: CrashLedger.Command, _ bytes: UnsafeRawBufferPointer, in group: Group) -> Bool {
+        guard group.hasAgreedToSkip(command.key) else {
+            self.halt(group, .before(command))
+            return false
+        }
+        group.crashGuard?.leaveOut(command.key)
+        self.core.effects.events.append(.commandSkipped(group.id, command.index, command.key))
+        self.skipped.append(command)
+        if !self.core.keptTails.contains(command.fileName) { self.quarantine(command, bytes, at: group.appliedTime) }
+        return true
+    }
+
+    func halt(_ group: Group, _ reason: Halt.Reason) {
+        group.halt = Halt(reason: reason)
+        group.isMidEntry = true
+        self.core.effects.events.append(.halted(group.id, group.appliedIndex + 1, hasMissedSkip: reason == .missedSkip))
+    }
+
+    /// As an entry with no other command.
+    private func quarantine(_ command: CrashLedger.Command, _ bytes: UnsafeRawBufferPointer, at time: WallTime) {
+        var (commands, payload): ([UInt8], [UInt8]) = ([], [])
+        commands.append(littleEndian: UInt32(bytes.count))
+        commands += bytes
+        let block = OriginBlock(
+            origin: command.key.origin, run: command.key.run, firstSequence: command.key.sequence, lowestUnanswered: 0,
+            count: 1, commands: commands)
+        CommandsPayload.append(block, to: &payload)
+        let entry = Entry(
+            group: command.group, index: command.index, term: command.point.entry.term, time: time, kind: .commands,
+            payload: payload, previousHash: .zero, key: HashKey(self.core.configuration.cluster))
+        let item = Quarantine.Item(group: command.group, entries: [Quarantine.Record(entry)])
+        self.unsaved.append(KeptTail(name: command.fileName, item))
+        self.core.effects.snapshots.append(.copyTail(name: command.fileName, Quarantine.encode(command.group, [entry])))
+    }
+
+    /// The disk has answered for a file of the quarantine. Nil if that is no skipped command's.
+    func takeFile(named name: String) -> KeptTail? {
+        self.unsaved.firstIndex { $0.name == name }.map { self.unsaved.remove(at: $0) }
+    }
+
+    // MARK: Ways out
+
+    /// At the group's ticks.
+    func supervise(_ group: Group) {
+        guard let halt = group.halt else { return self.offerState(of: group) }
+        self.hasHalted = true
+        self.book(halt, of: group)
+        guard group.incoming == nil else { return }
+        if let command = halt.command {
+            if group.crashGuard?.isSuspect(command.key) == false || group.hasAgreedToSkip(command.key) {
+                return group.halt = nil
+            }
+            if self.ledger[command]?.maySkip == true { self.proposeSkip(of: command.key, in: group) }
+        }
+        guard let leader = group.replica.leader?.node, leader != self.me,
+            halt.askedForStateAt.map({ self.core.now - $0 >= Self.pauseBeforeAsking }) ?? true,
+            let index = group.indexPastHalt
+        else { return }
+        group.halt?.askedForStateAt = self.core.now
+        self.core.effects.messages.append((leader, .snapshotWanted(group: group.id, atLeast: index)))
+    }
+
+    /// A log without holes shows that it is the only such entry.
+    private func proposeSkip(of key: CommandKey, in group: Group) {
+        guard group.isLeader, group.replica.hasCommittedInTerm, group.replica.isWhole, group.skipEntry(of: key) == nil
+        else { return }
+        _ = group.replica.propose(
+            .checkpoint, payload: SkipPayload.encode(key), wall: self.core.time(of: group), now: self.core.now,
+            into: &group.effects)
+    }
+
+    private func offerState(of group: Group) {
+        guard let pending = group.checkpoint.pending.last, group.hasState,
+            self.core.now - group.checkpoint.waitsSince >= Self.patienceForConfirmation
+        else { return }
+        let isAwaited = self.openCases.map(\.command).contains {
+            $0.group == group.id && $0.index <= pending.mark.index && $0.index > group.checkpoint.durable?.index ?? 0
+        }
+        if isAwaited { self.core.adoptUnconfirmed(pending, of: group) }
+    }
+
+    // MARK: Reports
+
+    private func book(_ halt: Halt, of group: Group) {
+        guard !halt.isBooked, self.core.hasAgreed(on: .crashContainment),
+            halt.command.flatMap({ self.ledger[$0] })?.isSkipped != true
+        else { return }
+        group.halt?.isBooked = true
+        let (name, index) = (self.core.space(of: group.id)?.name ?? "\(group.id)", group.appliedIndex + 1)
+        let action =
+            halt.command == nil
+            ? "\(name) is rebuilt, as it had run the command that entry \(index) skips"
+            : "\(name) halted before a command of entry \(index)"
+        self.core.incidents.damaged(
+            .halted, run: self.core.configuration.run, window: 0, now: self.core.now, wall: self.core.wall)
+        self.core.incidents.repaired(.halted, bytes: 0, action: action)
+    }
+
+    /// The spaces that no node serves, because their leaders have halted too.
+    var spacesOut: [GroupID] {
+        let out = self.core.groups.filter { group in
+            guard let command = group.halt?.command else { return false }
+            return group.replica.leader.map { self.ledger[command]?.testimony(of: $0.node) != nil } ?? true
+        }
+        return out.map(\.id)
+    }
+
+    /// After the groups' ticks.
+    func tick() {
+        if !self.core.isCatalogCurrent, self.core.catalogQuestion == .none { self.core.askWhetherCatalogIsCurrent() }
+        if self.bans.contains(where: { $0.until <= self.core.wall }) { self.followCatalog() }
+        guard self.hasHalted || self.history.hasUnreported || !self.skipped.isEmpty || !self.ledger.cases.isEmpty
+        else { return }
+        self.report()
+        guard self.hasHalted, self.skipped.isEmpty, !self.core.groups.contains(where: { $0.isMidEntry }) else { return }
+        self.hasHalted = false
+        self.core.incidents.repairedAll(.halted, now: self.core.now)
+    }
+
+    /// With nothing under way, this node's copy of the catalog has all that it has reported.
+    private func report() {
+        let system = self.core.system
+        guard self.core.hasAgreed(on: .crashContainment), self.core.isCatalogCurrent, system.origin.state == .open,
+            system.origin.isEmpty
+        else { return }
+        for command in self.skipped where self.ledger[command]?.isSkipped == true {
+            self.skipped.removeAll { $0 == command }
+            guard let item = self.core.catalog.tails.item(with: command.fileName, of: nil) else { continue }
+            let action = "the command of entry \(command.index) is skipped, and kept as q-\(item.number)"
+            self.core.incidents.repaired(.halted, bytes: 0, action: action)
+        }
+        let halted = self.hasHalted ? self.core.groups.compactMap { $0.halt?.command } : []
+        let commands = self.ledger.cases.filter { !$0.isSkipped }.map(\.command)
+        var reports = self.history.takeReports(lacking: self.ledger)
+        for command in commands + (halted + self.skipped).filter({ self.ledger[$0] == nil }) {
+            if let change = self.change(to: command) { reports.append(.halt(command, change)) }
+        }
+        for report in reports {
+            report.encoded().withUnsafeBytes { system.origin.append($0, for: 0, now: self.core.now) }
+            system.isDue = true
+        }
+    }
+
+    /// What the catalog lacks about a command that it does not have as skipped.
+    private func change(to command: CrashLedger.Command) -> CrashLedger.Change? {
+        if self.skipped.contains(command) || self.core.keptTails.contains(command.fileName) { return .skipped }
+        let known = self.ledger[command]
+        let told = known?.testimony(of: self.me)
+        guard let group = self.core.groups[command.group], group.halt?.command == command else {
+            let isPast = self.core.groups[command.group].map {
+                $0.hasState && $0.appliedPosition >= command.point.entry
+            }
+            return told != nil && isPast ?? true ? .resumed(self.me) : nil
+        }
+        guard self.history.isFatal(command) || known?.maySkip == true else {
+            return told == nil ? nil : .withdrawn(self.me)
+        }
+        // A failover may still truncate an entry that is not agreed.
+        guard command.index <= group.replica.agreedIndex, self.holders(of: group.id).contains(self.me) else {
+            return nil
+        }
+        let testimony = CrashLedger.Testimony(of: self.me, proof: group.crashGuard?.proof(before: command.point))
+        return testimony == told ? nil : .halted(testimony)
+    }
+}

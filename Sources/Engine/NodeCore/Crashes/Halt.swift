@@ -1,0 +1,26 @@
+import Catalog
+import Replication
+
+/// A replica applies nothing further, and serves nobody. It keeps its log and its vote.
+struct Halt {
+    enum Reason: Equatable {
+        /// The next command may crash the node.
+        case before(CrashLedger.Command)
+        /// The next entry skips a command that this state has run.
+        case missedSkip
+    }
+
+    let reason: Reason
+    var askedForStateAt: Instant?
+    var isBooked = false
+
+    var command: CrashLedger.Command? { if case .before(let command) = self.reason { command } else { nil } }
+}
+
+extension Group {
+    /// Of a halted replica: the least index of a snapshot that lets it go on. One from between a command and its skip entry
+    /// has the command's effect, and would replace what may be the only state that lacks it.
+    var indexPastHalt: LogIndex? {
+        self.halt.map { $0.command.flatMap { self.skipEntry(of: $0.key) } ?? self.appliedIndex + 1 }
+    }
+}

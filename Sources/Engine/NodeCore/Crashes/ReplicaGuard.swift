@@ -1,0 +1,86 @@
+import Replication
+
+/// What one replica needs in order to survive a command that crashes it: which commands it must not run, and how far it
+/// can prove never to have come.
+///
+/// The journal is no such proof, since a replica may apply an entry before its own disk has it. So a run either inherits
+/// its reach from a crash note, or asks for a read index: whatever earlier runs applied was committed by then. It asks
+/// again when a node leaves, which covers what that node applied.
+final class ReplicaGuard {
+    let recorder: any ReplicaRecorder
+    /// Commands that it stops before. Nil until the catalog is current: nothing is applied meanwhile.
+    private(set) var suspects: Set<CommandKey>?
+    /// Commands that the state has left out, and whose skip entries it has not reached.
+    private var leftOut: Set<CommandKey> = []
+    /// A command has paused. The state has a part of its effect, so it can no longer be left out.
+    private var isMidCommand = false
+    var bans: [Ban] = []
+
+    private var point: LogPoint
+    /// The roster's version for which `point` holds, and the present one.
+    private var provedVersion: UInt64?
+    private var rosterVersion: UInt64?
+    private var question: (ticket: UInt64, leader: MemberID?, at: Instant)?
+
+    init(_ recorder: any ReplicaRecorder, inheriting reach: Reach?) {
+        self.recorder = recorder
+        self.point = reach?.point ?? LogPoint()
+        self.provedVersion = reach?.rosterVersion
+        if let reach { recorder.record(reach) }
+    }
+
+    func follow(suspects: Set<CommandKey>, rosterVersion: UInt64) {
+        if rosterVersion != self.rosterVersion { self.question = nil }
+        self.suspects = suspects
+        self.rosterVersion = rosterVersion
+    }
+
+    var isInformed: Bool { self.suspects != nil }
+
+    func isSuspect(_ key: CommandKey) -> Bool {
+        self.suspects?.isEmpty == false && !self.isMidCommand && self.suspects?.contains(key) == true
+    }
+
+    // MARK: Proof
+
+    func ran(at point: LogPoint, isDone: Bool) {
+        self.isMidCommand = !isDone
+        if isDone { self.reached(LogPoint(point.entry, offset: point.offset + 1)) }
+    }
+
+    func reached(_ point: LogPoint) {
+        self.point = max(self.point, point)
+        if let provedVersion { self.recorder.record(Reach(self.point, rosterVersion: provedVersion)) }
+    }
+
+    /// See `CrashLedger.Testimony.proof`.
+    func proof(before command: LogPoint) -> UInt64? { self.point <= command ? self.provedVersion : nil }
+
+    var needsReadIndex: Bool { self.rosterVersion != nil && self.rosterVersion != self.provedVersion }
+
+    /// False while an earlier question may still be answered.
+    func asks(_ leader: MemberID?, ticket: UInt64, now: Instant, patience: Nanoseconds) -> Bool {
+        if let question, question.leader == leader, now - question.at < patience { return false }
+        self.question = (ticket, leader, now)
+        return true
+    }
+
+    func answered(_ ticket: UInt64, with position: LogPosition) {
+        guard self.question?.ticket == ticket else { return }
+        self.question = nil
+        self.provedVersion = self.rosterVersion
+        self.reached(LogPoint(after: position))
+    }
+
+    // MARK: Skips
+
+    /// No snapshot is taken meanwhile, because it would not tell whether it has the command's effect.
+    var awaitsSkipEntry: Bool { !self.leftOut.isEmpty }
+
+    func leaveOut(_ key: CommandKey) { self.leftOut.insert(key) }
+
+    /// False if the state has run the command.
+    func reachedSkipEntry(of key: CommandKey) -> Bool { self.leftOut.remove(key) != nil }
+
+    func stateReplaced() { (self.leftOut, self.isMidCommand) = ([], false) }
+}

@@ -1,0 +1,202 @@
+import Cache
+import Catalog
+import NodeCore
+import Replication
+
+/// Commands that crash some or all replicas, the notes that they leave, and an operator for what cannot be proved.
+///
+/// A core cannot be stopped in the middle of a turn. So its note is taken at the trap, and the turn's effects are dropped.
+final class SimulatedTraps {
+    private struct Command: Hashable {
+        var group: GroupID
+        var key: CommandKey
+    }
+
+    private struct Poison {
+        /// The nodes that trap on it.
+        var victims: Set<Int>
+        /// Its first run succeeds. It writes a key that no check reads, so that its loss can be accepted.
+        var isLatent = false
+        /// Some replica got past it, so a client may have seen its effect.
+        var hasRun = false
+        var isLossAccepted = false
+        var isSkipped = false
+    }
+
+    private static let latentCommand = CommandCoding.encode(.incr, [Array("latent".utf8)])
+    private static let client = NodeChanges.firstClient + 1 << 40
+    private static let maxPoisons = 3
+
+    private unowned let world: World
+    private var random: Random
+    private var poisons: [Command: Poison] = [:]
+    private var seen: Set<Command> = []
+    /// The next new command traps on these nodes; with `skipsDefault`, the next of another space.
+    private var armed: (victims: Set<Int>, skipsDefault: Bool)?
+    private var release = 1
+    private var processes: [Int: TrappingProcess] = [:]
+    private var notes: [MemberID: [CrashNote]] = [:]
+    private(set) var report = TrapReport()
+
+    init(_ world: World) {
+        self.world = world
+        self.random = Random(seed: world.options.seed ^ 0x7472_6170)
+        self.watch()
+    }
+
+    // MARK: Faults
+
+    func injectTrap(_ draw: inout Random) {
+        let nodes = Array(self.world.nodes.indices).shuffled(using: &draw)
+        let count = draw.chance(1, in: 2) ? nodes.count : 1 + Int(draw.below(UInt64(nodes.count)))
+        let hasSpaces = self.world.database != nil || self.world.files != nil || self.world.placed != nil
+        self.armed = (Set(nodes.prefix(count)), hasSpaces)
+    }
+
+    /// One node stands still, and so keeps its state, or is killed like the others. They have to replay the command.
+    func injectLatentTrap(_ draw: inout Random) {
+        let origin = self.world.nodes[Int(draw.below(UInt64(self.world.nodes.count)))]
+        guard self.poisons.count < Self.maxPoisons, self.submit(Self.latentCommand, to: .default, at: origin) else {
+            return
+        }
+        let keepsState = draw.chance(1, in: 2)
+        self.world.after(.milliseconds(40)) { [self] world in
+            guard world.phase == .faults else { return }
+            for (command, poison) in self.poisons where poison.isLatent {
+                self.poisons[command]?.victims = Set(world.nodes.indices)
+            }
+            if keepsState { world.pause(origin, for: .seconds(5)) }
+            for node in world.nodes where !keepsState || node !== origin { self.restart(node) }
+        }
+    }
+
+    private func restart(_ node: SimulatedNode) {
+        guard node.isRunning else { return }
+        self.world.kill(node, &self.random)
+        self.world.after(self.random.below(.milliseconds(200)), .start(node.index, life: node.life))
+    }
+
+    private func submit(_ command: [UInt8], to group: GroupID, at node: SimulatedNode) -> Bool {
+        guard let core = node.core, !node.isPaused else { return false }
+        self.world.begin(node)
+        self.world.scheduleTurn(node)
+        defer { core.closed(Self.client) }
+        return command.withUnsafeBytes { (try? core.submit(.write, command: $0, from: Self.client, to: group)) != nil }
+    }
+
+    // MARK: Processes
+
+    func history(of node: SimulatedNode, after previous: RunMark?) -> CrashHistory {
+        let blank = CrashNote(build: "\(self.release)", run: node.run, time: node.wall(at: self.world.now))
+        let process = TrappingProcess(blank) { [unowned self, index = node.index] in self.traps($0, in: $1, at: index) }
+        self.processes[node.index] = process
+        var notes = self.notes[node.member] ?? []
+        if self.world.options.bug == .provesAfterKill, let previous, notes.last?.run != previous {
+            notes.append(CrashNote(build: blank.build, run: previous, time: blank.time))
+            notes[notes.count - 1].reaches[.default] = Reach(LogPoint(), rosterVersion: 0)
+        }
+        return CrashHistory(
+            of: node.member.node, notes: notes, build: blank.build, previousRun: previous,
+            makeRecorder: process.recorder)
+    }
+
+    private func traps(_ work: MachineWork, in group: GroupID, at node: Int) -> Bool {
+        guard let command = work.command.map({ Command(group: group, key: $0) }) else { return false }
+        if self.seen.insert(command).inserted, self.world.phase == .faults, self.poisons.count < Self.maxPoisons {
+            if work.bytes.elementsEqual(Self.latentCommand) {
+                self.poisons[command] = Poison(victims: [], isLatent: true)
+            } else if let armed, group != .default || !armed.skipsDefault {
+                self.poisons[command] = Poison(victims: armed.victims)
+                self.armed = nil
+            }
+        }
+        if self.poisons[command]?.victims.contains(node) == true { return true }
+        self.poisons[command]?.hasRun = true
+        return false
+    }
+
+    /// Whether the node has trapped in this turn. Its supervisor then starts it again.
+    func endsTurn(of node: SimulatedNode) -> Bool {
+        guard var note = self.processes[node.index]?.note else { return false }
+        note.time = node.wall(at: self.world.now)
+        self.notes[node.member, default: []].append(note)
+        self.report.traps += 1
+        self.world.note(.trapped, node, note.command?.group.rawValue ?? 0)
+        self.restart(node)
+        return true
+    }
+
+    /// Notes are not synced.
+    func lostPower(_ node: SimulatedNode) {
+        if self.random.chance(1, in: 2) { _ = self.notes[node.member]?.popLast() }
+    }
+
+    // MARK: The operator
+
+    private func watch() {
+        self.world.after(.milliseconds(300)) { [unowned self] world in
+            self.watch()
+            let awake = world.present.filter { $0.isRunning && !$0.isPaused }
+            guard let node = awake.first, let containment = node.core?.containment else { return }
+            for subject in containment.openCases where !subject.maySkip {
+                let silent = containment.holders(of: subject.command.group).filter { subject.testimony(of: $0) == nil }
+                if silent.allSatisfy({ world.nodes[Int($0.rawValue) - 1].isPaused }) { self.decide(subject, at: node) }
+            }
+        }
+    }
+
+    /// Accepts a loss where the checks can bear it, and otherwise installs a release without the bug.
+    private func decide(_ subject: CrashLedger.Case, at node: SimulatedNode) {
+        let command = Command(group: subject.command.group, key: subject.command.key)
+        guard let poison = self.poisons[command], !poison.victims.isEmpty else { return }
+        let mayLose =
+            poison.isLatent
+            ? self.world.archive == nil : !poison.hasRun && poison.victims.count == self.world.nodes.count
+        if mayLose, poison.isLossAccepted || self.random.chance(2, in: 3) {
+            guard self.submit(CatalogCommand.halt(subject.command, .lossAccepted).encoded(), to: .system, at: node)
+            else { return }
+            self.report.lossesAccepted += 1
+            self.poisons[command]?.isLossAccepted = true
+            if poison.isLatent { self.world.invariants.exemptStates(from: subject.command.index, until: command.key) }
+        } else {
+            self.report.upgrades += 1
+            self.release += 1
+            self.poisons[command]?.victims = []
+            for node in self.world.nodes { self.restart(node) }
+        }
+    }
+
+    // MARK: Checks
+
+    func halted(hasMissedSkip: Bool) {
+        if hasMissedSkip { self.report.missedSkips += 1 } else { self.report.halts += 1 }
+    }
+
+    func checkSkip(of key: CommandKey, in group: GroupID) throws {
+        let command = Command(group: group, key: key)
+        guard let poison = self.poisons[command], !poison.hasRun || poison.isLossAccepted else {
+            throw Violation(.skipsOnlyUnseen, "\(key) of group \(group) is skipped, and a replica had got past it")
+        }
+        if !poison.isSkipped { self.report.skips += 1 }
+        self.poisons[command]?.isSkipped = true
+    }
+
+    /// No replica is halted by any node's catalog, and each lists the skipped commands in its quarantine.
+    var isSettled: Bool {
+        self.world.present.allSatisfy { node in
+            guard let core = node.core else { return false }
+            let skipped = self.poisons.count { $0.value.isSkipped && !core.hasDropped($0.key.group) }
+            return core.containment?.openCases.isEmpty == true
+                && core.listedTails.count(where: \.isSkippedCommand) >= skipped
+        }
+    }
+}
+
+package struct TrapReport: Sendable, Equatable {
+    package var traps = 0
+    package var halts = 0
+    package var skips = 0
+    package var missedSkips = 0
+    package var lossesAccepted = 0
+    package var upgrades = 0
+}
