@@ -55,6 +55,8 @@ mkdir "$share/doc/kintsugi/manual"
 cp -r README.md CHANGELOG.md SECURITY.md docs "$share/doc/kintsugi/manual"
 chmod -R u=rwX,go=rX "$root"
 mkdir -p "$out"
+# The packaged program is stripped. These name the functions in its crash notes.
+objcopy --only-keep-debug --compress-debug-sections "$binary" "$out/kintsugi-$version-linux-$architecture.symbols"
 tarball=kintsugi-$version-linux-$architecture.tar.gz package=kintsugi_${version}_$architecture.deb
 tar --create --use-compress-program "gzip -n$gzip_level" --owner=0 --group=0 --sort=name --file "$out/$tarball" \
   --transform 's#^LICENSE#share/doc/kintsugi/LICENSE#' LICENSE --directory "$root/usr" bin lib share

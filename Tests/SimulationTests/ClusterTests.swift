@@ -184,6 +184,7 @@ import Testing
         case .balancesForEver: [.balanced]
         case .countsPlacedCopies: [.majorityHasIt]
         case .servesByCatalog: [.oneShardASlot]
+        case .provesAfterKill: [.skipsOnlyUnseen]
         case .countsLeaseFromGrant, .forgetsPromise, .readsByOldClock: [.leasesEndInTime]
         case .keepsTrackedValues: [.noStaleValues]
         case .readsWithoutCopy: [.linearizability]

@@ -1,5 +1,6 @@
 package import Files
 import NIOCore
+import Platform
 package import Replication
 
 /// Keeps `NodeRooms` current, and lets into the log what `BucketRoom` admits.
@@ -130,6 +131,7 @@ extension ChunkStore {
         guard let demand = command.demand else { return try await client.send(command, to: group) }
         let entry = Entry(
             group: group, bytes: command.encoded, demand: demand, deadline: Self.now + Self.packingPatience)
+        try RequestWatch(in: group).check(entry.bytes)
         let answer: SpaceAnswer = try await client.onCore { node, answer in
             self.admit(entry, node.gateway, node.spaces, answer)
         }

@@ -7,15 +7,15 @@ import Replication
 extension AdminService {
     /// The commands that replicas have halted before. Nil if there are none.
     var haltedCommands: [HaltedCommand]? {
-        guard let containment = self.core.containment, !containment.openCases.isEmpty else { return nil }
-        return containment.openCases.map { subject in
-            let halted = subject.halted.map(\.node)
-            let running = containment.holders(of: subject.command.group).filter(self.core.isUp)
-            return HaltedCommand(
-                space: self.node.name(of: subject.command.group), index: subject.command.index,
-                nodes: halted.sorted().map(\.number),
-                needs_operator: !subject.maySkip && running.allSatisfy(halted.contains))
-        }
+        let commands = self.core.containment?.openCases.map(self.describe) ?? []
+        return commands.isEmpty ? nil : commands
+    }
+
+    private func describe(_ subject: CrashLedger.Case) -> HaltedCommand {
+        HaltedCommand(
+            space: self.node.name(of: subject.command.group), index: subject.command.index,
+            nodes: subject.halted.map(\.node.number).sorted(),
+            needs_operator: self.core.containment?.needsOperator(subject) == true)
     }
 
     /// Permits the skip of the command that a space has halted before, although a client may have seen its effect.
@@ -24,17 +24,15 @@ extension AdminService {
         guard let space = self.core.spaces.first(where: { $0.name == name }) else {
             return refuse("there is no space '\(name)'")
         }
-        // An earlier command is one that some replica has got past.
-        guard let subject = self.core.containment?.openCases.last(where: { $0.command.group == space.group.id }),
-            let halted = self.haltedCommands?.last(where: { $0.space == name })
-        else {
-            return refuse("'\(name)' has not halted before a command: `kintsugi status` names the spaces that have")
-        }
-        guard !subject.maySkip else { return completion(.success(.skipped(halted))) }
-        guard halted.needs_operator else {
+        let cases = self.core.containment?.openCases.filter { $0.command.group == space.group.id } ?? []
+        guard let subject = cases.first(where: { $0.maySkip || self.describe($0).needs_operator }) else {
             return refuse(
-                "a running replica of '\(name)' has not halted, and may get past the command: try again later")
+                cases.isEmpty
+                    ? "'\(name)' has not halted before a command: `kintsugi status` names the spaces that have"
+                    : "a running replica of '\(name)' has not halted, and may get past the command: try again later")
         }
+        let halted = self.describe(subject)
+        guard !subject.maySkip else { return completion(.success(.skipped(halted))) }
         let me = self.node.identity.node
         let change = Incident.GroupChange(
             group: space.group.id, from: me, to: me, term: subject.command.point.entry.term)

@@ -47,7 +47,19 @@ package final class Containment {
         return open.sorted { $0.command.point < $1.command.point }
     }
 
-    package func holders(of group: GroupID) -> [NodeID] { self.core.catalog.holders(of: group).nodes }
+    /// Whether it is the first command that its space waits before, and no running replica is left to get past it.
+    package func needsOperator(_ subject: CrashLedger.Case) -> Bool {
+        let cases = self.cases(holdingUp: subject.command.group)
+        let running = self.holders(of: subject.command.group).filter(self.core.isUp)
+        return cases.first == subject && !subject.maySkip
+            && running.allSatisfy { node in cases.contains { $0.testimony(of: node) != nil } }
+    }
+
+    private func cases(holdingUp group: GroupID) -> [CrashLedger.Case] {
+        self.openCases.filter { $0.command.group == group && $0.halted.contains { self.core.isUp($0.node) } }
+    }
+
+    private func holders(of group: GroupID) -> [NodeID] { self.core.catalog.holders(of: group).nodes }
 
     // MARK: Following the catalog
 
@@ -141,7 +153,7 @@ package final class Containment {
             if group.crashGuard?.isSuspect(command.key) == false || group.hasAgreedToSkip(command.key) {
                 return group.halt = nil
             }
-            if self.ledger[command]?.maySkip == true { self.proposeSkip(of: command.key, in: group) }
+            if group.isLeader { self.lead(group, haltedBefore: command) }
         }
         guard let leader = group.replica.leader?.node, leader != self.me,
             halt.askedForStateAt.map({ self.core.now - $0 >= Self.pauseBeforeAsking }) ?? true,
@@ -151,9 +163,18 @@ package final class Containment {
         self.core.effects.messages.append((leader, .snapshotWanted(group: group.id, atLeast: index)))
     }
 
+    /// Only a replica that has not run a command may have it skipped, because the others will need its state.
+    private func lead(_ group: Group, haltedBefore command: CrashLedger.Command) {
+        if self.ledger[command]?.maySkip == true { return self.proposeSkip(of: command.key, in: group) }
+        guard let first = self.cases(holdingUp: group.id).first, first.maySkip, !group.replica.isTransferring,
+            let node = first.halted.map(\.node).first(where: { $0 != self.me && self.core.isUp($0) })
+        else { return }
+        _ = group.replica.transfer(to: node, now: self.core.now, into: &group.effects)
+    }
+
     /// A log without holes shows that it is the only such entry.
     private func proposeSkip(of key: CommandKey, in group: Group) {
-        guard group.isLeader, group.replica.hasCommittedInTerm, group.replica.isWhole, group.skipEntry(of: key) == nil
+        guard group.replica.hasCommittedInTerm, group.replica.isWhole, group.skipEntry(of: key) == nil
         else { return }
         _ = group.replica.propose(
             .checkpoint, payload: SkipPayload.encode(key), wall: self.core.time(of: group), now: self.core.now,

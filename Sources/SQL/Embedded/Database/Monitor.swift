@@ -105,7 +105,9 @@ package struct Deadline: Comparable, Sendable {
     package static func after(milliseconds: Int) -> Deadline { self.now.advanced(milliseconds: milliseconds) }
 
     func advanced(milliseconds: Int) -> Deadline {
-        Deadline(nanoseconds: self.nanoseconds + UInt64(milliseconds) * 1_000_000)
+        // A client may ask for more than the clock will ever show.
+        guard milliseconds < 1 << 42 else { return .never }
+        return Deadline(nanoseconds: self.nanoseconds + UInt64(milliseconds) * 1_000_000)
     }
 
     package static func < (one: Deadline, other: Deadline) -> Bool { one.nanoseconds < other.nanoseconds }

@@ -138,9 +138,12 @@ final class SimulatedTraps {
             self.watch()
             let awake = world.present.filter { $0.isRunning && !$0.isPaused }
             guard let node = awake.first, let containment = node.core?.containment else { return }
-            for subject in containment.openCases where !subject.maySkip {
-                let silent = containment.holders(of: subject.command.group).filter { subject.testimony(of: $0) == nil }
-                if silent.allSatisfy({ world.nodes[Int($0.rawValue) - 1].isPaused }) { self.decide(subject, at: node) }
+            // A node that is down will be back in a moment.
+            guard world.present.allSatisfy({ $0.isPaused || $0.isRunning && node.core!.isUp($0.member.node) }) else {
+                return
+            }
+            if let subject = containment.openCases.first(where: containment.needsOperator) {
+                self.decide(subject, at: node)
             }
         }
     }

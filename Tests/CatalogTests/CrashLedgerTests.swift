@@ -1,0 +1,73 @@
+import Catalog
+import Replication
+import Testing
+
+struct CrashLedgerTests {
+    private let command = CrashLedger.Command(
+        CommandKey(origin: NodeID(1), run: 2, sequence: 3), in: .default,
+        at: LogPoint(LogPosition(term: 4, index: 5), offset: 6))
+
+    private func outcome(of changes: [CrashLedger.Change]) -> CrashLedger.Case? {
+        var ledger = CrashLedger()
+        for change in changes { ledger.apply(change, to: self.command, heldBy: ([NodeID(1), NodeID(2)], 7)) }
+        return ledger[self.command]
+    }
+
+    private func halted(_ node: UInt32, proof: UInt64? = 7) -> CrashLedger.Change {
+        .halted(CrashLedger.Testimony(of: NodeID(node), proof: proof))
+    }
+
+    private func crash(run: Run, minute: UInt64, request: UInt8 = 1) -> CrashLedger.Crash {
+        var note = CrashNote(build: "", run: RunMark(run: run, token: 1), time: Self.time(minute))
+        note.request = Fingerprint(of: [request])
+        return CrashLedger.Crash(of: NodeID(1), note)
+    }
+
+    private static func time(_ minute: UInt64) -> WallTime { WallTime(nanoseconds: .seconds(60 * minute)) }
+
+    @Test func aSkipNeedsAProofOfEveryHolderForThePresentRoster() {
+        #expect(self.outcome(of: [self.halted(1), self.halted(2)])?.permission == .proved)
+        for other in [self.halted(1), self.halted(3), self.halted(2, proof: nil), self.halted(2, proof: 6)] {
+            #expect(self.outcome(of: [self.halted(1), other])?.maySkip == false)
+        }
+    }
+
+    @Test func aTestimonyCanBeWithdrawnOnlyBeforeThePermission() {
+        #expect(self.outcome(of: [self.halted(1), .withdrawn(NodeID(1)), self.halted(2)])?.maySkip == false)
+        #expect(self.outcome(of: [self.halted(1), self.halted(2), .withdrawn(NodeID(1))])?.halted.count == 2)
+    }
+
+    @Test func aPermissionEndsWithTheHaltAndASkipNever() {
+        #expect(self.outcome(of: [self.halted(1), .lossAccepted, .resumed(NodeID(1))]) == nil)
+        #expect(self.outcome(of: [self.halted(1), .skipped, .resumed(NodeID(1))])?.isSkipped == true)
+    }
+
+    @Test func twoCrashesWithinAnHourBanARequestForAnHour() {
+        var ledger = CrashLedger()
+        for crash in [self.crash(run: 1, minute: 0), self.crash(run: 2, minute: 70), self.crash(run: 2, minute: 70)] {
+            _ = ledger.add(crash)
+        }
+        _ = ledger.add(self.crash(run: 3, minute: 71, request: 2))
+        #expect(ledger.repeatedCrashes(at: Self.time(72)).isEmpty)
+        _ = ledger.add(self.crash(run: 4, minute: 80))
+        #expect(ledger.repeatedCrashes(at: Self.time(139)).map(\.run.run) == [4])
+        #expect(ledger.repeatedCrashes(at: Self.time(140)).isEmpty)
+    }
+
+    @Test(arguments: [8, 9] as [UInt16]) func theCatalogKeepsThemFromVersion9On(version: UInt16) throws {
+        let key = HashKey(ClusterID(high: 1, low: 2))
+        let (catalog, copy) = (CatalogMachine(hashKey: key), CatalogMachine(hashKey: key))
+        let commands: [CatalogCommand] = [
+            .raise(to: version), .crashed(self.crash(run: 1, minute: 0), summary: ["took SIGILL"]),
+            .halt(self.command, .skipped),
+        ]
+        var call = Call()
+        for bytes in commands.map({ $0.encoded() }) {
+            for length in 0...bytes.count { bytes.prefix(length).withUnsafeBytes { _ = catalog.apply($0, &call) } }
+        }
+        try catalog.snapshot().withUnsafeBytes { try copy.restore($0) }
+        #expect(copy.crashes == catalog.crashes)
+        #expect(copy.faults().map(\.cause) == (version == 9 ? ["crashed"] : []))
+        #expect(copy.tails.listed.count == (version == 9 ? 1 : 0))
+    }
+}
