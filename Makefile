@@ -33,7 +33,7 @@ STAGES := $(PYTHON) tools/test/stages.py
 SUBMAKE := $(MAKE) --no-print-directory
 
 .PHONY: help check test long demo build install setup lint format clean package release workflows docs example containers
-.PHONY: debug-build test-build units processes simulation console backups postgres differential fuzz
+.PHONY: debug-build test-build units processes simulation console backups postgres differential fuzz fuzz-ports
 .PHONY: apps clients drill drill-broken rot kills alter eviction soak postgres-soak leases zones upgrade bench bars peers
 
 help:
@@ -57,6 +57,7 @@ help:
 	@echo "  postgres        all tests of stock PostgreSQL; postgres-soak runs 100 kills and 100 mixed faults (needs root)"
 	@echo "  differential    compare the replies to 1,000,000 random requests with redis-server"
 	@echo "  fuzz            fuzz each parser for 5 minutes (FUZZ_SECONDS, FUZZ_SEED, ONLY=Suite)"
+	@echo "  fuzz-ports      send valid requests to every client port for 30 minutes (SECONDS, FUZZ_SEED, ONLY=port, PACE)"
 	@echo "  drill           the smoke drill; drill-broken checks that it convicts a planted bug 10 times"
 	@echo "  rot             corrupt a stopped node's files 100 times, and check the repair"
 	@echo "  kills           kill a leader 100 times under each strategy, and count lost writes"
@@ -243,8 +244,8 @@ stage-test-build: stage-build
 stage-simulation:
 	@MAKEFLAGS= $(STAGES) $(LOGS) run --idle simulation $(SUBMAKE) simulation
 
-LONG_STAGES := slow-pytest simulation differential fuzz drill drill-broken rot kills alter leases eviction zones soak postgres-soak \
-	apps clients upgrade example docs
+LONG_STAGES := slow-pytest simulation differential fuzz fuzz-ports drill drill-broken rot kills alter leases eviction zones soak \
+	postgres-soak apps clients upgrade example docs
 long-simulation: export SIMULATION_SEEDS = all
 long-upgrade: export FROM ?= $(LAST_RELEASE)
 long-%:
@@ -279,6 +280,10 @@ fuzz: test-build
 		FUZZ_SECONDS=$(FUZZ_SECONDS) FUZZ_SEED=$(FUZZ_SEED) prlimit --data=$$((2 << 30)) \
 			$(SWIFT_TEST) --filter "^$$suite/" || exit; \
 	done
+
+fuzz-ports: $(NEEDS_FAST) $(PYTHON)
+	PYTHONPATH=Benchmarks:tools $(PYTHON) -B -m fuzz --kintsugi '$(FAST_PROGRAM)' --base-port $(BASE_PORT) \
+		--seed $(FUZZ_SEED) --seconds $(or $(SECONDS),1800) --pace $(or $(PACE),1) $(if $(ONLY),--ports $(ONLY))
 
 # Some three minutes; each run is bounded by its own patience for each round.
 rot: $(NEEDS_FAST)

@@ -1,0 +1,1 @@
+"""A seeded fuzzer that sends valid requests to every client port of a real cluster."""
