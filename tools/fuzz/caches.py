@@ -58,7 +58,7 @@ class RespDriver(Driver):
     def finish(self, connection: Connection, commands: Sequence[Command]) -> None:
         """For commands that have any number of replies."""
         self.send(connection, [*commands, [b"QUIT"]])
-        with suppress(ConnectionError):
+        with suppress(ConnectionResetError):
             while True:
                 self.read(connection)
 
@@ -102,8 +102,8 @@ class RedisDriver(RespDriver):
                 else:
                     self.send(connection, self.commands("abandoned"))
                     time.sleep(0.02)
-        except ConnectionError:
-            # As it is past several limits.
+        except ConnectionResetError:
+            # A node does that past several of its limits.
             self.heard("closed")
 
     def _open(self, node: int) -> Connection:
@@ -124,7 +124,7 @@ class RedisDriver(RespDriver):
         return commands if way == "pipeline" else self.commands("begin") + commands + self.commands("end")
 
     def _any_command(self) -> list[Command]:
-        return self.commands(self.draw.choices(("data", "scripting", self._server_rule), (7, 1, 1))[0])
+        return self.commands(self.draw.choices(("data", "growth", "scripting", self._server_rule), (7, 2, 1, 1))[0])
 
     def _in_script(self) -> list[Command]:
         commands: list[Command] = []
@@ -155,7 +155,8 @@ class RedisDriver(RespDriver):
         found: Contents = {}
         for selection in self._selections:
             with Connection(self.cluster.port(node, "redis")) as connection:
-                _, keys, functions = self._ask(connection, [selection, [b"KEYS", b"*"], [b"FUNCTION", b"DUMP"]])
+                self._ask(connection, [selection, [b"CONFIG", b"SET", b"maxmemory-policy", b"noeviction"]])
+                keys, functions = self._ask(connection, [[b"KEYS", b"*"], [b"FUNCTION", b"DUMP"]])
                 found[f"{brief(selection)} functions"] = digest(functions)
                 kinds, expiries, dumps = (
                     self._ask(connection, [[name, key] for key in keys]) for name in (b"TYPE", b"PEXPIRETIME", b"DUMP")

@@ -24,5 +24,5 @@ class ConsoleDriver(Driver):
                 with connection.getresponse() as response:
                     response.read(1 if response.headers.get_content_type() == "text/event-stream" else None)
                     self.heard(str(response.status) if response.status >= 400 else None)
-        except (ConnectionError, IncompleteRead):
+        except (ConnectionResetError, BrokenPipeError, IncompleteRead):
             self.heard("closed")

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 KIB, MIB = 1 << 10, 1 << 20
-# Most requests are small, or a run would make few of them.
-WIDE_SHARE = 0.25
+# The other requests are small, so that they meet the same keys and members.
+WIDE_SHARE = 0.5
 SMALL = 8
 # What an item of a list is taken to cost. A request with 128 MiB of room has up to two million.
 ITEM_BYTES = 64

@@ -51,7 +51,7 @@ class Connection:
     def read(self) -> Any:
         line = self._input.readline()
         if not line.endswith(b"\n"):
-            raise ConnectionError("the node closed the connection")
+            raise ConnectionResetError("the node closed the connection")
         kind, rest = line[:1], line[1:-2]
         if kind == b"-":
             return ErrorReply(rest)

@@ -115,7 +115,7 @@ class Run:
                     raise Failure(f"a replica of node {node} diverged: {events}")
 
     def _agreed_contents(self, driver: Driver) -> Contents:
-        """An election, an eviction or an abandoned write can spoil a reading. A real difference stays."""
+        """An election or an abandoned write can spoil a reading. A real difference stays."""
         for attempt in range(READINGS - 1):
             try:
                 return self._read_all_nodes(driver)
