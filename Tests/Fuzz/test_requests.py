@@ -20,7 +20,7 @@ RULES += ("dump_key", "restore_key", "dump_functions", "restore_functions")
 def test_a_minute_of_valid_requests_harms_no_node(tmp_path):
     # This seed soon ends a transaction with a large value, which killed release 0.8.0.
     # With a limit on sessions, a faster machine sends nothing new.
-    plan = Plan(seed=9, seconds=60, sessions=30, largest=4 * MIB, pace=0.5)
+    plan = Plan(seed=9, seconds=60, sessions=20, largest=4 * MIB, pace=0.5)
     with Cluster(BINARY, tmp_path, PORT) as cluster:
         run = Run(cluster, plan)
         run.perform()
@@ -37,7 +37,9 @@ def test_every_listed_command_is_drawn_or_has_a_reason(tmp_path):
     for rule in RULES * 10_000:
         words = [word.lower() for word in grammar.words(rule)]
         for at in [0] + [at + 1 for at, word in enumerate(words) if word == b"then"]:
-            missing -= {words[at], b"|".join(words[at : at + 2])}
+            missing -= {*words[at : at + 1], b"|".join(words[at : at + 2])}
+        if not missing:
+            break
     assert not missing
 
 

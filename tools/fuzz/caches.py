@@ -165,6 +165,8 @@ class RedisDriver(RespDriver):
                     value = self._fields(connection, key) if kind == b"hash" else dump
                     if value and self._lasts(expiry):
                         found[f"{brief(selection)} {brief(key)}"] = f"{digest(value)} {expiry}"
+                # Subscriptions reach the log by a way of their own, which must still work too.
+                self._ask(connection, [[b"SUBSCRIBE", b"any"]])
         return found
 
     def _lasts(self, expiry: int) -> bool:
