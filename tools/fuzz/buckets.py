@@ -1,15 +1,18 @@
 """The driver of the S3 port. An operation gets its required parameters, and some of the others."""
 
 import json
+import os
 from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
 
-from botocore.exceptions import BotoCoreError, ClientError, ReadTimeoutError
+import boto3
+from botocore.config import Config
+from botocore.exceptions import BotoCoreError, ClientError
 
 from fuzz.draw import KIB, MIB
 from fuzz.driver import QUOTA, Contents, Driver, brief, digest
-from harness.spaces import Bucket
+from harness.nodes import NODES
 
 ON_OBJECTS = (
     *("put_object", "get_object", "get_object", "head_object", "copy_object", "get_object_attributes"),
@@ -35,7 +38,14 @@ class S3Driver(Driver):
         for name in self._names:
             flags = ("--kind", "files", "--strategy", name.removeprefix("files-"), "--max-disk", QUOTA)
             self.cluster.ask("space", "create", name, *flags)
-        self._client = Bucket(self.cluster, self._names[0]).client
+        os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
+        key = self.cluster.ask("files", "env")
+        session = boto3.Session(key["access_key"], key["secret_key"], region_name=key["region"])
+        config = Config(retries={"total_max_attempts": 1}, read_timeout=None, proxies={})
+        self._clients = {
+            node: session.client("s3", endpoint_url=f"http://{self.cluster.address(node, 's3')}", config=config)
+            for node in NODES
+        }
         self._written: dict[str, Any] = {}
         self._makers = self._parameters()
 
@@ -56,7 +66,7 @@ class S3Driver(Driver):
 
     def _call(self, operation: str, **given: object) -> Any:
         """The response, which is empty after an error."""
-        client = self._client(self._node)
+        client = self._clients[self._node]
         shape = client.meta.service_model.operation_model(client.meta.method_to_api_mapping[operation]).input_shape
         for name in shape.members:
             share = 0.05 if "If" in name else 0.25
@@ -73,8 +83,6 @@ class S3Driver(Driver):
                     body.read(self.draw.choice((None, None, 1)))
         except ClientError as error:
             self.heard(error.response["Error"]["Code"])
-        except ReadTimeoutError:
-            raise
         except BotoCoreError as error:
             self.heard(type(error).__name__)
         else:
@@ -175,7 +183,7 @@ class S3Driver(Driver):
         return {name: make for names, make in makers.items() for name in names.split()}
 
     def contents(self, node: int) -> Contents:
-        client = self._client(node)
+        client = self._clients[node]
         found: Contents = {}
         for bucket in self._names:
             for page in client.get_paginator("list_object_versions").paginate(Bucket=bucket):
