@@ -16,6 +16,7 @@ extension CacheMachine: StateMachine, DigestedState {
         self.isBeforeVersion5 = call.version < Feature.sealedScripts.version
         self.isBeforeVersion7 = call.version < Feature.eviction.version
         self.isBeforeVersion8 = call.version < Feature.redis74.version
+        self.isBeforeVersion9 = call.version < Feature.meteredScripts.version
         if !self.isBeforeVersion7 { self.hasVersion7State = true }
         self.budget = call.budget
         defer {

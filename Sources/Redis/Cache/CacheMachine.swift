@@ -55,6 +55,8 @@ package final class CacheMachine {
     var isBeforeVersion7 = false
     /// Such entries know the commands of Redis 7.0 alone.
     var isBeforeVersion8 = false
+    /// Such entries charge a script by the size of its data, and keep only the first scripts that they see.
+    var isBeforeVersion9 = false
     /// The read under way does not count as a use of its keys.
     private var isNoTouch = false
     /// For this node's clients: see `Notice`. Only where somebody takes them.
@@ -165,6 +167,7 @@ package final class CacheMachine {
         self.isBeforeVersion5 = false
         self.isBeforeVersion7 = false
         self.isBeforeVersion8 = false
+        self.isBeforeVersion9 = false
         self.readClock = clock
         self.needsTime = false
         self.randomBits = random
@@ -445,7 +448,8 @@ package final class CacheMachine {
         if !self.events.isEmpty { self.note(record, with: nil, in: shard) }
         if !keepsTrees { self.dropTrees(of: record) }
         self.forget(record, in: shard)
-        self.noteRemoval(self.shards[shard].tag(at: slot), modified: record.modified, in: shard)
+        let modified = self.long.modifiedBefore ?? record.modified
+        self.noteRemoval(self.shards[shard].tag(at: slot), modified: modified, in: shard)
         self.shards[shard].remove(at: slot, rehash: self.hash)
         self.databases.keys[self.area(of: shard)] -= 1
         self.release(record, in: shard)

@@ -24,6 +24,7 @@ extension CacheMachine {
             reply.bytes.removeSubrange(self.long.start...)
             reply.error(error.text)
         }
+        self.long.budgetFloor = 0
         if isDone, !self.changes.isEmpty { self.publishChanges(by: id) }
         return isDone
     }

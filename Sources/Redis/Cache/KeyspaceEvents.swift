@@ -85,6 +85,8 @@ extension CacheMachine {
             if new == nil { return }
         }
         guard new != nil else {
+            // The command has paused, and stored what was left then.
+            if self.long.modifiedBefore != nil, case .stored? = self.changes.last?.kind { self.changes.removeLast() }
             return self.changes.append(KeyChange(database: database, key: key, kind: .removed))
         }
         let isNew = old.map { !self.isAlive($0) } ?? true

@@ -1,3 +1,5 @@
+import Replication
+
 /// Commands whose work has no small bound (many keys, a whole keyspace, a transaction) pause when the budget is spent, and go
 /// on where they were with the next call of `apply` or `read`. Nothing else is applied or read meanwhile, so nobody sees
 /// half of one; and where they pause changes nothing of what they do or answer.
@@ -14,6 +16,12 @@ struct LongCommand {
     var result: Aggregate?
     /// It has begun.
     var isBegun = false
+    /// It has paused before a step, which it takes when it resumes, whatever the budget.
+    var owesStep = false
+    /// In this turn it pauses once the budget is down to this.
+    var budgetFloor = 0
+    /// When its key was last written before it. Only once it has stored a part of its changes.
+    var modifiedBefore: LogIndex?
     /// Of a transaction: its next command, or the one under way.
     var transaction: CommandReader.Position?
     /// The script under way; what is above is then of the command that it has called.
@@ -37,6 +45,8 @@ struct LongCommand {
         self.count = 0
         self.phase = 0
         self.table = []
+        self.owesStep = false
+        self.modifiedBefore = nil
         self.isBegun = false
     }
 }
@@ -134,7 +144,20 @@ extension CacheMachine {
 
     /// Whether a command goes on at once.
     @inline(__always)
-    var mayGoOn: Bool { self.budget > 0 }
+    var mayGoOn: Bool { self.budget > self.long.budgetFloor }
+
+    /// Asked before a step. False where the command has to pause.
+    @inline(__always)
+    func beginStep() -> Bool {
+        self.long.owesStep = !self.long.owesStep && !self.mayGoOn
+        return !self.long.owesStep
+    }
+
+    /// The command looks up so many keys or fields again each time that it resumes. Where that could take most of a turn, it does
+    /// as much new work before it pauses. Otherwise a union of 10,000 sets would take a turn for each member.
+    func repeatsLookups(_ count: Int) {
+        if count > 256 { self.long.budgetFloor = min(0, self.budget - count * Work.key) }
+    }
 
     /// In place of a reply that is too large.
     func refuseReply(_ reply: inout ReplyBuffer) {
@@ -146,7 +169,7 @@ extension CacheMachine {
     func forEachArgument(from first: Int = 0, by stride: Int = 1, _ body: (Int) -> Bool) -> Bool {
         self.long.step = max(self.long.step, first)
         while self.long.step < self.arguments.count {
-            guard self.mayGoOn else { return false }
+            guard self.beginStep() else { return false }
             guard body(self.long.step) else { return true }
             self.long.step += stride
         }

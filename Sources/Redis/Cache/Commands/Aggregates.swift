@@ -24,6 +24,8 @@ struct Aggregate {
     var expiry: UInt64?
     /// The key's record has these trees, as they were when it was looked up.
     var isStored = false
+    /// Of that record.
+    var modified: LogIndex?
 
     init(_ form: Record.Form) { self.form = form }
 
@@ -72,6 +74,7 @@ extension CacheMachine {
         }
         aggregate.expiry = record.expiry
         aggregate.isStored = true
+        aggregate.modified = record.modified
         return aggregate
     }
 
@@ -91,6 +94,16 @@ extension CacheMachine {
         self.set(
             key, valueLength: aggregate.recordBytes, expiry: aggregate.expiry, form: aggregate.form,
             keepsTrees: aggregate.isStored, fill: aggregate.write)
+    }
+
+    /// For a command that may pause. Replicas pause at different steps, so a part that it stores must leave no trace in the end:
+    /// neither the tombstone of a key that it has yet to create, nor its own index in that of a key that it goes on to empty.
+    func store(_ aggregate: Aggregate, at key: UnsafeRawBufferPointer, isDone: Bool) {
+        if !isDone, !self.isBeforeVersion9 {
+            guard aggregate.isStored || !aggregate.first.isEmpty else { return }
+            self.long.modifiedBefore = self.long.modifiedBefore ?? aggregate.modified
+        }
+        self.store(aggregate, at: key)
     }
 
     /// One of its own with the same elements. O(n).
@@ -200,6 +213,7 @@ extension CacheMachine {
         chosen count: Int, of tree: PackedTree, without gaps: Gaps = Gaps(), inPairs: Bool, _ reply: inout ReplyBuffer,
         write: (inout ReplyBuffer, TreeElement) -> Void
     ) -> Bool {
+        self.repeatsLookups(gaps.count)
         let available = tree.count - gaps.count
         let number = count < 0 ? -count : min(count, available)
         // An empty element has this many bytes: so many are known to be too many.
@@ -220,7 +234,7 @@ extension CacheMachine {
         var isWhole = true
         if count < 0 {
             while self.long.step < number, isWhole {
-                guard self.mayGoOn else { return false }
+                guard self.beginStep() else { return false }
                 isWhole = add(tree[gaps.position(of: self.random(below: available))])
                 self.long.step += 1
             }

@@ -168,7 +168,7 @@ extension CacheMachine {
             if body(self.arguments[at], &hash, &reply) { isChanged = true }
             return true
         }
-        if isChanged { self.store(hash, at: self.arguments[0]) }
+        if isChanged { self.store(hash, at: self.arguments[0], isDone: isDone) }
         return isDone
     }
 
@@ -290,7 +290,7 @@ extension CacheMachine {
             if let time { _ = self.expire(self.arguments[at], at: time, in: &hash) }
             return true
         }
-        if hash.isStored || !hash.first.isEmpty { self.store(hash, at: self.arguments[0]) }
+        if hash.isStored || !hash.first.isEmpty { self.store(hash, at: self.arguments[0], isDone: isDone) }
         if isDone { reply.integer(1) }
         return isDone
     }

@@ -108,7 +108,7 @@ extension CacheMachine {
             if self.put(self.arguments[at], self.arguments[at + 1], into: &hash) { self.long.count += 1 }
             return true
         }
-        self.store(hash, at: key)
+        self.store(hash, at: key, isDone: isDone)
         if isDone { if isOld { reply.ok() } else { reply.integer(self.long.count) } }
         return isDone
     }
@@ -133,7 +133,7 @@ extension CacheMachine {
             return !hash.first.isEmpty
         }
         self.long.count += Int64(before - hash.count)
-        if hash.count < before { self.store(hash, at: key) }
+        if hash.count < before { self.store(hash, at: key, isDone: isDone) }
         if isDone { reply.integer(self.long.count) }
         return isDone
     }

@@ -122,7 +122,8 @@ private struct HyperLogLog {
         var z = m * Self.tau((m - histogram[Self.restBits + 1]) / m)
         for rank in stride(from: Self.restBits, through: 1, by: -1) { z = (z + histogram[rank]) * 0.5 }
         z += m * Self.sigma(histogram[0] / m)
-        return Int64((0.721347520444481703680 * m * m / z).rounded())
+        // A client can write registers that no number of elements would give.
+        return Int64(exactly: (0.721347520444481703680 * m * m / z).rounded()) ?? .max
     }
 
     private static func tau(_ value: Double) -> Double {

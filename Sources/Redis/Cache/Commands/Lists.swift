@@ -49,7 +49,7 @@ extension CacheMachine {
             self.push(self.arguments[at], to: &list, end)
             return true
         }
-        self.store(list, at: key)
+        self.store(list, at: key, isDone: isDone)
         if isDone { reply.integer(Int64(list.count)) }
         return isDone
     }

@@ -29,7 +29,7 @@ extension CacheMachine {
             self.long.table = [UInt32](repeating: 0, count: (a.count + 1) * width)
         }
         while self.long.step < a.count {
-            guard self.mayGoOn else { return false }
+            guard self.beginStep() else { return false }
             let i = self.long.step
             self.long.table.withUnsafeMutableBufferPointer { table in
                 for j in 0..<b.count {

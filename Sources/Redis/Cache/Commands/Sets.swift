@@ -106,7 +106,7 @@ extension CacheMachine {
             }
             return true
         }
-        if isChanged { self.store(set, at: key) }
+        if isChanged { self.store(set, at: key, isDone: isDone) }
         if isDone { reply.integer(self.long.count) }
         return isDone
     }
@@ -123,7 +123,7 @@ extension CacheMachine {
             return !set.first.isEmpty
         }
         self.long.count += Int64(before - set.count)
-        if set.count < before { self.store(set, at: key) }
+        if set.count < before { self.store(set, at: key, isDone: isDone) }
         if isDone { reply.integer(self.long.count) }
         return isDone
     }
@@ -299,6 +299,7 @@ extension CacheMachine {
     /// Makes the result in `long.result`, up to `limit` members; false where it pauses. The sets are the same when it goes
     /// on: nothing else runs meanwhile.
     private func build(_ operation: SetOperation, _ sets: [Aggregate?], limit: Int) -> Bool {
+        self.repeatsLookups(sets.count)
         var result = self.long.result ?? Aggregate(.integerSet)
         defer { self.long.result = result }
         var sources = sets.compactMap { $0 }

@@ -280,6 +280,7 @@ extension CacheMachine {
     ) throws(CommandError) -> Bool {
         let combination = try self.combination(
             operation, at: stores ? 1 : 0, name: name, stores: stores, counts: counts)
+        self.repeatsLookups(combination.sources.count)
         if self.long.phase < 2 {
             guard self.build(operation, combination) else { return false }
             self.long.phase = 2

@@ -233,7 +233,7 @@ extension CacheMachine {
             return true
         }
         guard !isNaN else { throw CommandError("ERR resulting score is not a number (NaN)") }
-        if isChanged { self.store(set, at: key) }
+        if isChanged { self.store(set, at: key, isDone: isDone) }
         guard isDone else { return false }
         if options.increments {
             if let result { reply.double(result) } else { reply.null() }
@@ -255,7 +255,7 @@ extension CacheMachine {
             return !set.first.isEmpty
         }
         self.long.count += Int64(before - set.count)
-        if set.count < before { self.store(set, at: key) }
+        if set.count < before { self.store(set, at: key, isDone: isDone) }
         if isDone { reply.integer(self.long.count) }
         return isDone
     }

@@ -75,7 +75,8 @@ extension CacheMachine {
             if var inner = CommandReader(command), let id = inner.id {
                 self.select(inner.database)
                 // Its growth was not all known before: a COPY of what the transaction itself has made.
-                if self.exceedsLimit(inner, id, size: command.count) {
+                // A FUNCTION LOAD that resumes has been admitted.
+                if self.long.script == nil, self.exceedsLimit(inner, id, size: command.count) {
                     reply.error(Self.outOfMemory)
                 } else if self.load(&inner, CommandTable.spec(id), reply: &reply) {
                     guard self.dispatch(id, reply: &reply) else { return false }

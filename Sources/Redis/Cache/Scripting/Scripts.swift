@@ -102,7 +102,10 @@ extension CacheMachine {
             self.long.script = begun
         }
         let run = self.long.script!
+        // Those of its calls are freed with each call, and the slow log reads these afterwards.
+        let arguments = self.arguments
         let isDone = self.goOn(run, &reply)
+        self.arguments = arguments
         self.long.start = run.start
         guard isDone else { return false }
         self.long.script = nil
