@@ -126,7 +126,7 @@ extension CacheMachine {
     }
 
     /// Whether it was there.
-    private func removeMember(_ member: UnsafeRawBufferPointer, from set: inout Aggregate) -> Bool {
+    func removeScoredMember(_ member: UnsafeRawBufferPointer, from set: inout Aggregate) -> Bool {
         guard let score = self.score(of: member, in: set) else { return false }
         set.first.remove(self.key(score, member), self.nodes)
         if set.form == .sortedSet { set.second.remove(self.hashed(member), self.nodes) }
@@ -251,7 +251,7 @@ extension CacheMachine {
         }
         let before = set.count
         let isDone = self.forEachArgument(from: 1) { at in
-            _ = self.removeMember(self.arguments[at], from: &set)
+            _ = self.removeScoredMember(self.arguments[at], from: &set)
             return !set.first.isEmpty
         }
         self.long.count += Int64(before - set.count)

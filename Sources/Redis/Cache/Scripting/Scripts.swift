@@ -77,19 +77,7 @@ final class ScriptRun {
 }
 
 /// Lua scripts. Every replica runs every script, in the order of the log, and comes to the same state and the same reply.
-///
-/// The texts that were evaluated or loaded are part of the state: records in an area of their own, by their SHA-1. EVALSHA finds
-/// them at every node, and after every restart.
 extension CacheMachine {
-    /// Texts that are kept. One more is run, and not remembered: its client is told by NOSCRIPT, and sends it again.
-    private static let maxScripts = 10_000
-
-    private func inScripts<Result>(_ body: () -> Result) -> Result {
-        self.enter(area: Databases.scripts)
-        defer { self.enter(area: Int(self.databases.area[self.database])) }
-        return body()
-    }
-
     /// EVAL and EVALSHA; false where it has paused. `isReadOnly`: EVAL_RO, which within a transaction is no read.
     func eval(isName: Bool, isReadOnly: Bool = false, _ reply: inout ReplyBuffer) -> Bool {
         self.runScript(&reply) { self.beginScript(isName: isName, isReadOnly: isReadOnly, &$0) }
@@ -130,12 +118,12 @@ extension CacheMachine {
         for argument in self.arguments[2...] { CommandCoding.append(argument, into: &arguments) }
         let given = self.arguments[0]
         let name = isName ? given.map { $0 >= 0x41 && $0 <= 0x5a ? $0 | 0x20 : $0 } : SHA1.digits(of: given)
-        let known = name.withUnsafeBytes { name in self.inScripts { self.lookup(name, touches: false) } }
+        let known = name.withUnsafeBytes(self.scripts.text)
         guard !isName || known != nil else {
             reply.error("NOSCRIPT No matching script. Please use EVAL.")
             return nil
         }
-        let text = known?.value ?? given
+        let text = known ?? given
         guard let header = ScriptHeader(text, &reply) else { return nil }
         guard !isReadOnly || header.length == 0 || header.isReadOnly else {
             reply.error(Text.writesInRead)
@@ -145,13 +133,10 @@ extension CacheMachine {
         let pointer = kintsugi_script_new(
             String(decoding: name, as: UTF8.self), code.baseAddress, code.count, arguments, arguments.count,
             UInt32(self.arguments.count - 2), UInt32(keys), self.randomBits)
-        if known == nil, !self.isReading { self.remember(script: given, name: name) }
+        if !self.isReading {
+            name.withUnsafeBytes { known == nil ? self.scripts.add(evaluated: given, named: $0) : self.scripts.use($0) }
+        }
         return ScriptRun(pointer!, .script, mayWrite: !isReadOnly && !header.isReadOnly, in: self)
-    }
-
-    private func remember(script: UnsafeRawBufferPointer, name: [UInt8]) {
-        guard self.databases.keys[Databases.scripts] < Self.maxScripts else { return }
-        name.withUnsafeBytes { name in self.inScripts { self.set(name, script, expiry: nil) } }
     }
 
     /// Until it is done, or the turn's work is.
@@ -346,7 +331,7 @@ extension CacheMachine {
 
     // MARK: SCRIPT
 
-    package var scriptCount: Int { self.databases.keys[Databases.scripts] }
+    package var scriptCount: Int { self.scripts.count }
 
     func script(_ reply: inout ReplyBuffer) -> Bool {
         let subcommand = self.arguments[0]
@@ -355,7 +340,7 @@ extension CacheMachine {
         } else if spells(subcommand, "exists"), self.arguments.count > 1 {
             reply.array(self.arguments.count - 1)
             for name in self.arguments.dropFirst() {
-                reply.integer(self.inScripts { self.lookup(name, touches: false) == nil ? 0 : 1 })
+                reply.integer(self.scripts.text(named: name) == nil ? 0 : 1)
             }
         } else if spells(subcommand, "flush") {
             guard
@@ -366,11 +351,7 @@ extension CacheMachine {
                 reply.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
                 return true
             }
-            self.inScripts {
-                for shard in self.firstShard..<self.firstShard + self.shardCount {
-                    self.flush(shard: shard, withAllOthers: false)
-                }
-            }
+            self.scripts.removeAll()
             reply.ok()
         } else if spells(subcommand, "kill"), self.arguments.count == 1 {
             // Commands take their turns: when this one has its own, no script runs.
@@ -395,8 +376,9 @@ extension CacheMachine {
         kintsugi_script_only_compile(pointer)
         while kintsugi_script_run(pointer, .max / 2) == KINTSUGI_SCRIPT_PAUSED {}
         guard run.output.isEmpty else { return reply.bytes.append(contentsOf: run.output) }
-        let isKnown = name.withUnsafeBytes { name in self.inScripts { self.lookup(name, touches: false) != nil } }
-        if !isKnown { self.remember(script: text, name: name) }
+        guard name.withUnsafeBytes({ self.scripts.load(text, named: $0) }) else {
+            return reply.error("ERR \(ScriptTable.maxLoaded) scripts are loaded already: use EVAL, or SCRIPT FLUSH")
+        }
         reply.bulk(name)
     }
 
