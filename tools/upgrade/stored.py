@@ -1,16 +1,18 @@
 """Opens the recorded data directories of each release, and checks that the data is there and takes new writes.
 
 A recording has three nodes that were killed, with snapshots and later log entries, and that release's answers to queries.
+In one whose name ends with "-crashed", the nodes died of a transaction instead, and that release cannot start them.
 """
 
 import argparse
 import json
+import socket
 import subprocess
 import tempfile
 from pathlib import Path
 from typing import Any
 
-from harness.nodes import NODES, Cluster, Failure, eventually
+from harness.nodes import HOST, NODES, TIMEOUT, Cluster, Failure, eventually
 from harness.spaces import Bucket, Cache, Database, Space, create_all, has_spaces, open_all
 
 RECORDINGS = Path(__file__).resolve().parents[2] / "Tests/Fixtures/releases"
@@ -60,6 +62,24 @@ def fill(cluster: Cluster, spaces: list[Space], items: range, answers: dict[str,
         space.expect(items.stop)
 
 
+def crash(cluster: Cluster, answers: dict[str, dict[str, Any]]) -> None:
+    """Commits a transaction that pauses after its last command. Release 0.8.0 traps on it, also at each start."""
+    name, size = "cache-consensus", 3_000_000
+    number = next(space["number"] for space in cluster.ask("space", "list")["spaces"] if space["name"] == name)
+    write = f"*3\r\n$3\r\nSET\r\n$5\r\nlarge\r\n${size}\r\n{'x' * size}\r\n"
+
+    def is_down() -> bool:
+        return all(") Z " in Path(f"/proc/{cluster.pid(node)}/stat").read_text() for node in NODES)
+
+    with socket.create_connection((HOST, cluster.port(1, "redis")), TIMEOUT) as client:
+        client.sendall(f"SELECT {number}\r\nMULTI\r\n{write}EXEC\r\n".encode())
+        eventually("the nodes to die", is_down)
+    cluster.kill(*NODES)
+    cluster.start(*NODES, waits=False)
+    eventually("the nodes to die again", is_down)
+    answers[name] |= {"STRLEN large": size, "BITCOUNT large": size * ord("x").bit_count()}
+
+
 def record(binary: Path, folder: Path, archive: Path) -> None:
     if archive.exists():
         raise Failure(f"{archive} exists, and a recording never changes")
@@ -84,6 +104,8 @@ def record(binary: Path, folder: Path, archive: Path) -> None:
         eventually("checkpoints", lambda: all(len(checkpointed(node)) == len(spaces) for node in NODES))
         restart(3600)
         fill(cluster, spaces, range(ITEMS // 2, ITEMS), answers)
+        if archive.name.endswith("-crashed.tar.xz"):
+            crash(cluster, answers)
     (folder / "answers.json").write_text(json.dumps(answers, indent=1))
     subprocess.run(["tar", "-cJf", archive, "answers.json", "cluster.seed", *map(str, NODES)], cwd=folder, check=True)
 
