@@ -259,17 +259,21 @@ struct CommandGrammar {
         .map { "\($0.name)" }.filter { !["exec", "watch", "flushall", "flushdb"].contains($0) }
 
     var random: Random
+    private let memberCount: Int
 
-    init(seed: UInt64) { self.random = Random(seed: seed) }
+    init(seed: UInt64, memberCount: Int = 30) {
+        self.random = Random(seed: seed)
+        self.memberCount = memberCount
+    }
 
     mutating func below(_ bound: Int) -> Int { Int(self.random.below(UInt64(bound))) }
     mutating func chance(_ percent: Int) -> Bool { self.below(100) < percent }
     mutating func pick<T>(_ choices: [T]) -> T { choices[self.below(choices.count)] }
 
     /// A request: its name, and as many words as its arity allows.
-    mutating func request() -> [[UInt8]] {
+    mutating func request(named name: String? = nil) -> [[UInt8]] {
         while true {
-            let name = self.pick(Self.names)
+            let name = name ?? self.pick(Self.names)
             var words: [[UInt8]] = [bytes(name)]
             if let line = Self.lines[name].map({ self.pick($0) }), self.chance(93) {
                 let tokens = line.split(separator: " ").map(String.init)
@@ -325,7 +329,7 @@ struct CommandGrammar {
         case "F": bytes(self.chance(50) ? self.number() : self.pick(Self.floats))
         case "V": self.value()
         case "Q": bytes("\(self.below(170) - 85).\(self.below(1000))")
-        case "M": self.chance(80) ? bytes("m\(self.below(30))") : self.value()
+        case "M": self.chance(80) ? bytes("m\(self.below(self.memberCount))") : self.value()
         case "I": bytes(self.chance(60) ? "\(self.below(12))-\(self.below(3))" : self.pick(Self.identifiers))
         case "(I": bytes("(" + self.pick(Self.identifiers))
         case "N-*": bytes(self.number() + "-*")

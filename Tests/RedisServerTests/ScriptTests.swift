@@ -103,8 +103,8 @@ import Testing
             ("local t={} for i=1,1000000 do table.insert(t,1,i) end", "the script was ended"),
             (
                 """
-                for i=1,50000 do redis.call('sadd','s',i) end
-                while true do redis.call('sintercard',2,'s','s','limit',1) end
+                redis.call('setrange','s',1000000,'x')
+                while true do redis.call('copy','s','t','replace') end
                 """, "the script was ended"
             ),
         ])

@@ -65,6 +65,14 @@ struct RouterTests {
         #expect(try self.cache.ask("script exists \(name)") == "*1 :0")
     }
 
+    @Test func aLoadedScriptOutlastsThoseOfEvalInEveryShard() throws {
+        _ = try self.cache.ask("eval return(0) 1 a")
+        let name = try self.cache.ask("script load return(0)").suffix(40)
+        for number in 1...600 { _ = try self.cache.ask("eval return(\(number)) 1 a") }
+        #expect(self.cache.machines.map(\.scriptCount) == [1, 1, 501])
+        #expect(try self.cache.ask("script exists \(name)") == "*1 :1")
+    }
+
     @Test func aShardRefusesOtherSlots() {
         #expect(self.cache.apply(ShardedCache.encode("mset b 1 c 2").command, at: 0).starts(with: "-NOTHERE".utf8))
         #expect(self.cache.machines[0].count == 0)

@@ -234,6 +234,12 @@ static int global_unpack(lua_State *L) {
 
 enum { INSERT = 1, REMOVE, JOIN, SORT };
 
+/// The elements in the range that `table.concat` is given, of a table with `length`.
+static int64_t joined(lua_State *L, int64_t length) {
+    double count = (lua_isnumber(L, 4) ? lua_tonumber(L, 4) : (double)length) - lua_tonumber(L, 3) + 1;
+    return count < 0 ? 0 : count < (double)length ? (int64_t)count : length;
+}
+
 /// Counts the elements that a call of `table` goes through, which are no steps: `table.insert(t, 1, x)` moves all of `t`.
 /// Upvalues: the function, and what it does.
 static int counted(lua_State *L) {
@@ -248,7 +254,7 @@ static int counted(lua_State *L) {
             if (moved > 0) did_work((moved < length ? moved : length) * 20);
         }
         break;
-    case JOIN: did_work(length * 20); break;
+    case JOIN: did_work((is_metered() ? joined(L, length) : length) * 20); break;
     case SORT: did_work(length * 200); break;
     }
     return lua_tocfunction(L, lua_upvalueindex(1))(L);

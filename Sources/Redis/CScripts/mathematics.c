@@ -3,7 +3,8 @@
 
 // `math` and `^` with results that do not depend on the processor.
 
-enum { FUNCTION_WORK = 1000 };
+/// A metered script pays less than such a function takes, as Redis has the processor compute it.
+static void count_function(void) { did_work(is_metered() ? 100 : 1000); }
 
 /// The C library's `pow`, by its other name.
 extern double library_pow(double, double) __asm__("powf64");
@@ -12,7 +13,7 @@ extern double library_pow(double, double) __asm__("powf64");
 /// program, and is the library's own for every caller but a script that wants the portable one.
 __attribute__((visibility("hidden"))) double pow(double x, double y) {
     if (!running || running->rules < KINTSUGI_SCRIPT_PORTABLE) return library_pow(x, y);
-    if (x != 2 && y != 2) did_work(FUNCTION_WORK);
+    if (x != 2 && y != 2) count_function();
     return kintsugi_pow(x, y);
 }
 
@@ -28,7 +29,7 @@ static const struct {
 /// Upvalue: its place in `functions`.
 static int math_function(lua_State *L) {
     double x = luaL_checknumber(L, 1);
-    did_work(FUNCTION_WORK);
+    count_function();
     lua_pushnumber(L, functions[lua_tointeger(L, lua_upvalueindex(1))].function(x));
     return 1;
 }
@@ -40,7 +41,7 @@ static int math_sqrt(lua_State *L) {
 
 static int math_atan2(lua_State *L) {
     double y = luaL_checknumber(L, 1), x = luaL_checknumber(L, 2);
-    did_work(FUNCTION_WORK);
+    count_function();
     lua_pushnumber(L, kintsugi_atan2(y, x));
     return 1;
 }

@@ -111,7 +111,7 @@ static int fits(matcher *m, const char *at, const char *item, const char *end) {
 // MARK: Items of more than one
 
 static const char *longest(matcher *m, const char *at, const char *item, const char *end) {
-    ptrdiff_t count = 0;
+    ptrdiff_t count = *item == '.' && is_metered() ? (ptrdiff_t)(m->end - at) : 0;
     while (fits(m, at + count, item, end)) count++;
     for (; count >= 0; count--) {
         const char *found = match(m, at + count, end + 1);
@@ -284,8 +284,9 @@ static int search(lua_State *L, int is_find) {
     if (from < 0) from = 0;
     if ((size_t)from > length) from = (ptrdiff_t)length;
     if (is_find && (lua_toboolean(L, 4) || !strpbrk(pattern, "^$*+?.([%-"))) {
-        did_work((int64_t)length - from);
+        if (!is_metered()) did_work((int64_t)length - from);
         const char *found = memmem(text + from, length - (size_t)from, pattern, pattern_length);
+        if (is_metered()) did_work(((found ? found + pattern_length : text + length) - (text + from)) / 16);
         if (!found) {
             lua_pushnil(L);
             return 1;

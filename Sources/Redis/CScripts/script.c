@@ -14,6 +14,7 @@ enum {
     HOOK_STEPS = 1000,
     STEP_WORK = 8,
     ALLOCATION_WORK = 200,
+    MOST_UNMETERED_WORK = 2000000000,
     /// Compiled in about 0.1 ms.
     SHORT_TEXT_BYTES = 4 << 10,
 };
@@ -26,7 +27,7 @@ static bool is_open;
 /// Whose bytes are in the arena; null where nobody needs them.
 static kintsugi_script *present;
 /// What every script begins with, by its rules.
-static buffer images[KINTSUGI_SCRIPT_REDIS_7_4 + 1];
+static buffer images[KINTSUGI_SCRIPT_METERED + 1];
 static lua_State *state;
 /// One stack is kept for the next.
 static char *spare_stack;
@@ -41,7 +42,7 @@ void did_work(int64_t work) {
     kintsugi_script *script = running;
     if (!script) return;
     script->work += work;
-    if (script->work > KINTSUGI_SCRIPT_MOST_WORK) leave(KINTSUGI_SCRIPT_ENDED);
+    if (script->work > (is_metered() ? KINTSUGI_SCRIPT_MOST_WORK : MOST_UNMETERED_WORK)) leave(KINTSUGI_SCRIPT_ENDED);
     if (script->work - script->turn_began > script->turn_limit) leave(KINTSUGI_SCRIPT_PAUSED);
 }
 
@@ -133,6 +134,7 @@ static bool make_images(void) {
     change_library("_G", name_server);
     renew_library_globals(state);
     keep_image(KINTSUGI_SCRIPT_REDIS_7_4);
+    keep_image(KINTSUGI_SCRIPT_METERED);
     return true;
 }
 

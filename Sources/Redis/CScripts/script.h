@@ -45,6 +45,8 @@ struct kintsugi_script {
 /// The one that runs on this thread.
 extern _Thread_local kintsugi_script *running;
 
+static inline int is_metered(void) { return running->rules >= KINTSUGI_SCRIPT_METERED; }
+
 /// Back to the caller of `kintsugi_script_run`, and on from here with its next call.
 void leave(kintsugi_script_event event);
 /// Counts work; may pause, or end the script for good.

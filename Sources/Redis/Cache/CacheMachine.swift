@@ -103,6 +103,7 @@ package final class CacheMachine {
     /// A command has paused: the same one is to be given again, and nothing else.
     package private(set) var isPaused = false
     var long = LongCommand()
+    var drafts = Drafts()
     var announcer = Announcer()
     var isAnnounced = false
     let scratch = Scratch()
@@ -120,6 +121,18 @@ package final class CacheMachine {
         self.keySeed = HashKey(low: hashKey.low ^ 0x6b65_7973, high: hashKey.high)
         self.digestKey = hashKey
         self.nodes = TreeNodes(slabs: self.slabs)
+    }
+
+    /// A replica as a node has it, and the simulator.
+    ///
+    /// - Parameter statistics: a node sets them once it serves.
+    package static func replica(
+        shardCount: Int, hashKey: HashKey, slots: Range<Int>?, statistics: CommandStatistics?
+    ) -> CacheMachine {
+        let cache = CacheMachine(shardCount: shardCount, hashKey: hashKey, slots: slots)
+        cache.notifies = true
+        cache.statistics = statistics
+        return cache
     }
 
     deinit {
@@ -368,7 +381,7 @@ package final class CacheMachine {
         _ key: UnsafeRawBufferPointer, valueLength: Int, expiry: UInt64?, form: Record.Form = .automatic,
         keepsTrees: Bool = false, fill: (UnsafeMutableRawBufferPointer) -> Void
     ) {
-        self.budget -= Work.key + valueLength
+        self.budget -= Work.key + (self.makesDraft(form, valueLength: valueLength) ? valueLength / 4 : valueLength)
         let hash = self.hash(key)
         let shard = self.shardIndex(hash)
         self.willChange(shard)
@@ -457,7 +470,7 @@ package final class CacheMachine {
 
     /// A shard's keys go; `withAllOthers`: on the way to all that there are going, which `endFlush` ends.
     func flush(shard: Int, withAllOthers: Bool) {
-        self.budget -= self.shards[shard].capacity * 8 + self.shards[shard].count * Work.visit
+        self.budget -= self.work(ofWalking: shard)
         if self.shards[shard].count > 0 {
             self.willChange(shard)
             self.shards[shard].lastRemoval = self.appliedIndex
@@ -489,6 +502,7 @@ package final class CacheMachine {
         self.contentBytes = 0
         self.expiringBytes = 0
         self.digest = .zero
+        self.drafts = Drafts()
     }
 
     /// Frees a shard's table; and its records, unless the slabs go as a whole.
@@ -504,7 +518,7 @@ package final class CacheMachine {
         self.expiries.removeAll(in: shard)
     }
 
-    private func remember(_ record: Record, hash: UInt64, in shard: Int) {
+    func remember(_ record: Record, hash: UInt64, in shard: Int) {
         if record.hasExpiry {
             self.countWithExpiry += 1
             self.expiringBytes += record.size
@@ -516,10 +530,18 @@ package final class CacheMachine {
             self.noteExpiry(of: record, hash: hash, in: shard)
         }
         self.contentBytes += record.size
-        self.add(self.digest(of: record, in: shard))
+        guard self.makesDraft(record.form, valueLength: record.valueLength) else {
+            return self.add(self.digest(of: record, in: shard))
+        }
+        if self.drafts.isFull { self.digestDrafts() }
+        self.drafts.insert(record, in: shard)
     }
 
-    private func forget(_ record: Record, in shard: Int) {
+    func digestDrafts() {
+        for (record, shard) in self.drafts.takeAll() { self.add(self.digest(of: record, in: shard)) }
+    }
+
+    func forget(_ record: Record, in shard: Int) {
         if record.hasExpiry || record.hasExpiringFields {
             self.shards[shard].expiring -= 1
             if record.hasExpiringFields { self.expiringHashes -= 1 }
@@ -530,7 +552,8 @@ package final class CacheMachine {
             self.databases.expiring[self.area(of: shard)] -= 1
         }
         self.contentBytes -= record.size
-        self.subtract(self.digest(of: record, in: shard))
+        self.waiveRewriting(record)
+        if !self.drafts.remove(record) { self.subtract(self.digest(of: record, in: shard)) }
     }
 
     /// Of a value of many elements only when it changed last: its elements are compared at checkpoints.

@@ -52,11 +52,16 @@ struct LongCommand {
 }
 
 /// What work costs, in bytes that are copied and hashed: about a nanosecond each.
+///
+/// What a command takes from the budget decides where a script that calls it is ended. So it may depend only on the replicated
+/// state, and a change of it needs a new `Feature`.
 enum Work {
     /// To find a key among many: a few waits for memory.
     static let key = 256
     /// To look at a record when walking over all.
     static let visit = 256
+    /// To pass a shard, even an empty one.
+    static let shard = 4
 }
 
 extension CacheMachine {
@@ -282,6 +287,7 @@ extension CacheMachine {
             self.long.step += 1
         }
         if self.long.phase == 1 { self.endFlush() }
+        self.chargeScript(Databases.areas * self.shardCount * Work.shard)
         self.noteFlush(ofAll: all)
         self.tracking.noteAllChanged()
         reply.ok()

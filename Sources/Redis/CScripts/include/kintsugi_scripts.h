@@ -14,8 +14,8 @@
 
 typedef struct kintsugi_script kintsugi_script;
 
-/// About two seconds.
-static const int64_t KINTSUGI_SCRIPT_MOST_WORK = 2000000000;
+/// About five seconds. What Redis does in half a second has to fit, so nothing should be charged ten times its time there.
+static const int64_t KINTSUGI_SCRIPT_MOST_WORK = 5000000000;
 
 /// A reply that has passed this size is cut short, and of no use.
 static const size_t KINTSUGI_SCRIPT_MOST_REPLY_BYTES = 16 << 20;
@@ -29,6 +29,8 @@ typedef enum {
     KINTSUGI_SCRIPT_PORTABLE,
     /// The version that it is told is 7.4, and `server` is another name of `redis`.
     KINTSUGI_SCRIPT_REDIS_7_4,
+    /// It is charged for what a function has done, not for the size of its arguments, and may do more.
+    KINTSUGI_SCRIPT_METERED,
 } kintsugi_script_rules;
 
 typedef enum {

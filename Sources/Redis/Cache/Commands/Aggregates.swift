@@ -113,6 +113,7 @@ extension CacheMachine {
         copy.second = aggregate.second.copied(self.nodes)
         copy.expiry = aggregate.expiry
         self.budget -= aggregate.count * 32
+        self.chargeScript(aggregate.count * aggregate.first.elementBytes)
         return copy
     }
 

@@ -41,12 +41,7 @@ extension CacheMachine {
         let before = offset >> 3 < old.count && old[offset >> 3] & mask != 0
         reply.integer(before ? 1 : 0)
         guard offset >> 3 >= old.count || before != (bit == 1) else { return }
-        self.set(key, valueLength: max(old.count, offset >> 3 + 1), expiry: record?.expiry, form: .raw) { target in
-            target.copyMemory(from: old)
-            if target.count > old.count {
-                UnsafeMutableRawBufferPointer(rebasing: target[old.count...]).initializeMemory(
-                    as: UInt8.self, repeating: 0)
-            }
+        self.edit(key, record, length: offset >> 3 + 1) { target in
             if bit == 1 { target[offset >> 3] |= mask } else { target[offset >> 3] &= ~mask }
         }
     }
@@ -74,8 +69,10 @@ extension CacheMachine {
         _ body: (_ byte: UInt8, _ mask: UInt8, _ first: Int) -> Bool
     ) {
         guard !bits.isEmpty else { return }
-        self.budget -= bits.count / 8
+        var walked = 0
+        defer { self.budget -= walked }
         for at in bits.lowerBound >> 3...(bits.upperBound - 1) >> 3 {
+            walked += 1
             var mask: UInt8 = 0xff
             if at == bits.lowerBound >> 3 { mask &= 0xff >> UInt8(bits.lowerBound & 7) }
             if at == (bits.upperBound - 1) >> 3 { mask &= 0xff << UInt8(7 - (bits.upperBound - 1) & 7) }
@@ -145,19 +142,20 @@ extension CacheMachine {
         var values: [UnsafeRawBufferPointer] = []
         for key in self.arguments[2...] { values.append(try self.string(key)?.value ?? .empty) }
         let count = values.reduce(0) { max($0, $1.count) }
-        self.budget -= count * values.count
-        var result = [UInt8](repeating: 0, count: count)
-        for at in 0..<count {
-            func byte(_ value: UnsafeRawBufferPointer) -> UInt8 { at < value.count ? value[at] : 0 }
-            var sum = byte(values[0])
+        self.budget -= count * values.count / 4
+        var result = Array(values[0]) + repeatElement(0, count: count - values[0].count)
+        // Loops as plain as these can be vectorized.
+        result.withUnsafeMutableBytes { sum in
+            if operation == 3 { for at in 0..<count { sum[at] = ~sum[at] } }
             for value in values.dropFirst() {
                 switch operation {
-                case 0: sum &= byte(value)
-                case 1: sum |= byte(value)
-                default: sum ^= byte(value)
+                case 0:
+                    for at in 0..<value.count { sum[at] &= value[at] }
+                    for at in value.count..<count { sum[at] = 0 }
+                case 1: for at in 0..<value.count { sum[at] |= value[at] }
+                default: for at in 0..<value.count { sum[at] ^= value[at] }
                 }
             }
-            result[at] = operation == 3 ? ~sum : sum
         }
         if count == 0 {
             self.remove(self.arguments[1])
@@ -240,10 +238,8 @@ extension CacheMachine {
         }
         let key = self.arguments[0]
         let record = try self.string(key)
-        var bytes = Array(record?.value ?? .empty)
-        self.budget -= bytes.count
-        var isChanged = bytes.count < end
-        if isChanged { bytes += [UInt8](repeating: 0, count: end - bytes.count) }
+        var bytes = EditedBytes(original: record?.value ?? .empty)
+        self.budget -= operations.count * Work.key
         reply.array(operations.count)
         for operation in operations {
             let old = Self.field(operation, of: bytes)
@@ -269,24 +265,33 @@ extension CacheMachine {
                 }
             }
             reply.integer(Int64(isSet ? old : new))
-            if new != old {
-                isChanged = true
-                Self.set(operation, to: new, in: &bytes)
-            }
+            if new != old { Self.set(operation, to: new, in: &bytes) }
         }
-        if isChanged { bytes.withUnsafeBytes { self.set(key, $0, expiry: record?.expiry, form: .raw) } }
+        guard bytes.original.count < end || !bytes.changes.isEmpty else { return }
+        self.edit(key, record, length: end) { value in for (at, byte) in bytes.changes { value[at] = byte } }
     }
 
-    private static func field(_ operation: FieldOperation, of bytes: [UInt8]) -> Int128 {
+    /// A string with zeros after its end, and changes that are not stored yet.
+    private struct EditedBytes {
+        let original: UnsafeRawBufferPointer
+        var changes: [Int: UInt8] = [:]
+
+        subscript(at: Int) -> UInt8 {
+            get { self.changes[at] ?? (at < self.original.count ? self.original[at] : 0) }
+            set { self.changes[at] = newValue }
+        }
+    }
+
+    private static func field(_ operation: FieldOperation, of bytes: EditedBytes) -> Int128 {
         var value: Int128 = 0
         for bit in operation.offset..<operation.offset + operation.width {
-            let isSet = bit >> 3 < bytes.count && bytes[bit >> 3] & (0x80 >> UInt8(bit & 7)) != 0
+            let isSet = bytes[bit >> 3] & (0x80 >> UInt8(bit & 7)) != 0
             value = value << 1 | (isSet ? 1 : 0)
         }
         return value > operation.highest ? value - 1 << Int128(operation.width) : value
     }
 
-    private static func set(_ operation: FieldOperation, to value: Int128, in bytes: inout [UInt8]) {
+    private static func set(_ operation: FieldOperation, to value: Int128, in bytes: inout EditedBytes) {
         for step in 0..<operation.width {
             let bit = operation.offset + operation.width - 1 - step
             let mask = UInt8(0x80) >> UInt8(bit & 7)

@@ -77,6 +77,7 @@ extension CacheMachine {
             scores += "\(Int64(try self.place(at: at).cell(steps: Place.steps).bits))".utf8
             ends.append(scores.count)
         }
+        self.repeatsLookups(ends.count)
         // From here on it is a ZADD.
         let texts = UnsafeMutableRawBufferPointer.allocate(byteCount: scores.count, alignment: 1)
         texts.copyBytes(from: scores)

@@ -30,15 +30,24 @@ private struct HyperLogLog {
         else { throw CommandError("WRONGTYPE Key is not a valid HyperLogLog string value.") }
         let body = UnsafeRawBufferPointer(rebasing: value[Self.header...])
         guard value[4] == 1 else {
-            for at in 0..<Self.count {
-                let bit = at * 6
-                let low = UInt16(body[bit >> 3])
-                let high = bit >> 3 + 1 < body.count ? UInt16(body[bit >> 3 + 1]) : 0
-                self.registers[at] = UInt8(truncatingIfNeeded: (low | high << 8) >> UInt16(bit & 7)) & 63
-            }
+            for at in 0..<Self.count { self.registers[at] = Self.register(at, inDense: body) }
             return
         }
         guard self.unpack(body) else { throw CommandError("INVALIDOBJ Corrupted HLL object detected") }
+    }
+
+    private static func register(_ at: Int, inDense body: UnsafeRawBufferPointer) -> UInt8 {
+        let bit = at * 6
+        let low = UInt16(body[bit >> 3])
+        let high = bit >> 3 + 1 < body.count ? UInt16(body[bit >> 3 + 1]) : 0
+        return UInt8(truncatingIfNeeded: (low | high << 8) >> UInt16(bit & 7)) & 63
+    }
+
+    /// Whether the value is dense, and the elements would change none of its registers. O(elements).
+    static func covers(_ elements: ArraySlice<UnsafeRawBufferPointer>, _ value: UnsafeRawBufferPointer) -> Bool {
+        guard value.count == Self.header + Self.denseBytes, value.starts(with: "HYLL\0".utf8) else { return false }
+        let body = UnsafeRawBufferPointer(rebasing: value[Self.header...])
+        return elements.lazy.map(Self.place).allSatisfy { Self.register($0.register, inDense: body) >= $0.rank }
     }
 
     /// Runs: `00nnnnnn` and `01nnnnnn nnnnnnnn` of zeros, `1vvvvvnn` of a value.
@@ -101,11 +110,15 @@ private struct HyperLogLog {
         return head + body
     }
 
+    private static func place(of element: UnsafeRawBufferPointer) -> (register: Int, rank: UInt8) {
+        let hash = Self.hash(element)
+        let rank = (hash >> 14 | 1 << UInt64(Self.restBits)).trailingZeroBitCount + 1
+        return (Int(hash & UInt64(Self.count - 1)), UInt8(rank))
+    }
+
     /// Whether a register has changed.
     mutating func add(_ element: UnsafeRawBufferPointer) -> Bool {
-        let hash = Self.hash(element)
-        let register = Int(hash & UInt64(Self.count - 1))
-        let rank = UInt8((hash >> 14 | 1 << UInt64(Self.restBits)).trailingZeroBitCount + 1)
+        let (register, rank) = Self.place(of: element)
         guard self.registers[register] < rank else { return false }
         self.registers[register] = rank
         return true
@@ -171,15 +184,17 @@ private struct HyperLogLog {
 }
 
 extension CacheMachine {
-    private func hyperLogLog(_ key: UnsafeRawBufferPointer) throws(CommandError) -> HyperLogLog? {
+    private func hyperLogLog(_ record: Record?) throws(CommandError) -> HyperLogLog? {
         self.budget -= 16384
-        guard let record = try self.string(key) else { return nil }
+        guard let record else { return nil }
         return try HyperLogLog(record.value)
     }
 
     func pfadd(_ reply: inout ReplyBuffer) throws(CommandError) {
         let key = self.arguments[0]
-        let old = try self.hyperLogLog(key)
+        let record = try self.string(key)
+        if let record, HyperLogLog.covers(self.arguments.dropFirst(), record.value) { return reply.integer(0) }
+        let old = try self.hyperLogLog(record)
         var log = old ?? HyperLogLog()
         var isChanged = old == nil
         for element in self.arguments.dropFirst() where log.add(element) { isChanged = true }
@@ -194,13 +209,13 @@ extension CacheMachine {
 
     func pfcount(_ reply: inout ReplyBuffer) throws(CommandError) {
         var sum = HyperLogLog()
-        for key in self.arguments { if let log = try self.hyperLogLog(key) { sum.merge(log) } }
+        for key in self.arguments { if let log = try self.hyperLogLog(self.string(key)) { sum.merge(log) } }
         reply.integer(sum.estimate)
     }
 
     func pfmerge(_ reply: inout ReplyBuffer) throws(CommandError) {
         var sum = HyperLogLog()
-        for key in self.arguments { if let log = try self.hyperLogLog(key) { sum.merge(log) } }
+        for key in self.arguments { if let log = try self.hyperLogLog(self.string(key)) { sum.merge(log) } }
         self.keep(sum, at: self.arguments[0])
         reply.ok()
     }

@@ -153,7 +153,9 @@ extension CacheMachine {
     /// checkpoint has not in common with the others.
     func forEachAlive(in shard: Int, _ body: (Record) -> Void) {
         let shard = self.firstShard + shard
-        self.budget -= self.shards[shard].capacity * 8 + self.shards[shard].count * Work.visit
+        self.budget -= self.work(ofWalking: shard)
+        self.chargeScript(Work.shard)
+        guard self.shards[shard].count > 0 else { return }
         if self.isReading {
             for slot in 0..<self.shards[shard].capacity {
                 if let record = self.shards[shard].record(at: slot), self.isAlive(record) { body(record) }

@@ -239,6 +239,7 @@ extension CacheMachine {
         }
         // From the end, so that those to come stay where they are.
         for position in count < 0 ? positions : positions.reversed() { list.first.remove(at: position, self.nodes) }
+        self.chargeScript(positions.count * Work.key)
         if !positions.isEmpty { self.store(list, at: self.arguments[0]) }
         reply.integer(Int64(positions.count))
     }

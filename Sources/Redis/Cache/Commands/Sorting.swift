@@ -93,6 +93,7 @@ extension CacheMachine {
                 return true
             }
         }
+        self.chargeScript(elements.reduce(0) { $0 + $1.count })
         // A name without a star is the same for all: they stay as they are.
         var isUnsorted = options.by.map { !$0.contains(UInt8(ascii: "*")) } ?? false
         if isUnsorted, type == .set, options.target != nil || !self.isReading {
@@ -121,6 +122,7 @@ extension CacheMachine {
         }
         var list = Aggregate(.list)
         for result in results { (result ?? []).withUnsafeBytes { list.first.append(.empty, $0, self.nodes) } }
+        self.chargeScript(results.reduce(0) { $0 + Work.key + ($1?.count ?? 0) })
         // Whatever was there goes.
         self.store(list, at: target)
         reply.integer(Int64(results.count))

@@ -186,6 +186,7 @@ extension CacheMachine {
 
     /// Gives a key another expiry, or none.
     func setExpiry(of key: UnsafeRawBufferPointer, _ record: Record, to expiry: UInt64?) {
+        if expiry == record.expiry, self.drafts.contains(record) { return self.edit(key, record, length: 0) { _ in } }
         self.set(key, record.value, expiry: expiry, form: record.form, keepsTrees: true)
     }
 
@@ -246,8 +247,7 @@ extension CacheMachine {
         guard old.count + more.count <= Text.maxStringBytes else {
             return reply.error("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
         }
-        self.set(key, valueLength: old.count + more.count, expiry: record.expiry, form: .raw) { target in
-            target.copyMemory(from: old)
+        self.edit(key, record, length: old.count + more.count) { target in
             UnsafeMutableRawBufferPointer(rebasing: target[old.count...]).copyMemory(from: more)
         }
         reply.integer(Int64(old.count + more.count))
@@ -283,12 +283,7 @@ extension CacheMachine {
             return reply.error("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
         }
         let length = max(old.count, Int(offset) + part.count)
-        self.set(key, valueLength: length, expiry: record?.expiry, form: .raw) { target in
-            target.copyMemory(from: old)
-            if length > old.count {
-                UnsafeMutableRawBufferPointer(rebasing: target[old.count...]).initializeMemory(
-                    as: UInt8.self, repeating: 0)
-            }
+        self.edit(key, record, length: length) { target in
             UnsafeMutableRawBufferPointer(rebasing: target[Int(offset)..<Int(offset) + part.count]).copyMemory(
                 from: part)
         }

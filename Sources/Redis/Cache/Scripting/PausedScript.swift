@@ -17,8 +17,11 @@ package struct PausedScript {
 
     package var isFunction: Bool { if case .script = self.run.kind { false } else { true } }
 
+    /// What it has been charged so far.
+    package var work: Int64 { kintsugi_script_all_work(self.run.pointer) }
+
     /// By its work, not by a clock.
-    package var milliseconds: Int64 { kintsugi_script_all_work(self.run.pointer) / 1_000_000 }
+    package var milliseconds: Int64 { self.work / 1_000_000 }
 
     /// Ends one that runs as a read, which is this node's alone. One in the log runs at every replica, and has to end at the same
     /// step there.

@@ -1,11 +1,62 @@
-/// What a script's calls count against the work that ends it: the same on every replica, wherever a command has paused. So it
-/// is told from the command and the state before it, not from the budget of a turn.
-extension CacheMachine {
-    /// About what a call costs whose command does next to nothing.
-    static let callWork = 4000
+internal import CScripts
 
-    /// In nanoseconds, about. What a command answers is counted apart. O(arguments).
-    func scriptWork(_ command: UnsafeRawBufferPointer) -> Int {
+/// What a script's calls count against the work that ends it. That must be the same on every replica, wherever its turns end.
+///
+/// A call is charged what its command takes from the budget. It runs in slices that all have the same budget, so it pauses at the
+/// same steps everywhere, and repeats the same work when it resumes. A turn ends only between slices.
+extension CacheMachine {
+    /// What a call takes from the turn, beside its command's work.
+    private static let callWork = 4000
+    /// What the script is charged for that.
+    private static let callCharge = 1000
+    private static let sliceWork = 1 << 20
+
+    /// Before its first slice.
+    func charge(_ run: ScriptRun, forCalling command: UnsafeRawBufferPointer) {
+        self.budget -= Self.callWork
+        let work = self.isBeforeVersion9 ? self.estimatedWork(command) : Self.callCharge + command.count
+        kintsugi_script_did_work(run.pointer, Int64(work))
+    }
+
+    /// Runs slices of a call until one says that it is done; false where the turn ends first.
+    func charge(_ run: ScriptRun, forSlices slice: () -> Bool) -> Bool {
+        guard !self.isBeforeVersion9 else { return slice() }
+        repeat {
+            let turn = self.budget
+            self.budget = Self.sliceWork
+            run.waivedWork = 0
+            let isDone = slice()
+            let work = Self.sliceWork - self.budget
+            self.budget = turn - work
+            kintsugi_script_did_work(run.pointer, Int64(max(0, work - run.waivedWork)))
+            // Deleting a value is cheap, so its nodes have to be freed as fast as the script can make new ones.
+            self.nodes.reclaim(work / Work.visit)
+            if isDone { return true }
+        } while self.mayGoOn
+        return false
+    }
+
+    /// EXPIRE or RENAME copies a string and hashes it twice, where Redis does next to nothing. That is free once for each string that
+    /// the entry found, which is bounded by the size of the state.
+    @inline(__always)
+    func waiveRewriting(_ record: Record) {
+        if record.modified < self.appliedIndex { self.long.script?.waivedWork += 3 * record.valueLength }
+    }
+
+    /// Of a walk over a shard's table. Its capacity depends on this replica's past, so no script may be charged for it.
+    func work(ofWalking shard: Int) -> Int {
+        self.shards[shard].count * Work.visit + (self.long.script == nil ? self.shards[shard].capacity * 8 : 0)
+    }
+
+    /// Work that counts only in a script: it is small for one command, or cannot be divided.
+    func chargeScript(_ work: @autoclosure () -> Int) {
+        if self.long.script != nil { self.budget -= work() }
+    }
+
+    // MARK: Before version 9
+
+    /// From the command and the state before it. O(arguments).
+    private func estimatedWork(_ command: UnsafeRawBufferPointer) -> Int {
         var work = Self.callWork + command.count
         guard var reader = CommandReader(command), let id = reader.id else { return work }
         switch id {

@@ -37,6 +37,8 @@ final class ScriptRun {
     /// What that one does is in the script's work.
     fileprivate var isCounted = false
     fileprivate var reply = ReplyBuffer()
+    /// The part of the current slice's work that it is not charged.
+    var waivedWork = 0
     /// It ends where it would go on.
     var isKilled = false
     let kind: Kind
@@ -56,13 +58,16 @@ final class ScriptRun {
         self.slot = machine.declaredSlot
         self.start = machine.long.start
         self.database = machine.database
-        kintsugi_script_follow(pointer, Self.rules(of: machine))
+        kintsugi_script_follow(pointer, Self.rules(of: machine, kind))
     }
 
-    private static func rules(of machine: CacheMachine) -> kintsugi_script_rules {
+    private static func rules(of machine: CacheMachine, _ kind: Kind) -> kintsugi_script_rules {
         if machine.isBeforeVersion5 { return KINTSUGI_SCRIPT_OPEN }
         if machine.isBeforeVersion7 { return KINTSUGI_SCRIPT_SEALED }
-        return machine.isBeforeVersion8 ? KINTSUGI_SCRIPT_PORTABLE : KINTSUGI_SCRIPT_REDIS_7_4
+        if machine.isBeforeVersion8 { return KINTSUGI_SCRIPT_PORTABLE }
+        // Loading a library keeps the lower limit, as FUNCTION RESTORE cannot pause.
+        if case .library = kind { return KINTSUGI_SCRIPT_REDIS_7_4 }
+        return machine.isBeforeVersion9 ? KINTSUGI_SCRIPT_REDIS_7_4 : KINTSUGI_SCRIPT_METERED
     }
 
     deinit { kintsugi_script_free(self.pointer) }
@@ -97,6 +102,7 @@ extension CacheMachine {
         self.long.start = run.start
         guard isDone else { return false }
         self.long.script = nil
+        self.digestDrafts()
         self.long.beginNext()
         return true
     }
@@ -147,10 +153,10 @@ extension CacheMachine {
             if let command = run.command {
                 if !run.isCounted {
                     run.isCounted = true
-                    self.budget -= Self.callWork
-                    kintsugi_script_did_work(run.pointer, Int64(command.withUnsafeBytes(self.scriptWork)))
+                    command.withUnsafeBytes { self.charge(run, forCalling: $0) }
                 }
-                guard command.withUnsafeBytes({ self.runCalled($0, of: run) }) else { return false }
+                let isDone = self.charge(run) { command.withUnsafeBytes { self.runCalled($0, of: run) } }
+                guard isDone else { return false }
                 kintsugi_script_did_work(run.pointer, Int64(run.reply.bytes.count))
                 run.command = nil
                 run.isCounted = false

@@ -77,7 +77,11 @@ struct Record {
     }
 
     var keyLength: Int { Int(self.base.load(as: UInt32.self)) }
-    var valueLength: Int { Int(self.base.load(fromByteOffset: 4, as: UInt32.self)) }
+    /// It changes only in one of the `Drafts`.
+    var valueLength: Int {
+        get { Int(self.base.load(fromByteOffset: 4, as: UInt32.self)) }
+        nonmutating set { self.base.storeBytes(of: UInt32(newValue), toByteOffset: 4, as: UInt32.self) }
+    }
     /// Index of the entry that last changed it.
     var modified: LogIndex { self.base.load(fromByteOffset: 8, as: UInt64.self) }
     /// The time of the last use. This node's alone: no part of the replicated state.
