@@ -35,8 +35,7 @@ package struct RedisService: Service {
 
     /// An empty cache, or a shard with these slots. Its form is a part of the digests that replicas compare.
     package static func machine(of group: GroupID?, slots: Range<Int>? = nil, hashKey: HashKey) -> any StateMachine {
-        let cache = CacheMachine(shardCount: group == .default ? 4096 : 256, hashKey: hashKey, slots: slots)
-        cache.notifies = true
-        return cache
+        CacheMachine.replica(
+            shardCount: group == .default ? 4096 : 256, hashKey: hashKey, slots: slots, statistics: nil)
     }
 }

@@ -51,6 +51,15 @@ struct ApplicationLoad {
     }
 }
 
+extension CacheMachine {
+    /// No command counts as slow, so the real clock that the statistics read decides nothing.
+    static func simulated(hashKey: HashKey, slots: Range<Int>? = nil) -> CacheMachine {
+        let statistics = CommandStatistics()
+        statistics.slowFrom = nil
+        return .replica(shardCount: 16, hashKey: hashKey, slots: slots, statistics: statistics)
+    }
+}
+
 extension World {
     /// The empty state of a node's groups.
     func makeMachine(for node: SimulatedNode) -> @Sendable (SpaceKind, GroupID) -> any StateMachine {
@@ -64,8 +73,7 @@ extension World {
         return { kind, group in
             if kind == .database { return DatabaseMachine(views!, cache: pages) }
             if kind == .files { return FilesMachine(hashKey: hashKey) }
-            let cache = CacheMachine(shardCount: 16, hashKey: hashKey)
-            cache.notifies = true
+            let cache = CacheMachine.simulated(hashKey: hashKey)
             if let limits, group != .default { return CheckedCache(cache, limits: limits, bug: bug) }
             guard hasApplications else { return cache }
             let wait = CommandCoding.encode(.blpop, ApplicationLoad.wait)

@@ -62,11 +62,7 @@ extension World {
     func configureShards(_ configuration: inout NodeConfiguration) {
         let (hashKey, checksSlots) = (HashKey(self.cluster), self.options.bug != .servesByCatalog)
         configuration.mayPlaceDefault = true
-        configuration.makeShard = { slots in
-            let shard = CacheMachine(shardCount: 16, hashKey: hashKey, slots: checksSlots ? slots : nil)
-            shard.notifies = true
-            return shard
-        }
+        configuration.makeShard = { CacheMachine.simulated(hashKey: hashKey, slots: checksSlots ? $0 : nil) }
     }
 
     func routed(at node: SimulatedNode) -> RoutedConnection {
