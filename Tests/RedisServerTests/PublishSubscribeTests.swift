@@ -1,3 +1,5 @@
+import Cache
+import Replication
 import Testing
 
 @testable import RedisServer
@@ -55,6 +57,23 @@ import Testing
             _ = socket.push(encode(["CLIENT", "REPLY", "OFF"].map { Array($0.utf8) }))
         }
         for verb in ["SUBSCRIBE", "UNSUBSCRIBE"] { try pair.compare([verb, "a"].map { Array($0.utf8) }) }
+    }
+
+    @Test func subscriptionsFitIntoCommandsOfTheLog() throws {
+        let server = try TestServer()
+        defer { try? server.stop() }
+        let socket = try server.connect()
+        socket.patienceSeconds = 120
+        let isRefused = try socket.ask("SUBSCRIBE", String(repeating: "c", count: 15 << 20)).hasPrefix("-ERR a channel")
+        #expect(isRefused)
+        #expect(try socket.ask("SUBSCRIBE", "c").hasSuffix(":1\r\n"))
+        var subscribers = Subscribers()
+        for byte in UInt8(0)..<3 {
+            subscribers.want(
+                Subscription(space: .default, kind: .channel, name: Array(repeating: byte, count: 5 << 20)), 1)
+        }
+        let said = subscribers.nextToSay.count
+        #expect(said == 2)
     }
 
     @Test func aClosedConnectionListensNoMore() throws {

@@ -26,6 +26,8 @@ struct SubscriptionChange {
 struct Subscribers {
     /// A subscriber's messages that wait for it to read them.
     static let maxUnsentBytes = 32 << 20
+    /// Of a channel or pattern, and of the names in one command of the log.
+    static let maxNameBytes = 13 << 20
 
     /// In the order in which they came.
     private(set) var listeners: [Subscription: [ConnectionID]] = [:]
@@ -54,6 +56,16 @@ struct Subscribers {
         let count = self.wanted[subscription, default: 0] + change
         self.wanted[subscription] = count == 0 ? nil : count
         self.unsaid.insert(subscription)
+    }
+
+    /// As much of `unsaid` as fits into one command.
+    var nextToSay: [Subscription] {
+        var bytes = 0
+        return Array(
+            self.unsaid.sorted().prefix(10_000).prefix { subscription in
+                bytes += subscription.name.count
+                return bytes <= Self.maxNameBytes
+            })
     }
 
     /// The others have forgotten it.
@@ -99,7 +111,7 @@ extension RedisServer {
     ) -> Replication.Refusal? {
         guard !clients.subscribers.unsaid.isEmpty, let backend = self.backend else { return nil }
         guard backend.hasServed else { return .busy }
-        let said = Array(clients.subscribers.unsaid.sorted().prefix(10_000))
+        let said = clients.subscribers.nextToSay
         let command = CommandCoding.subscriptions(
             of: backend.listener, said.map { ($0.kind, $0.name, clients.subscribers.wanted[$0, default: 0]) })
         clients.subscribers.unsaid.subtract(said)
@@ -246,6 +258,9 @@ extension RedisConnection {
     }
 
     func subscribe(_ kind: ChannelKind, _ arguments: RedisArguments) {
+        guard (1..<arguments.count).allSatisfy({ arguments[$0].count <= Subscribers.maxNameBytes }) else {
+            return self.fail("ERR a channel or pattern may have 13 MiB at most")
+        }
         self.begin(
             SubscriptionChange(kind: kind, begins: true, names: (1..<arguments.count).map { Array(arguments[$0]) }))
     }
