@@ -164,8 +164,12 @@ extension CacheMachine {
         if count > 256 { self.long.budgetFloor = min(0, self.budget - count * Work.key) }
     }
 
+    /// For the commands whose replies had no limit before version 9.
+    func exceedsReplyLimit(_ bytes: Int) -> Bool { bytes > Self.maxReplyBytes && !self.isBeforeVersion9 }
+
     /// In place of a reply that is too large.
     func refuseReply(_ reply: inout ReplyBuffer) {
+        self.chargeScript(Self.maxReplyBytes)
         reply.bytes.removeSubrange(self.long.start...)
         reply.error("ERR the reply would have more than 64 MiB: ask for less at once")
     }

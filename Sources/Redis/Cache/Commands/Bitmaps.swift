@@ -142,6 +142,12 @@ extension CacheMachine {
         var values: [UnsafeRawBufferPointer] = []
         for key in self.arguments[2...] { values.append(try self.string(key)?.value ?? .empty) }
         let count = values.reduce(0) { max($0, $1.count) }
+        // A key may be named a million times. Each operation gives the same for three of a value as for one.
+        let repetitions = Dictionary(grouping: values, by: \.baseAddress)
+        var seen: Set<UnsafeRawPointer?> = []
+        values = values.filter { seen.insert($0.baseAddress).inserted }.flatMap { value in
+            repeatElement(value, count: 2 - repetitions[value.baseAddress]!.count % 2)
+        }
         self.budget -= count * values.count / 4
         var result = Array(values[0]) + repeatElement(0, count: count - values[0].count)
         // Loops as plain as these can be vectorized.

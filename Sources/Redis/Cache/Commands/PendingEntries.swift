@@ -64,8 +64,9 @@ extension CacheMachine {
             found.integer(max(0, age))
             found.integer(Int64(clamping: entry.deliveries))
             number += 1
-            return true
+            return !self.exceedsReplyLimit(found.bytes.count)
         }
+        guard !self.exceedsReplyLimit(found.bytes.count) else { return self.refuseReply(&reply) }
         reply.array(Int(number))
         reply.bytes += found.bytes
     }
@@ -157,6 +158,20 @@ extension CacheMachine {
         stream.set(new, id, old: old, of: &group, self.nodes)
     }
 
+    /// Asked before any is claimed. An ID may be given many times.
+    private func fitReply(_ ids: [StreamID], of stream: Aggregate) -> Bool {
+        var bytes = 0
+        for id in ids where !self.exceedsReplyLimit(bytes) {
+            guard let position = stream.position(of: id) else { continue }
+            stream.first.walk(position..<position + 1) { entry, _ in
+                bytes += entry.value.count
+                return true
+            }
+        }
+        self.chargeScript(bytes)
+        return !self.exceedsReplyLimit(bytes)
+    }
+
     func xclaim(_ reply: inout ReplyBuffer) throws(CommandError) {
         guard var (stream, group) = try self.streamAndGroup() else { throw self.noGroup(key: 0, group: 1) }
         guard let idle = integer(self.arguments[3]) else {
@@ -169,6 +184,7 @@ extension CacheMachine {
             at += 1
         }
         let options = try self.claimOptions(from: at)
+        guard options.onlyIDs || self.fitReply(ids, of: stream) else { return self.refuseReply(&reply) }
         group.last = max(group.last, options.last)
         var entries = ReplyBuffer()
         var number = 0
@@ -226,7 +242,7 @@ extension CacheMachine {
             return key.starts(with: pending) ? Aggregate.pendingID(key) : nil
         }
         while let from = next, let id = first(from: from) {
-            guard attempts > 0, count > 0 else { break }
+            guard attempts > 0, count > 0, !self.exceedsReplyLimit(entries.bytes.count) else { break }
             attempts -= 1
             next = id.next
             self.budget -= 4 * Work.key

@@ -98,6 +98,8 @@ extension CacheMachine {
     func publish(
         _ kind: ChannelKind, _ channel: UnsafeRawBufferPointer, _ message: UnsafeRawBufferPointer
     ) -> Int64 {
+        // Messages stay in memory until the script ends. At this price they cannot pass 300 MB.
+        self.chargeScript(16 * (channel.count + message.count))
         if self.notifies { self.notices.append(.message(kind, channel: Array(channel), message: Array(message))) }
         var count = self.listenerCount(kind, channel)
         if kind == .channel {

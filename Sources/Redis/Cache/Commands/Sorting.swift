@@ -75,6 +75,25 @@ extension CacheMachine {
         }
     }
 
+    /// For each element, what each of the patterns names. They may name one long value any number of times.
+    private func values(_ patterns: [UnsafeRawBufferPointer], of elements: [[UInt8]]) throws(CommandError) -> [[UInt8]?]
+    {
+        var values: [[UInt8]?] = []
+        var bytes = 0
+        defer { self.chargeScript(bytes) }
+        for element in elements {
+            for pattern in patterns {
+                let value = self.value(pattern, of: element)
+                bytes += 8 + (value?.count ?? 0)
+                guard !self.exceedsReplyLimit(bytes) else {
+                    throw CommandError("ERR the values that BY or GET name would have more than 64 MiB")
+                }
+                values.append(value)
+            }
+        }
+        return values
+    }
+
     func sort(isReadOnly: Bool, _ reply: inout ReplyBuffer) throws(CommandError) {
         var options = try self.sortOptions(isReadOnly: isReadOnly)
         var elements: [[UInt8]] = []
@@ -112,9 +131,7 @@ extension CacheMachine {
             let end = limit.count < 0 ? Int64(elements.count) : min(Int64(elements.count), start &+ limit.count)
             elements = Array(elements[Int(start)..<Int(max(start, end))])
         }
-        let results: [[UInt8]?] =
-            options.gets.isEmpty
-            ? elements : elements.flatMap { element in options.gets.map { self.value($0, of: element) } }
+        let results: [[UInt8]?] = options.gets.isEmpty ? elements : try self.values(options.gets, of: elements)
         guard let target = options.target else {
             reply.array(results.count)
             for result in results { if let result { reply.bulk(result) } else { reply.null() } }
@@ -135,8 +152,10 @@ extension CacheMachine {
             var score = 0.0
         }
         var entries: [Entry] = []
-        for element in elements {
-            var entry = Entry(element: element, weight: options.by.map { self.value($0, of: element) } ?? element)
+        var weights: [[UInt8]?] = elements
+        if let by = options.by { weights = try self.values([by], of: elements) }
+        for (element, weight) in zip(elements, weights) {
+            var entry = Entry(element: element, weight: weight)
             if !options.isText, let weight = entry.weight {
                 guard let score = weight.withUnsafeBytes({ Score.parse($0, isLenient: true) }), !score.isNaN else {
                     throw CommandError("ERR One or more scores can't be converted into double")

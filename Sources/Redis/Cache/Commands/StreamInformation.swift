@@ -114,14 +114,15 @@ extension CacheMachine {
             reply.array(min(count, stream.count))
             stream.first.walk(0..<min(count, stream.count)) { entry, _ in
                 self.write(entry, to: &reply)
-                return true
+                return !self.exceedsReplyLimit(reply.bytes.count - self.long.start)
             }
             reply.bulk("groups")
             reply.array(groups.count)
             stream.second.walk(groups) { element, _ in
                 self.describeWhole(element, stream, limit: count, &reply)
-                return true
+                return !self.exceedsReplyLimit(reply.bytes.count - self.long.start)
             }
+            if self.exceedsReplyLimit(reply.bytes.count - self.long.start) { self.refuseReply(&reply) }
         } else {
             reply.bulk("groups")
             reply.integer(Int64(groups.count))
@@ -158,7 +159,7 @@ extension CacheMachine {
             reply.bulk("pending")
             let own = StreamKey.prefix(5, group.number, consumer.number)
             self.describePending(own, of: group, stream, limit, names: false, &reply)
-            return true
+            return !self.exceedsReplyLimit(reply.bytes.count - self.long.start)
         }
     }
 
@@ -177,7 +178,7 @@ extension CacheMachine {
             if names { reply.bulk(stream.name(of: entry.consumer, in: group)) }
             reply.integer(Int64(clamping: entry.time))
             reply.integer(Int64(clamping: entry.deliveries))
-            return true
+            return !self.exceedsReplyLimit(reply.bytes.count - self.long.start)
         }
     }
 

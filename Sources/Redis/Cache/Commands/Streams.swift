@@ -415,7 +415,7 @@ extension CacheMachine {
         guard !found.isEmpty else { return reply.nullArray() }
         reply.entries(found.count)
         var isTooLarge = false
-        for (key, stream, range) in found {
+        for (key, stream, range) in found where !isTooLarge {
             reply.entry()
             reply.bulk(self.arguments[key])
             reply.array(range.count)
