@@ -24,6 +24,8 @@ struct Aggregate {
     var expiry: UInt64?
     /// The key's record has these trees, as they were when it was looked up.
     var isStored = false
+    /// Of that record.
+    var modified: LogIndex?
 
     init(_ form: Record.Form) { self.form = form }
 
@@ -72,6 +74,7 @@ extension CacheMachine {
         }
         aggregate.expiry = record.expiry
         aggregate.isStored = true
+        aggregate.modified = record.modified
         return aggregate
     }
 
@@ -93,6 +96,16 @@ extension CacheMachine {
             keepsTrees: aggregate.isStored, fill: aggregate.write)
     }
 
+    /// For a command that may pause. Replicas pause at different steps, so a part that it stores must leave no trace in the end:
+    /// neither the tombstone of a key that it has yet to create, nor its own index in that of a key that it goes on to empty.
+    func store(_ aggregate: Aggregate, at key: UnsafeRawBufferPointer, isDone: Bool) {
+        if !isDone, !self.isBeforeVersion9 {
+            guard aggregate.isStored || !aggregate.first.isEmpty else { return }
+            self.long.modifiedBefore = self.long.modifiedBefore ?? aggregate.modified
+        }
+        self.store(aggregate, at: key)
+    }
+
     /// One of its own with the same elements. O(n).
     func copied(_ aggregate: Aggregate) -> Aggregate {
         var copy = Aggregate(aggregate.form)
@@ -100,6 +113,7 @@ extension CacheMachine {
         copy.second = aggregate.second.copied(self.nodes)
         copy.expiry = aggregate.expiry
         self.budget -= aggregate.count * 32
+        self.chargeScript(aggregate.count * aggregate.first.elementBytes)
         return copy
     }
 
@@ -200,6 +214,7 @@ extension CacheMachine {
         chosen count: Int, of tree: PackedTree, without gaps: Gaps = Gaps(), inPairs: Bool, _ reply: inout ReplyBuffer,
         write: (inout ReplyBuffer, TreeElement) -> Void
     ) -> Bool {
+        self.repeatsLookups(gaps.count)
         let available = tree.count - gaps.count
         let number = count < 0 ? -count : min(count, available)
         // An empty element has this many bytes: so many are known to be too many.
@@ -220,7 +235,7 @@ extension CacheMachine {
         var isWhole = true
         if count < 0 {
             while self.long.step < number, isWhole {
-                guard self.mayGoOn else { return false }
+                guard self.beginStep() else { return false }
                 isWhole = add(tree[gaps.position(of: self.random(below: available))])
                 self.long.step += 1
             }

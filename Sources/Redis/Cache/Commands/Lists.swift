@@ -49,7 +49,7 @@ extension CacheMachine {
             self.push(self.arguments[at], to: &list, end)
             return true
         }
-        self.store(list, at: key)
+        self.store(list, at: key, isDone: isDone)
         if isDone { reply.integer(Int64(list.count)) }
         return isDone
     }
@@ -239,6 +239,7 @@ extension CacheMachine {
         }
         // From the end, so that those to come stay where they are.
         for position in count < 0 ? positions : positions.reversed() { list.first.remove(at: position, self.nodes) }
+        self.chargeScript(positions.count * Work.key)
         if !positions.isEmpty { self.store(list, at: self.arguments[0]) }
         reply.integer(Int64(positions.count))
     }

@@ -126,7 +126,7 @@ extension CacheMachine {
     }
 
     /// Whether it was there.
-    private func removeMember(_ member: UnsafeRawBufferPointer, from set: inout Aggregate) -> Bool {
+    func removeScoredMember(_ member: UnsafeRawBufferPointer, from set: inout Aggregate) -> Bool {
         guard let score = self.score(of: member, in: set) else { return false }
         set.first.remove(self.key(score, member), self.nodes)
         if set.form == .sortedSet { set.second.remove(self.hashed(member), self.nodes) }
@@ -233,7 +233,7 @@ extension CacheMachine {
             return true
         }
         guard !isNaN else { throw CommandError("ERR resulting score is not a number (NaN)") }
-        if isChanged { self.store(set, at: key) }
+        if isChanged { self.store(set, at: key, isDone: isDone) }
         guard isDone else { return false }
         if options.increments {
             if let result { reply.double(result) } else { reply.null() }
@@ -251,11 +251,11 @@ extension CacheMachine {
         }
         let before = set.count
         let isDone = self.forEachArgument(from: 1) { at in
-            _ = self.removeMember(self.arguments[at], from: &set)
+            _ = self.removeScoredMember(self.arguments[at], from: &set)
             return !set.first.isEmpty
         }
         self.long.count += Int64(before - set.count)
-        if set.count < before { self.store(set, at: key) }
+        if set.count < before { self.store(set, at: key, isDone: isDone) }
         if isDone { reply.integer(self.long.count) }
         return isDone
     }

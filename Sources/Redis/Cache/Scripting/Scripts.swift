@@ -37,6 +37,8 @@ final class ScriptRun {
     /// What that one does is in the script's work.
     fileprivate var isCounted = false
     fileprivate var reply = ReplyBuffer()
+    /// The part of the current slice's work that it is not charged.
+    var waivedWork = 0
     /// It ends where it would go on.
     var isKilled = false
     let kind: Kind
@@ -56,13 +58,16 @@ final class ScriptRun {
         self.slot = machine.declaredSlot
         self.start = machine.long.start
         self.database = machine.database
-        kintsugi_script_follow(pointer, Self.rules(of: machine))
+        kintsugi_script_follow(pointer, Self.rules(of: machine, kind))
     }
 
-    private static func rules(of machine: CacheMachine) -> kintsugi_script_rules {
+    private static func rules(of machine: CacheMachine, _ kind: Kind) -> kintsugi_script_rules {
         if machine.isBeforeVersion5 { return KINTSUGI_SCRIPT_OPEN }
         if machine.isBeforeVersion7 { return KINTSUGI_SCRIPT_SEALED }
-        return machine.isBeforeVersion8 ? KINTSUGI_SCRIPT_PORTABLE : KINTSUGI_SCRIPT_REDIS_7_4
+        if machine.isBeforeVersion8 { return KINTSUGI_SCRIPT_PORTABLE }
+        // Loading a library keeps the lower limit, as FUNCTION RESTORE cannot pause.
+        if case .library = kind { return KINTSUGI_SCRIPT_REDIS_7_4 }
+        return machine.isBeforeVersion9 ? KINTSUGI_SCRIPT_REDIS_7_4 : KINTSUGI_SCRIPT_METERED
     }
 
     deinit { kintsugi_script_free(self.pointer) }
@@ -77,19 +82,7 @@ final class ScriptRun {
 }
 
 /// Lua scripts. Every replica runs every script, in the order of the log, and comes to the same state and the same reply.
-///
-/// The texts that were evaluated or loaded are part of the state: records in an area of their own, by their SHA-1. EVALSHA finds
-/// them at every node, and after every restart.
 extension CacheMachine {
-    /// Texts that are kept. One more is run, and not remembered: its client is told by NOSCRIPT, and sends it again.
-    private static let maxScripts = 10_000
-
-    private func inScripts<Result>(_ body: () -> Result) -> Result {
-        self.enter(area: Databases.scripts)
-        defer { self.enter(area: Int(self.databases.area[self.database])) }
-        return body()
-    }
-
     /// EVAL and EVALSHA; false where it has paused. `isReadOnly`: EVAL_RO, which within a transaction is no read.
     func eval(isName: Bool, isReadOnly: Bool = false, _ reply: inout ReplyBuffer) -> Bool {
         self.runScript(&reply) { self.beginScript(isName: isName, isReadOnly: isReadOnly, &$0) }
@@ -102,10 +95,14 @@ extension CacheMachine {
             self.long.script = begun
         }
         let run = self.long.script!
+        // Those of its calls are freed with each call, and the slow log reads these afterwards.
+        let arguments = self.arguments
         let isDone = self.goOn(run, &reply)
+        self.arguments = arguments
         self.long.start = run.start
         guard isDone else { return false }
         self.long.script = nil
+        self.digestDrafts()
         self.long.beginNext()
         return true
     }
@@ -127,12 +124,12 @@ extension CacheMachine {
         for argument in self.arguments[2...] { CommandCoding.append(argument, into: &arguments) }
         let given = self.arguments[0]
         let name = isName ? given.map { $0 >= 0x41 && $0 <= 0x5a ? $0 | 0x20 : $0 } : SHA1.digits(of: given)
-        let known = name.withUnsafeBytes { name in self.inScripts { self.lookup(name, touches: false) } }
+        let known = name.withUnsafeBytes(self.scripts.text)
         guard !isName || known != nil else {
             reply.error("NOSCRIPT No matching script. Please use EVAL.")
             return nil
         }
-        let text = known?.value ?? given
+        let text = known ?? given
         guard let header = ScriptHeader(text, &reply) else { return nil }
         guard !isReadOnly || header.length == 0 || header.isReadOnly else {
             reply.error(Text.writesInRead)
@@ -142,13 +139,10 @@ extension CacheMachine {
         let pointer = kintsugi_script_new(
             String(decoding: name, as: UTF8.self), code.baseAddress, code.count, arguments, arguments.count,
             UInt32(self.arguments.count - 2), UInt32(keys), self.randomBits)
-        if known == nil, !self.isReading { self.remember(script: given, name: name) }
+        if !self.isReading {
+            name.withUnsafeBytes { known == nil ? self.scripts.add(evaluated: given, named: $0) : self.scripts.use($0) }
+        }
         return ScriptRun(pointer!, .script, mayWrite: !isReadOnly && !header.isReadOnly, in: self)
-    }
-
-    private func remember(script: UnsafeRawBufferPointer, name: [UInt8]) {
-        guard self.databases.keys[Databases.scripts] < Self.maxScripts else { return }
-        name.withUnsafeBytes { name in self.inScripts { self.set(name, script, expiry: nil) } }
     }
 
     /// Until it is done, or the turn's work is.
@@ -159,10 +153,10 @@ extension CacheMachine {
             if let command = run.command {
                 if !run.isCounted {
                     run.isCounted = true
-                    self.budget -= Self.callWork
-                    kintsugi_script_did_work(run.pointer, Int64(command.withUnsafeBytes(self.scriptWork)))
+                    command.withUnsafeBytes { self.charge(run, forCalling: $0) }
                 }
-                guard command.withUnsafeBytes({ self.runCalled($0, of: run) }) else { return false }
+                let isDone = self.charge(run) { command.withUnsafeBytes { self.runCalled($0, of: run) } }
+                guard isDone else { return false }
                 kintsugi_script_did_work(run.pointer, Int64(run.reply.bytes.count))
                 run.command = nil
                 run.isCounted = false
@@ -343,7 +337,7 @@ extension CacheMachine {
 
     // MARK: SCRIPT
 
-    package var scriptCount: Int { self.databases.keys[Databases.scripts] }
+    package var scriptCount: Int { self.scripts.count }
 
     func script(_ reply: inout ReplyBuffer) -> Bool {
         let subcommand = self.arguments[0]
@@ -352,7 +346,7 @@ extension CacheMachine {
         } else if spells(subcommand, "exists"), self.arguments.count > 1 {
             reply.array(self.arguments.count - 1)
             for name in self.arguments.dropFirst() {
-                reply.integer(self.inScripts { self.lookup(name, touches: false) == nil ? 0 : 1 })
+                reply.integer(self.scripts.text(named: name) == nil ? 0 : 1)
             }
         } else if spells(subcommand, "flush") {
             guard
@@ -363,11 +357,7 @@ extension CacheMachine {
                 reply.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
                 return true
             }
-            self.inScripts {
-                for shard in self.firstShard..<self.firstShard + self.shardCount {
-                    self.flush(shard: shard, withAllOthers: false)
-                }
-            }
+            self.scripts.removeAll()
             reply.ok()
         } else if spells(subcommand, "kill"), self.arguments.count == 1 {
             // Commands take their turns: when this one has its own, no script runs.
@@ -392,8 +382,9 @@ extension CacheMachine {
         kintsugi_script_only_compile(pointer)
         while kintsugi_script_run(pointer, .max / 2) == KINTSUGI_SCRIPT_PAUSED {}
         guard run.output.isEmpty else { return reply.bytes.append(contentsOf: run.output) }
-        let isKnown = name.withUnsafeBytes { name in self.inScripts { self.lookup(name, touches: false) != nil } }
-        if !isKnown { self.remember(script: text, name: name) }
+        guard name.withUnsafeBytes({ self.scripts.load(text, named: $0) }) else {
+            return reply.error("ERR \(ScriptTable.maxLoaded) scripts are loaded already: use EVAL, or SCRIPT FLUSH")
+        }
         reply.bulk(name)
     }
 
