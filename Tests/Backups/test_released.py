@@ -1,5 +1,6 @@
 """Backups that releases wrote. To add one, run this file with RECORD_RELEASE=NAME and that release's binary as KINTSUGI."""
 
+import json
 import os
 import tarfile
 from pathlib import Path
@@ -12,7 +13,7 @@ from harness.nodes import eventually
 from harness.testing import PORT, one_node
 
 FIXTURES = Path(__file__).parents[1] / "Fixtures/backups"
-RELEASES = ["41717ba"]
+RELEASES = ["41717ba", "0.8.0"]
 ARCHIVED = {"carts": archiving.Keys, "notes": archiving.Rows, "photos": archiving.Objects}
 
 
@@ -49,7 +50,7 @@ def test_a_backup_of_a_release_restores_and_is_built_on(release, tmp_path, key):
         kintsugi("backup", "verify", *target)
 
 
-def record_archive(folder, key):
+def record_archive(name, folder, key):
     """Without stock PostgreSQL, whose base is large, and needs the version that made it."""
     with one_node(folder / "recorded", PORT) as kintsugi:
         spaces = [kind.create(kintsugi, name) for name, kind in ARCHIVED.items()]
@@ -61,19 +62,24 @@ def record_archive(folder, key):
             archiving.write(items, range(4, 12))
             items.destroy(items.connect(PORT + 1))
         archiving.archived(kintsugi, *ARCHIVED)
-    with tarfile.open(FIXTURES / "archive-8.tar.xz", "w:xz") as archive:
+        (folder / "target/events.json").write_text(json.dumps(kintsugi("backup", "events", folder / "target", *key)))
+    with tarfile.open(FIXTURES / f"{name}.tar.xz", "w:xz") as archive:
         archive.add(folder / "target", ".")
 
 
-def test_an_archive_of_version_8_replays(tmp_path, key):
-    if os.environ.get("RECORD_RELEASE") == "archive-8":
-        record_archive(tmp_path, key)
+@pytest.mark.parametrize("name", ["archive-8", "archive-0.8.0"])
+def test_an_archive_of_a_release_replays(name, tmp_path, key):
+    if os.environ.get("RECORD_RELEASE") == name:
+        record_archive(name, tmp_path, key)
     target = (tmp_path / "b", *key)
-    with tarfile.open(FIXTURES / "archive-8.tar.xz") as archive:
+    with tarfile.open(FIXTURES / f"{name}.tar.xz") as archive:
         archive.extractall(tmp_path / "b")
     with one_node(tmp_path / "k", PORT) as kintsugi:
         events = kintsugi("backup", "events", *target, "--since", "2026-01-01 00:00Z")["events"]
         assert [event["space"] for event in events] == list(ARCHIVED)
+        # The IDs that the release has printed keep working.
+        if (printed := tmp_path / "b/events.json").exists():
+            events = json.loads(printed.read_text())["events"]
         for event, kind in zip(events, ARCHIVED.values(), strict=True):
             kintsugi("backup", "restore", *target, "--space", event["space"], "--before", event["id"])
             assert kind(kintsugi, event["space"]).read(PORT + 1) == set(range(12))
