@@ -45,7 +45,7 @@ class Handler(BaseHTTPRequestHandler):
             if self.headers["Content-MD5"] != base64.b64encode(hashlib.md5(self.body).digest()).decode():
                 return error(400, "InvalidRequest")
             objects[key] = self.body
-            return 200, b"", {}
+            return 200, b"", {"ETag": '"no MD5"'}
         if self.command == "DELETE":
             objects.pop(key, None)
             return 204, b"", {}

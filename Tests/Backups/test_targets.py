@@ -10,6 +10,7 @@ import time
 
 import every_kind
 import pytest
+from archiving import archived
 from scripted_s3 import error, scripted_s3
 
 from harness.nodes import ENVIRONMENT, TIMEOUT, eventually
@@ -83,6 +84,29 @@ def test_a_body_that_is_cut_off_is_read_again(kintsugi, s3):
 
     s3.script = script
     kintsugi("backup", "verify", VAULT)
+
+
+PAGE = 200, b"<html>We will be back soon.</html>", {"Content-Type": "text/html", "ETag": '"page"'}
+
+
+def test_a_proxys_page_is_not_taken_for_a_stored_object(kintsugi, s3):
+    s3.script = lambda request: PAGE if request.command == "PUT" and "/packs/" in request.path else None
+    assert "does not agree with its listing" in kintsugi.refusal("backup", "create", VAULT, *SMALL)
+
+
+@pytest.mark.parametrize("status", [200, 206, 404])
+def test_a_proxys_page_is_not_taken_for_a_corrupt_backup(kintsugi, s3, status):
+    kintsugi("backup", "create", VAULT, *SMALL)
+    s3.script = lambda request: (status, *PAGE[1:]) if request.path.endswith(".manifest") else None
+    assert "does not agree with its listing" in kintsugi.refusal("backup", "list", VAULT)
+
+
+@pytest.mark.parametrize("answer", [PAGE, error(403, "AccessDenied")], ids=["page", "denied"])
+def test_an_odd_answer_for_the_marker_stops_nothing(kintsugi, s3, key, answer):
+    s3.script = lambda request: answer if "/promoted." in request.path else None
+    kintsugi("backup", "schedule", VAULT, *key, "--continuous", *SMALL)
+    archived(kintsugi, "default")
+    assert not kintsugi.status().get("fenced")
 
 
 def test_the_right_region_is_named(kintsugi, s3):

@@ -8,6 +8,28 @@ package enum Folder: String, CaseIterable, Sendable {
     case chunks
 }
 
+/// The first `limit` names that begin with `prefix` and sort after `after`.
+package struct NameRange: Sendable {
+    package var prefix: String
+    package var after: String
+    package var limit: Int
+
+    package init(prefix: String = "", after: String = "", limit: Int = .max) {
+        self.prefix = prefix
+        self.after = after
+        self.limit = limit
+    }
+
+    package func contains(_ name: String) -> Bool { name.hasPrefix(self.prefix) && name > self.after }
+
+    package func first(of names: [String]) -> [String] { Array(names.filter(self.contains).sorted().prefix(self.limit)) }
+
+    package func part(of listing: [String: Int]) -> [String: Int] {
+        let names = Set(self.first(of: Array(listing.keys)))
+        return listing.filter { names.contains($0.key) }
+    }
+}
+
 /// Where backups are kept. Each call sees the effects of all that returned before it. Objects never change.
 package protocol ObjectStore: AnyObject {
     /// The object appears whole or not at all, and is durable when this returns.
@@ -16,8 +38,7 @@ package protocol ObjectStore: AnyObject {
     func get(_ name: String, in folder: Folder, range: Range<Int>) throws -> [UInt8]?
     /// Names and sizes.
     func list(_ folder: Folder) throws -> [String: Int]
-    /// Only those whose names sort after this one.
-    func list(_ folder: Folder, after name: String) throws -> [String: Int]
+    func list(_ folder: Folder, _ range: NameRange) throws -> [String: Int]
 
     /// A missing object is no error.
     ///
@@ -26,7 +47,7 @@ package protocol ObjectStore: AnyObject {
 }
 
 extension ObjectStore {
-    package func list(_ folder: Folder, after name: String) throws -> [String: Int] {
-        try self.list(folder).filter { $0.key > name }
+    package func list(_ folder: Folder, _ range: NameRange) throws -> [String: Int] {
+        range.part(of: try self.list(folder))
     }
 }

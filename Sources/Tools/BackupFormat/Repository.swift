@@ -2,6 +2,8 @@
 package struct Repository {
     let store: any ObjectStore
     package let seal: Seal
+    /// Of batches.
+    package var namesPerPage = 50_000
 
     package init(_ store: any ObjectStore, seal: Seal) {
         self.store = store

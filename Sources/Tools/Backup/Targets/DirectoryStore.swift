@@ -42,7 +42,7 @@ final class DirectoryStore: ObjectStore {
 
     /// Among the packs, a sweep finds what a crash leaves of a backup. An archive's objects are named after the time instead.
     private func temporary(for name: String, in folder: Folder) -> String {
-        let isOfBackup = folder == .backups || folder == .packs
+        let isOfBackup = folder == .packs || folder == .backups && name.first?.isNumber == true
         return self.path(
             .packs,
             isOfBackup ? name + ".part" : Repository.nameOfPart(at: secondsSince1970(), nonce: .random(in: 0 ... .max)))
@@ -60,16 +60,37 @@ final class DirectoryStore: ObjectStore {
         }
     }
 
-    func list(_ folder: Folder) throws -> [String: Int] { try self.list(folder, after: "") }
+    func list(_ folder: Folder) throws -> [String: Int] { try self.list(folder, NameRange()) }
 
-    func list(_ folder: Folder, after start: String) throws -> [String: Int] {
-        guard access(self.path(folder), F_OK) == 0 || errno != ENOENT else { return [:] }
+    func list(_ folder: Folder, _ range: NameRange) throws -> [String: Int] {
+        let path = self.path(folder)
+        guard let directory = opendir(path) else {
+            guard errno == ENOENT else { throw FileError(call: "opendir", path: path, code: errno) }
+            return [:]
+        }
+        defer { closedir(directory) }
+        var names: [String] = []
+        while let name = try Self.nextName(in: directory, at: path) {
+            if name != ".", name != "..", range.contains(name) { names.append(name) }
+            if names.count / 2 > range.limit { names = range.first(of: names) }
+        }
         var sizes: [String: Int] = [:]
-        for name in try Files.names(in: self.path(folder)) where name > start {
+        for name in range.first(of: names) {
             var status = stat()
-            sizes[name] = stat(self.path(folder, name), &status) == 0 ? Int(status.st_size) : 0
+            sizes[name] = stat(path + name, &status) == 0 ? Int(status.st_size) : 0
         }
         return sizes
+    }
+
+    private static func nextName(in directory: OpaquePointer, at path: String) throws -> String? {
+        errno = 0
+        guard let entry = readdir(directory) else {
+            guard errno == 0 else { throw FileError(call: "readdir", path: path, code: errno) }
+            return nil
+        }
+        return withUnsafePointer(to: &entry.pointee.d_name) {
+            $0.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
+        }
     }
 
     func delete(_ name: String, in folder: Folder) throws {

@@ -7,6 +7,8 @@ import Platform
 import TLS
 
 /// Backups in a bucket, addressed by path.
+///
+/// A proxy may answer in the server's place, with any status. So an answer that is not plainly S3's counts only if a listing agrees.
 final class S3Store: ObjectStore {
     private static let retrySeconds = 180
     private static let maxPauseMilliseconds = 20_000
@@ -44,33 +46,50 @@ final class S3Store: ObjectStore {
     func put(_ bytes: [UInt8], as name: String, in folder: Folder) throws {
         // A bucket with Object Lock takes nothing without it.
         let field = "content-md5: \(Base64.encode(StreamingDigest.of(bytes, .md5)))\r\n"
-        _ = try self.request("PUT", self.key(folder, name), fields: field, body: bytes, accepting: [200])
+        let response = try self.request("PUT", self.key(folder, name), fields: field, body: bytes, accepting: [200])
+        let isPlain = response.body.isEmpty && response.fields["etag"] != nil
+        guard try isPlain || self.size(of: name, in: folder) == bytes.count else {
+            throw self.contradiction(response, to: "PUT", self.key(folder, name))
+        }
     }
 
     func get(_ name: String, in folder: Folder, range: Range<Int>) throws -> [UInt8]? {
         let field = "range: bytes=\(range.lowerBound)-\(range.upperBound - 1)\r\n"
-        let response = try self.request("GET", self.key(folder, name), fields: field, accepting: [200, 206, 404, 416])
+        // Some policies answer 403 for a missing key.
+        let response = try self.request("GET", self.key(folder, name), fields: field, accepting: [200, 206, 403, 404, 416])
+        if response.status == 206, response.fields["content-type"]?.hasPrefix("text/html") != true { return response.body }
+        if response.status == 404, Self.texts(of: "Code", in: response.body) == ["NoSuchKey"] { return nil }
+        guard let size = try self.size(of: name, in: folder) else { return nil }
         switch response.status {
-        case 200: return Array(response.body.dropFirst(range.lowerBound).prefix(range.count))
-        case 206: return response.body
-        case 404: return nil
-        default: return []
+        case 200 where response.body.count == size: return Array(response.body.dropFirst(range.lowerBound).prefix(range.count))
+        case 206 where response.fields["content-range"]?.hasSuffix("/\(size)") == true: return response.body
+        case 416 where range.lowerBound >= size: return []
+        default: throw self.contradiction(response, to: "GET", self.key(folder, name))
         }
+    }
+
+    private func size(of name: String, in folder: Folder) throws -> Int? { try self.list(folder, NameRange(prefix: name))[name] }
+
+    private func contradiction(_ response: HTTPResponse, to method: String, _ key: String) -> BackupError {
+        let answer = S3Failure(response, signedFor: self.settings.region)
+        return BackupError(
+            "the target failed: \(method) \(self.settings.authority)/\(self.settings.bucket)/\(key): \(answer), which does not agree with its listing")
     }
 
     func delete(_ name: String, in folder: Folder) throws {
         _ = try self.request("DELETE", self.key(folder, name), accepting: [200, 204, 404])
     }
 
-    func list(_ folder: Folder) throws -> [String: Int] { try self.list(folder, after: "") }
+    func list(_ folder: Folder) throws -> [String: Int] { try self.list(folder, NameRange()) }
 
     /// A listing that is not understood is an error: taken as empty, it would make all packs look unused.
-    func list(_ folder: Folder, after name: String) throws -> [String: Int] {
-        let start = name.isEmpty ? "" : "&start-after=\(Self.escaped(self.key(folder, name)))"
+    func list(_ folder: Folder, _ range: NameRange) throws -> [String: Int] {
+        let start = range.after.isEmpty ? "" : "&start-after=\(Self.escaped(self.key(folder, range.after)))"
+        let prefix = Self.escaped(self.key(folder, range.prefix))
         let malformed = BackupError("\(self.settings.authority) sent a listing that is not S3's")
         var (sizes, continuation) = ([String: Int](), "")
         while true {
-            let query = "\(continuation)delimiter=%2F&list-type=2&prefix=\(Self.escaped(self.key(folder)))\(start)"
+            let query = "\(continuation)delimiter=%2F&list-type=2&prefix=\(prefix)\(start)"
             let body = try self.request("GET", "", query: query, accepting: [200]).body
             let (keys, lengths) = (
                 Self.texts(of: "Key", in: body), Self.texts(of: "Size", in: body).compactMap { Int($0) }
@@ -78,8 +97,10 @@ final class S3Store: ObjectStore {
             guard keys.count == lengths.count, Self.texts(of: "/ListBucketResult", in: body).count == 1 else {
                 throw malformed
             }
-            for (key, length) in zip(keys, lengths) { sizes[key.cut(atLast: "/")?.after ?? key] = length }
-            if Self.texts(of: "IsTruncated", in: body) == ["false"] { return sizes.filter { $0.key > name } }
+            for (key, length) in zip(keys, lengths) {
+                if case let name = key.cut(atLast: "/")?.after ?? key, range.contains(name) { sizes[name] = length }
+            }
+            if sizes.count >= range.limit || Self.texts(of: "IsTruncated", in: body) == ["false"] { return range.part(of: sizes) }
             let next = Self.texts(of: "NextContinuationToken", in: body).map {
                 "continuation-token=\(Self.escaped($0))&"
             }
@@ -107,8 +128,9 @@ final class S3Store: ObjectStore {
             }) {
             case .success(let response):
                 self.hasAnswered = true
-                if accepting.contains(response.status) { return response }
+                if accepting.contains(response.status), response.status < 300 { return response }
                 let refusal = S3Failure(response, signedFor: self.settings.region)
+                if accepting.contains(response.status), !refusal.mayPass { return response }
                 failure += refusal.description
                 if method == "DELETE", refusal.isProhibition { throw DeletionRefused(failure) }
                 guard refusal.mayPass, !refusal.isSkewed || self.adoptClock(of: response) else {

@@ -40,11 +40,11 @@ final class WatchedStore: ObjectStore, @unchecked Sendable {
         try self.call(within: self.seconds) { try self.store.get(name, in: folder, range: range) }
     }
 
-    func list(_ folder: Folder) throws -> [String: Int] { try self.list(folder, after: "") }
+    func list(_ folder: Folder) throws -> [String: Int] { try self.list(folder, NameRange()) }
 
-    func list(_ folder: Folder, after name: String) throws -> [String: Int] {
+    func list(_ folder: Folder, _ range: NameRange) throws -> [String: Int] {
         let seconds = folder == .backups ? self.seconds : self.seconds * Self.listingFactor
-        return try self.call(within: seconds) { try self.store.list(folder, after: name) }
+        return try self.call(within: seconds) { try self.store.list(folder, range) }
     }
 
     func delete(_ name: String, in folder: Folder) throws {

@@ -15,7 +15,7 @@ package struct ArchiveName: Hashable, Sendable, CustomStringConvertible {
 
     package var description: String { "\(self.cluster)-\(self.history)" }
 
-    /// The empty object that fences the cluster.
+    /// The object that fences the cluster.
     var marker: String { "promoted.\(self)" }
     /// Begins the name of an empty object, by which a recovery takes the history that follows it.
     static func claim(of cluster: String) -> String { "claimed.\(cluster)-" }
@@ -27,18 +27,21 @@ package struct ArchiveName: Hashable, Sendable, CustomStringConvertible {
 package struct BatchName: Comparable, Sendable, CustomStringConvertible {
     package var number: UInt64
     package var description: String
+    /// As it was listed.
+    var bytes = 0
 
     init(_ number: UInt64, in archive: ArchiveName, nonce: UInt32) {
         self.number = number
         self.description = Self.start(of: number, in: archive) + "." + String(nonce, radix: 16)
     }
 
-    init?(_ text: String, in archive: ArchiveName) {
+    init?(_ text: String, in archive: ArchiveName, bytes: Int) {
         guard let fields = text.removing(prefix: "\(archive).")?.fields("."), fields.count == 2,
             let number = UInt64(fields[0]), number < 1 << 62
         else { return nil }
         self.number = number
         self.description = text
+        self.bytes = bytes
     }
 
     /// Sorts before the batches of this number, and after all earlier ones.

@@ -5,6 +5,7 @@ import Replication
 /// The objects of continuous archives (docs/internals/backup-format.md).
 extension Repository {
     private static let maxObjectBytes = 512 << 20
+    private static let maxMarkerBytes = 1024
 
     // MARK: Batches
 
@@ -14,8 +15,24 @@ extension Repository {
 
     /// In order.
     package func batches(of archive: ArchiveName, from first: UInt64 = 0) throws -> [BatchName] {
-        try self.store.list(.log, after: BatchName.start(of: first, in: archive)).keys
-            .compactMap { BatchName($0, in: archive) }.sorted()
+        var names: [BatchName] = []
+        try self.forEachPage(of: archive, in: first ... .max) {
+            names += $0
+            return true
+        }
+        return names
+    }
+
+    /// Lists batches in order, until `body` returns false. A year has too many to hold their names at once.
+    func forEachPage(of archive: ArchiveName, in numbers: ClosedRange<UInt64>, _ body: ([BatchName]) throws -> Bool) throws {
+        var range = NameRange(
+            prefix: "\(archive).", after: BatchName.start(of: numbers.lowerBound, in: archive), limit: self.namesPerPage)
+        while case let page = try self.store.list(.log, range), let last = page.keys.max() {
+            let names = page.compactMap { BatchName($0.key, in: archive, bytes: $0.value) }.sorted()
+            let wanted = names.filter { numbers.contains($0.number) }
+            guard try body(wanted), wanted.count == names.count, page.count == range.limit else { return }
+            range.after = last
+        }
     }
 
     package func batch(_ name: BatchName) throws -> Batch { try Batch(encoded: self.get("\(name)", in: .log)) }
@@ -49,7 +66,7 @@ extension Repository {
     /// For each chunk, the batch numbers under which it is stored.
     package func chunks(of archive: ArchiveName) throws -> [ChunkKey: [UInt64]] {
         var chunks: [ChunkKey: [UInt64]] = [:]
-        for name in try self.store.list(.chunks, after: "\(archive).").keys {
+        for name in try self.store.list(.chunks, NameRange(prefix: "\(archive).")).keys {
             guard let fields = name.removing(prefix: "\(archive).")?.fields("."), fields.count == 2,
                 let batch = UInt64(fields[1])
             else { continue }
@@ -64,12 +81,19 @@ extension Repository {
 
     // MARK: Promotion
 
+    /// This stops a cluster, so it takes the seal's word, or for the empty marker of 0.8.0 that of a listing.
     package func isPromoted(_ archive: ArchiveName) throws -> Bool {
-        try self.store.get(archive.marker, in: .backups, range: 0..<1) != nil
+        guard let bytes = try self.store.get(archive.marker, in: .backups, range: 0..<Self.maxMarkerBytes) else {
+            return false
+        }
+        if self.unsealed(bytes, named: archive.marker) != nil { return true }
+        guard let size = try self.store.list(.backups)[archive.marker] else { return false }
+        guard size == 0 else { throw BackupError("backups/\(archive.marker) is corrupt", isDamage: true) }
+        return true
     }
 
     package func markPromoted(_ archive: ArchiveName) throws {
-        if try !self.isPromoted(archive) { try self.store.put([], as: archive.marker, in: .backups) }
+        if (try? self.isPromoted(archive)) != true { try self.put([], as: archive.marker, in: .backups) }
     }
 
     /// Includes one that a recovery has claimed, and whose cluster has stored nothing yet.
@@ -97,22 +121,32 @@ extension Repository {
 
     // MARK: Sealing
 
-    /// The sealed text begins with the name, so that nobody can pass one object off as another.
     private func put(_ bytes: [UInt8], as name: String, in folder: Folder) throws {
-        let plain = SpaceWriter.framed(Array(name.utf8)) + bytes
-        let tag = self.seal.tag(of: plain)
-        try self.store.put([Manifest.archiveFormat] + tag + self.seal.crypt(plain, tag: tag), as: name, in: folder)
+        try self.store.put(self.sealed(bytes, named: name), as: name, in: folder)
     }
 
     private func get(_ name: String, in folder: Folder) throws -> [UInt8] {
-        guard let bytes = try self.store.get(name, in: folder, range: 0..<Self.maxObjectBytes) else {
-            throw BackupError("\(folder)/\(name) is missing", isDamage: true)
-        }
+        try self.contents(of: self.store.get(name, in: folder, range: 0..<Self.maxObjectBytes), name, in: folder).get()
+    }
+
+    private func contents(of object: [UInt8]?, _ name: String, in folder: Folder) -> Result<[UInt8], BackupError> {
+        if let contents = object.flatMap({ self.unsealed($0, named: name) }) { return .success(contents) }
+        return .failure(BackupError("\(folder)/\(name) is \(object == nil ? "missing" : "corrupt")", isDamage: true))
+    }
+
+    /// The sealed text begins with the name, so that nobody can pass one object off as another.
+    private func sealed(_ bytes: [UInt8], named name: String) -> [UInt8] {
+        let plain = SpaceWriter.framed(Array(name.utf8)) + bytes
+        let tag = self.seal.tag(of: plain)
+        return [Manifest.archiveFormat] + tag + self.seal.crypt(plain, tag: tag)
+    }
+
+    private func unsealed(_ bytes: [UInt8], named name: String) -> [UInt8]? {
         let tag = Array(bytes.dropFirst().prefix(Seal.tagBytes))
         let head = SpaceWriter.framed(Array(name.utf8))
         guard bytes.first == Manifest.archiveFormat, tag.count == Seal.tagBytes,
             let plain = self.seal.open(Array(bytes.dropFirst(1 + tag.count)), tag: tag), plain.starts(with: head)
-        else { throw BackupError("\(folder)/\(name) is corrupt", isDamage: true) }
+        else { return nil }
         return Array(plain.dropFirst(head.count))
     }
 

@@ -82,7 +82,7 @@ struct ArchiveRecovery: ParsableArguments {
     {
         func latest() throws -> UInt64 { try repository.batches(of: archive, from: known).last?.number ?? known }
         // An earlier attempt has fenced the old site, which may still be uploading.
-        if try repository.isPromoted(archive) { return try latest() }
+        if (try? repository.isPromoted(archive)) == true { return try latest() }
         var promotion = Promotion()
         while true {
             switch promotion.step {
