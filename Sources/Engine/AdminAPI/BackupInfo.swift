@@ -129,6 +129,9 @@ package struct BackupStatus: Codable, Equatable, Sendable {
     package var archive: ArchiveStatus?
     /// The last test of the schedule's target: its own replay, or a `backup verify` that was given the cluster.
     package var last_verified: Attempt?
+    /// Tells this cluster from others that have its ID: those of the same seed, and those made of its disks. Nil if its first
+    /// backup came before `Feature.histories`.
+    package var lineage: UInt32?
     /// Counts the recoveries from the archive that this cluster comes from.
     package var history: Int?
     /// Another site has recovered from the archive, so this cluster serves no client.

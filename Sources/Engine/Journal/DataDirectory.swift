@@ -259,6 +259,12 @@ package final class DataDirectory: Sendable {
     /// The seed that was kept at the format; where it is bad, the one given takes its place. A bad copy is written anew.
     private static func keptSeed(path: String, cluster: ClusterID?, given: ClusterSeed?) throws -> ClusterSeed {
         if let (kept, bad) = Self.seed(path: path, cluster: cluster) {
+            // A recovered cluster has one founder, so that file is the later one.
+            if let given, given.cluster == kept.cluster, given.peers.count == 1, kept.peers.count > 1 {
+                throw DirectoryRefused(
+                    "The data directory \(path) is from before the recovery that made the seed's cluster: move its contents away to join that cluster."
+                )
+            }
             if !bad.isEmpty { try Self.write(kept, path: path) }
             return kept
         }

@@ -23,6 +23,7 @@ package struct BackupJob {
     package var cancellation: @Sendable () -> String? = { nil }
     private let cluster: ClusterClient
     private let clusterID: String
+    private let history: HistoryName
     private let target: BackupTarget
     private let maxRate: Int
 
@@ -34,12 +35,18 @@ package struct BackupJob {
         }
         self.cluster = cluster
         self.clusterID = try cluster.ask(.report, for: NodeReport.self).cluster
+        // The first change of the status begins the history. A cluster that takes no writes must still be saved.
+        var status = try cluster.ask(.backup(.status), for: BackupStatus.self)
+        if status.version == 0 {
+            _ = try? cluster.askOnce(.backup(.report(status)), for: BackupStatus.self)
+            status = try cluster.ask(.backup(.status), for: BackupStatus.self)
+        }
+        self.history = HistoryName(ofCluster: self.clusterID, status)
         self.target = target
         self.maxRate = maxRate
     }
 
-    private var scheduledSeries: String { BackupName.series(ofCluster: self.clusterID) }
-    private var series: String { self.isScheduled ? self.scheduledSeries : BackupName.manualSeries }
+    private var series: String { self.isScheduled ? self.history.series : BackupName.manualSeries }
 
     /// Finds a wrong space, bucket, credentials or key, and writes nothing. A directory may be open to the nodes only.
     package func check() throws {
@@ -50,9 +57,9 @@ package struct BackupJob {
     }
 
     /// A continuous schedule would fence the cluster again, if a recovery has marked its archive there.
-    package func checkIsUnfenced(history: Int) throws {
+    package func checkIsUnfenced() throws {
         guard !self.target.isDirectory || access(self.target.location, R_OK) == 0,
-            try self.target.open().isPromoted(ArchiveName(cluster: self.scheduledSeries, history: history))
+            try self.target.open().isPromoted(self.history)
         else { return }
         throw BackupError(
             "another site was recovered from this cluster's archive in that target: choose another target")
@@ -67,7 +74,7 @@ package struct BackupJob {
         let repository = try self.openTarget()
         try self.confirmExpected(in: repository)
         return try BackupWriter.write(
-            to: repository, series: self.series, cluster: self.clusterID, started: started,
+            to: repository, series: self.series, cluster: self.clusterID, owner: self.history, started: started,
             nonce: .random(in: 0 ... .max), isFull: self.isFull
         ) { backup in
             backup.add(try self.cluster.ask(.user(.export), for: UserExport.self))
@@ -89,7 +96,7 @@ package struct BackupJob {
     /// Deletes the backups of this cluster's schedule that the policy does not keep.
     func prune(by policy: RetentionPolicy) throws {
         try self.checkCancellation()
-        try self.openTarget().prune(self.scheduledSeries, by: policy, at: secondsSince1970())
+        try self.openTarget().prune(self.history.series, of: self.history, by: policy, at: secondsSince1970())
     }
 
     private func openTarget() throws -> Repository {
@@ -97,7 +104,7 @@ package struct BackupJob {
     }
 
     private func confirmExpected(in repository: Repository) throws {
-        if let expected { try repository.confirmPresence(of: expected, in: self.scheduledSeries) }
+        if let expected { try repository.confirmPresence(of: expected, in: self.history.series) }
     }
 
     private func checkCancellation() throws {

@@ -12,8 +12,8 @@ package import Telemetry
 package struct BackupScheduler: Sendable {
     /// How this node logs in to itself and its peers, which it may also trust by that file.
     package typealias View = @Sendable (_ authority: String?) throws -> ClusterView
-    /// Tests a cluster's archive in another process. Returns why that failed.
-    package typealias Verify = @Sendable (_ secrets: [UInt8], _ cluster: String, _ isCancelled: () -> Bool) -> String?
+    /// Tests a history's archive in another process. Returns why that failed.
+    package typealias Verify = @Sendable (_ secrets: [UInt8], _ history: String, _ isCancelled: () -> Bool) -> String?
 
     static let cancellation = BackupError("the schedule has changed, or another node has taken over")
     private static let reportInterval: UInt64 = 2_000_000_000

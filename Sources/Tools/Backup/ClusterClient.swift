@@ -1,5 +1,5 @@
 package import AdminAPI
-import BackupFormat
+package import BackupFormat
 package import Client
 import Glibc
 import Platform
@@ -86,6 +86,13 @@ package final class ClusterClient {
         }
         if ["ERR", "NOPERM", "NOAUTH"].contains(where: { text.hasPrefix($0) }) { throw BackupError(reason) }
         throw ClientError(description: reason)
+    }
+
+    /// Nil until the cluster's first backup or schedule.
+    package func history() throws -> HistoryName? {
+        let status = try self.ask(.backup(.status), for: BackupStatus.self)
+        guard status.version > 0 else { return nil }
+        return HistoryName(ofCluster: try self.ask(.report, for: NodeReport.self).cluster, status)
     }
 
     /// With their sizes.

@@ -7,23 +7,12 @@ extension Repository {
     private static let certainlyDataBytes = 1 << 20
     private static let databasePageBytes = 4096
 
-    package func choose(id: String?, only names: [String]) throws -> RestoreChoice {
-        do { return try RestoreChoice(from: self, id: id, only: names, holdsData: self.holdsData) } catch let doubt
-            as RestoreChoice.Doubt
-        {
-            let others = doubt.alternatives.map { name, manifest in
-                let cluster = manifest.clusterLabel(as: name).map { "cluster \($0)" } ?? "an unknown cluster"
-                return
-                    "\(name.id) of \(cluster), with \(manifest.spaces.map(\.definition.name).joined(separator: ", "))"
-            }
-            throw BackupError(
-                "the latest backup, \(doubt.latest.id), holds no data, but another cluster's does: \(others.joined(separator: "; ")). "
-                    + "Choose one with --id; `kintsugi backup list` shows them all")
-        }
+    package func choose(id: String?, only names: [String], for own: HistoryName?) throws -> RestoreChoice {
+        try RestoreChoice(from: self, id: id, only: names, for: own, holdsData: self.holdsData)
     }
 
     /// Whether it has a key, a function, a table or a file. This reads the stream, since manifests do not say.
-    private func holdsData(_ space: Manifest.Space) throws -> Bool {
+    package func holdsData(_ space: Manifest.Space) throws -> Bool {
         guard space.bytes < Self.certainlyDataBytes, space.isWhole else { return true }
         // The restore reports a damaged stream, and may be able to use the rest of it.
         guard let reader = try? SpaceReader(space, in: self, progress: { _ in }) else { return true }

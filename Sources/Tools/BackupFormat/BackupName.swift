@@ -61,6 +61,9 @@ package struct BackupName: Hashable, Sendable, CustomStringConvertible {
     /// It holds bases of an archive, and no space that could be restored by itself.
     package var isBase: Bool { Self.isOfBases(self.series) }
 
+    /// Without the suffix of bases.
+    package static func stem(of series: String) -> String { series.cut(at: "-")?.before ?? series }
+
     static func isOfBases(_ series: String) -> Bool {
         series.hasSuffix(Self.baseSuffix) || series.hasSuffix(Self.extraSuffix)
     }
@@ -74,7 +77,7 @@ package struct BackupName: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// The series of that cluster's schedule.
+    /// Begins the series of every cluster that has this ID.
     package static func series(ofCluster cluster: String) -> String {
         Hexadecimal.encode(SHA256.digest(of: Array(cluster.utf8)).prefix(8))
     }

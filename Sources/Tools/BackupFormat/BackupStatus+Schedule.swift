@@ -21,6 +21,19 @@ extension BackupStatus {
         return status
     }
 
+    /// For a cluster that is made of this one's data, and does not fence it. It keeps the schedule, and none of the backups.
+    ///
+    /// - Parameter lineage: random.
+    package func branching(as lineage: UInt32, at now: UInt32) -> BackupStatus {
+        var status = BackupStatus()
+        status.version = self.version
+        status.schedule = self.schedule
+        status.schedule?.since = now
+        status.fenced = self.fenced
+        status.lineage = lineage
+        return status
+    }
+
     /// The status with which an idle node claims the next backup, or nil if none is due.
     ///
     /// - Parameters:

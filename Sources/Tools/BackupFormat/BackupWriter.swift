@@ -24,7 +24,7 @@ package final class BackupWriter {
     ///   - nonce: random.
     ///   - isFull: use no piece of an earlier backup.
     package static func write(
-        to repository: Repository, series: String, cluster: String? = nil, started: UInt32, nonce: UInt32,
+        to repository: Repository, series: String, cluster: String? = nil, owner: HistoryName? = nil, started: UInt32, nonce: UInt32,
         isFull: Bool = false, _ body: (BackupWriter) throws -> Void
     ) throws -> Manifest {
         let earlier = try repository.listing()
@@ -37,6 +37,7 @@ package final class BackupWriter {
         let marker = BackupName(id: id, series: series, kind: .marker, parent: parent?.id)
         let writer = BackupWriter(repository, marker: marker, started: started)
         writer.manifest.cluster = cluster
+        writer.manifest.owner = owner
         do {
             try repository.store.put([], as: "\(marker)", in: .backups)
             if let base = try parent.flatMap(repository.intactManifest), !isFull { try writer.build(on: base) }

@@ -61,6 +61,8 @@ package struct Manifest: Codable, Sendable {
     package var users: UserExport?
     /// The cluster's ID. Earlier releases did not record it.
     package var cluster: String?
+    /// Since 0.9.0.
+    var owner: HistoryName?
     package var missing: [Missing]?
     /// The spaces that were left out on request.
     package var excluded: [String]?
@@ -95,10 +97,14 @@ package struct Manifest: Codable, Sendable {
 
     func space(named name: String) -> Space? { self.spaces.first { $0.definition.name == name } }
 
-    /// The same for all backups of one cluster. Nil for one that an earlier release made by hand.
-    func origin(as name: BackupName) -> String? {
-        name.series == BackupName.manualSeries ? self.cluster.map(BackupName.series) : name.series
+    /// Nil for a backup that an earlier release made by hand, without the cluster's ID.
+    package func history(as name: BackupName) -> HistoryName? {
+        let series = name.series == BackupName.manualSeries ? self.cluster.map(BackupName.series) : BackupName.stem(of: name.series)
+        return self.owner ?? series.map { HistoryName(series: $0, recoveries: self.bases?.history ?? 0) }
     }
+
+    /// The same for all backups of a cluster and its predecessors.
+    func origin(as name: BackupName) -> String? { self.history(as: name)?.series }
 
     /// The cluster's ID or, for a scheduled backup of an earlier release, its hash.
     package func clusterLabel(as name: BackupName) -> String? { self.cluster ?? self.origin(as: name) }

@@ -1,4 +1,6 @@
+import Archiving
 import ByteText
+import Replication
 
 /// What may be deleted. Times are seconds since 1970, and serve only to expire read marks.
 ///
@@ -6,48 +8,90 @@ import ByteText
 /// its own manifest. A reader stores its mark, and then sees that the backup is listed. A sweep lists the packs first and the
 /// backups second. So whoever needs a listed pack shows in the second list, or uses a backup that does.
 extension Repository {
-    /// The backups of a series that the policy does not keep and that nobody uses, oldest first.
-    package func expired(in series: String, by policy: RetentionPolicy, at now: UInt32) throws -> [BackupName] {
+    private typealias Readable = (name: BackupName, manifest: Manifest)
+
+    /// The backups of a series that the policy does not keep and that nobody uses, oldest first. Each history counts by itself.
+    ///
+    /// - Parameter owner: leave all other histories alone.
+    package func expired(in series: String, of owner: HistoryName? = nil, by policy: RetentionPolicy, at now: UInt32) throws -> [BackupName] {
         let listing = try self.listing()
-        let members = listing.backups.filter { $0.series == series }
-        // Backups made by hand may come from several clusters, and those of one must not push out another's.
-        var byOrigin: [String?: [RetentionPolicy.Candidate]] = [:]
-        for name in members where name.isFinished {
-            guard let manifest = try self.intactManifest(of: name) else { continue }
-            byOrigin[manifest.origin(as: name), default: []].append(RetentionPolicy.Candidate(name.id, manifest))
+        let extras = series.removing(suffix: BackupName.baseSuffix).map { $0 + BackupName.extraSuffix }
+        let members = listing.backups.filter { $0.series == series || $0.series == extras }
+        let readable = try self.readable(among: members)
+        var kept = Set(readable.map(\.name.id))
+        var horizons: [BackupID] = []
+        for (history, own) in Dictionary(grouping: readable, by: { $0.manifest.history(as: $0.name) }) where owner == nil || history == owner {
+            let regular = own.filter { $0.name.series == series }.map { RetentionPolicy.Candidate($0.name.id, $0.manifest) }
+            guard let horizon = policy.horizon(of: regular) else { continue }
+            horizons.append(horizon)
+            kept.subtract(own.map(\.name.id).filter { $0 < horizon })
+            kept.formUnion(try Self.addingFirstBases(to: policy.kept(of: regular), among: own))
         }
-        guard let horizon = byOrigin.values.compactMap(policy.horizon).max() else { return [] }
-        let kept = Set(byOrigin.values.flatMap(policy.kept))
-        func isExpired(_ name: BackupName) -> Bool {
-            name.series == series && name.id < horizon && !kept.contains(name.id)
-        }
-        let parents = listing.backups.filter { !$0.isFinished && !isExpired($0) }.compactMap(\.parent)
+        guard let horizon = horizons.max() else { return [] }
+        let expired = members.filter { $0.id < horizon && !kept.contains($0.id) }
+        let parents = listing.backups.filter { !$0.isFinished && !expired.contains($0) }.compactMap(\.parent)
         let inUse = listing.beingRead(at: now).union(parents)
-        let extras = try self.extras(of: series, before: horizon, in: listing)
-        return (members.filter(isExpired) + extras).filter { !inUse.contains($0.id) }.sorted { $0.id < $1.id }
+        return expired.filter { !inUse.contains($0.id) }
     }
 
-    /// The extra bases that later regular ones have made unnecessary. One stays while those lack any of its streams.
-    private func extras(of series: String, before horizon: BackupID, in listing: Listing) throws -> [BackupName] {
-        guard let cluster = series.removing(suffix: BackupName.baseSuffix),
-            let latest = try listing.backups.last(where: { $0.series == series && $0.isFinished }).flatMap(
-                self.intactManifest)
-        else { return [] }
-        let missing = Set((latest.missing ?? []).map(\.name))
-        return try listing.backups.filter { name in
-            guard name.series == cluster + BackupName.extraSuffix, name.id < horizon else { return false }
-            guard name.isFinished, !missing.isEmpty else { return true }
-            return try self.intactManifest(of: name).map { missing.isDisjoint(with: $0.existing) } ?? true
+    private func readable(among names: [BackupName]) throws -> [Readable] {
+        try names.filter(\.isFinished).compactMap { name in try self.intactManifest(of: name).map { (name, $0) } }
+    }
+
+    /// Every moment since the oldest kept backup stays restorable. So each chain that it lacks keeps the last base before it, or
+    /// else its first, unless the chain had ended by then.
+    private static func addingFirstBases(to kept: Set<BackupID>, among backups: [Readable]) throws -> Set<BackupID> {
+        struct ChainID: Hashable {
+            var stream: StreamID
+            var since: UInt64
         }
+        guard let oldest = backups.first(where: { kept.contains($0.name.id) }) else { return kept }
+        let missing = Set((oldest.manifest.missing ?? []).map(\.name))
+        var starts: [ChainID: BackupID] = [:]
+        var needed: Set<ChainID> = []
+        for (name, manifest) in backups {
+            for space in manifest.spaces {
+                guard let base = try space.base.map({ try Base(encoded: $0) }) else { continue }
+                let chain = ChainID(stream: base.stream, since: base.chain.nanoseconds)
+                if name.id <= oldest.name.id || starts[chain] == nil { starts[chain] = name.id }
+                if name.id >= oldest.name.id || missing.contains(space.definition.name) { needed.insert(chain) }
+            }
+        }
+        return kept.union(needed.compactMap { starts[$0] })
     }
 
     /// Deletes the expired backups of a series, and returns them.
     @discardableResult
-    package func prune(_ series: String, by policy: RetentionPolicy, at now: UInt32) throws -> [BackupName] {
-        let expired = try self.expired(in: series, by: policy, at: now)
+    package func prune(_ series: String, of owner: HistoryName? = nil, by policy: RetentionPolicy, at now: UInt32) throws -> [BackupName] {
+        let expired = try self.expired(in: series, of: owner, by: policy, at: now)
         try self.delete(Set(expired.map(\.id)), at: now)
-        if let cluster = series.removing(suffix: BackupName.baseSuffix) { try self.sweepArchives(of: cluster, at: now) }
+        if let stem = series.removing(suffix: BackupName.baseSuffix) { try self.sweepArchives(in: stem, of: owner, at: now) }
         return expired
+    }
+
+    /// What `remove` would delete of a history. An unfinished or corrupt backup counts unless another history has its series.
+    package func backups(of history: HistoryName, withManual: Bool) throws -> [BackupName] {
+        let all = try self.backups()
+        let scheduled = all.filter { BackupName.stem(of: $0.series) == history.series }
+        let manual = all.filter { withManual && $0.series == BackupName.manualSeries }
+        let readable = try self.readable(among: scheduled + manual)
+        let own = Set(readable.filter { $0.manifest.history(as: $0.name) == history }.map(\.name))
+        let isShared = try self.lastHistory(of: history.series) != history.recoveries
+            || readable.contains { scheduled.contains($0.name) && !own.contains($0.name) }
+        return all.filter { own.contains($0) || !isShared && scheduled.contains($0) }
+    }
+
+    /// Deletes a history's backups and its archive. Its marker stays, so a fenced cluster stays fenced.
+    package func remove(_ history: HistoryName, withManual: Bool, at now: UInt32) throws {
+        let ids = Set(try self.backups(of: history, withManual: withManual).map(\.id))
+        let listing = try self.listing()
+        let parents = listing.backups.filter { !$0.isFinished && !ids.contains($0.id) }.compactMap(\.parent)
+        if let used = listing.beingRead(at: now).union(parents).intersection(ids).min() {
+            throw BackupError("backup \(used) is being read, or an unfinished backup builds on it: wait for that")
+        }
+        try self.delete(ids, at: now)
+        try self.deleteBatches(of: history, through: .max)
+        try self.sweepChunks(of: history, before: .max, keptBy: [])
     }
 
     /// If the backup is still being written, it fails.

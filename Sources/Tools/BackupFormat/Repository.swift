@@ -23,7 +23,7 @@ package struct Repository {
         guard let expected = BackupID(owning: id + ".") else { return }
         let listing = try self.listing()
         let known = listing.backups.filter(\.isFinished).map(Removal.init(of:)) + listing.removals
-        guard !known.contains(where: { $0.series.hasPrefix(series) && $0.id >= expected }) else { return }
+        guard !known.contains(where: { BackupName.stem(of: $0.series) == series && $0.id >= expected }) else { return }
         throw BackupError(
             "the target has lost backup \(id): mount it again, or run `kintsugi backup schedule` to start anew there")
     }

@@ -9,12 +9,6 @@ package struct RestoreChoice {
         package var space: Manifest.Space
     }
 
-    /// The latest backup holds no data, and these do. Each is the latest such backup of another cluster.
-    package struct Doubt: Error {
-        package var latest: BackupName
-        package var alternatives: [(name: BackupName, manifest: Manifest)]
-    }
-
     /// Of the latest backup, or of the one that was asked for. The users come from here.
     package let manifest: Manifest
     package private(set) var sources: [Source] = []
@@ -29,22 +23,25 @@ package struct RestoreChoice {
     ///   - id: take everything from this backup. Otherwise each space comes from the latest whole copy that the cluster of the
     ///     latest backup has made, or else from the latest copy.
     ///   - names: if empty, the spaces that existed at the time of the backup.
+    ///   - own: of the cluster that is restored to. If it has backups, the latest of those counts.
     ///   - holdsData: false for the copy of a space that nothing was written to.
     package init(
-        from repository: Repository, id: String?, only names: [String], holdsData: (Manifest.Space) throws -> Bool
+        from repository: Repository, id: String?, only names: [String], for own: HistoryName? = nil, holdsData: (Manifest.Space) throws -> Bool
     ) throws {
         let logical = try repository.backups().filter { $0.isFinished && !$0.isBase }
-        let name = try (id == nil ? logical.last : nil) ?? repository.find(id)
+        let ownLatest = try id == nil ? own.flatMap(repository.latestBackup) : nil
+        let name = try (id == nil ? ownLatest ?? logical.last : nil) ?? repository.find(id)
         let manifest = try repository.manifest(of: name)
         self.name = name
         self.manifest = manifest
         let earlier = id != nil ? [] : logical.filter { $0.id < name.id }
-        if !earlier.isEmpty, try !manifest.spaces.contains(where: holdsData) {
-            try self.refuseIfOthersHoldData(among: earlier, in: repository, holdsData)
-        }
         var wanted = manifest.existing.filter { names.isEmpty || names.contains($0) }
         for name in names where !wanted.contains(name) { wanted.append(name) }
         let copies = try self.copies(of: wanted, among: earlier, in: repository)
+        if id == nil {
+            let hasData = try wanted.compactMap { copies[$0]?.space }.contains(where: holdsData)
+            try self.refuseIfInDoubt(about: names, isOwn: ownLatest != nil, hasData: hasData, in: repository, holdsData)
+        }
         for space in wanted {
             if let source = copies[space] {
                 self.sources.append(source)
@@ -73,20 +70,16 @@ package struct RestoreChoice {
         return others
     }
 
-    private func refuseIfOthersHoldData(
-        among earlier: [BackupName], in repository: Repository, _ holdsData: (Manifest.Space) throws -> Bool
+    private func refuseIfInDoubt(
+        about names: [String], isOwn: Bool, hasData: Bool, in repository: Repository, _ holdsData: (Manifest.Space) throws -> Bool
     ) throws {
-        var doubt = Doubt(latest: self.name, alternatives: [])
-        // A backup of unknown origin may be another cluster's.
-        var settled: Set<String?> = self.manifest.origin(as: self.name).map { [$0] } ?? []
-        for name in earlier.reversed() where !settled.contains(name.series) {
-            guard let other = try repository.intactManifest(of: name), !settled.contains(other.origin(as: name)),
-                try other.spaces.contains(where: holdsData)
-            else { continue }
-            settled.insert(other.origin(as: name))
-            doubt.alternatives.append((name, other))
-        }
-        guard doubt.alternatives.isEmpty else { throw doubt }
+        guard !hasData || !isOwn && self.manifest.cluster != nil else { return }
+        let others = try repository.alternatives(to: self.manifest.origin(as: self.name), for: names, holdsData: holdsData)
+        // Nothing tells a rehearsal from the cluster that it was copied from.
+        let rivals = others.filter { !hasData || $0.cluster == self.manifest.cluster }
+        guard !rivals.isEmpty else { return }
+        let reason = hasData ? "is of a cluster that has other histories" : "holds no data to restore, but another history may"
+        throw HistoryDoubt("the latest backup, \(self.name.id), \(reason)", rivals)
     }
 
     private func copies(of wanted: [String], among earlier: [BackupName], in repository: Repository) throws

@@ -235,6 +235,7 @@ package final class PastCluster {
         status.schedule?.target = target.location
         status.schedule?.tls_ca = nil
         status.history = history
+        status.lineage = BackupStatus(version: old.version, json: old.status).lineage
         return BackupRecord(version: old.version, status: AdminJSON.encode(status), secrets: AdminJSON.encode(target))
     }
 }

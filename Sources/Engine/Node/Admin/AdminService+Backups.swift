@@ -23,11 +23,9 @@ extension AdminService {
                 status.schedule = current.schedule
                 // A command of an earlier release drops the fields that it does not know.
                 status.archive = status.archive ?? current.archive
-                status.history = current.history
                 status.fenced = current.fenced == true ? true : status.fenced
                 self.store(status, secrets: record.secrets, completion)
             case .schedule(var status, let secrets):
-                status.history = current.history
                 status.fenced = (status.fenced ?? current.fenced) == true ? true : nil
                 self.store(status, secrets: Array(secrets.utf8), completion)
             case .note(let incident, let actions): self.record(incident, actions, completion)
@@ -57,12 +55,17 @@ extension AdminService {
         }
     }
 
-    private func store(_ status: BackupStatus, secrets: [UInt8], _ completion: @escaping AdminCompletion) {
+    private func store(_ changed: BackupStatus, secrets: [UInt8], _ completion: @escaping AdminCompletion) {
+        let current = self.node.backupStatus
+        let beginsHistory = current.version == 0 && self.core.hasAgreed(on: .histories)
+        var status = changed
+        status.history = current.history
+        status.lineage = beginsHistory ? UInt32.random(in: 0 ... .max) : current.lineage
         let record = BackupRecord(version: status.version, status: AdminJSON.encode(status), secrets: secrets)
         guard max(record.status.count, secrets.count) <= BackupRecord.maxBytes else {
             return completion(.failure(.refused("a schedule and its credentials have at most 16 KiB each")))
         }
-        self.node.write(CatalogCommand.backups(record).encoded(), to: .system) { answer in
+        self.node.write(CatalogCommand.backups(record).encoded(), to: .system) { [status] answer in
             guard case .reply(let reply) = answer else {
                 return completion(.failure(.timedOut("the outcome is unknown: check `kintsugi backup status`")))
             }

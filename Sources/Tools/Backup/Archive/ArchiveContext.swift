@@ -9,7 +9,7 @@ import Telemetry
 
 /// What the threads that work for one continuous schedule on one node share.
 final class ArchiveContext: Sendable {
-    let name: ArchiveName
+    let name: HistoryName
     let schedule: BackupStatus.Schedule
     let node: Int
     private let target: BackupTarget
@@ -21,8 +21,7 @@ final class ArchiveContext: Sendable {
         _ snapshot: NodeSnapshot, _ schedule: BackupStatus.Schedule, _ monitor: NodeMonitor,
         view: @escaping BackupScheduler.View
     ) throws {
-        let cluster = BackupName.series(ofCluster: snapshot.report.cluster)
-        self.name = ArchiveName(cluster: cluster, history: snapshot.backupStatus.history ?? 0)
+        self.name = HistoryName(ofCluster: snapshot.report.cluster, snapshot.backupStatus)
         self.schedule = schedule
         self.node = snapshot.report.status.id
         self.target = try BackupTarget(secrets: snapshot.backups.secrets)

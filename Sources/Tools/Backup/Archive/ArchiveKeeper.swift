@@ -63,7 +63,7 @@ struct ArchiveKeeper: Sendable {
         thread.start(name: "archive test") {
             var attempt = BackupStatus.Attempt(
                 node: context.node, target: context.schedule.target, started: secondsSince1970())
-            let failure = self.verify(secrets, context.name.cluster) { context.isCancelled }
+            let failure = self.verify(secrets, "\(context.name)") { context.isCancelled }
             attempt.error = failure.map { String(decoding: $0.utf8.prefix(500), as: UTF8.self) }
             attempt.ended = secondsSince1970()
             if !context.isCancelled { self.record(attempt, of: context.schedule) }

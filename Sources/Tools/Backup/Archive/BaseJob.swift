@@ -29,7 +29,7 @@ struct BaseJob {
 
     /// Takes a base of every stream. The uploader has to have begun, so that each base lies within its chain.
     func runRegular(after expected: String?) throws -> Manifest {
-        if let expected { try self.repository.confirmPresence(of: expected, in: self.context.name.cluster) }
+        if let expected { try self.repository.confirmPresence(of: expected, in: self.context.name.series) }
         let deadline = monotonicNow() + .seconds(30)
         while monotonicNow() < deadline, !self.context.isCancelled {
             let archive = self.context.status.archive
@@ -44,7 +44,7 @@ struct BaseJob {
     }
 
     func prune(by policy: RetentionPolicy) throws {
-        try self.repository.prune(self.context.name.cluster + BackupName.baseSuffix, by: policy, at: secondsSince1970())
+        try self.repository.prune(self.context.name.series + BackupName.baseSuffix, of: self.context.name, by: policy, at: secondsSince1970())
     }
 
     /// - Parameter batch: one that is stored already.
@@ -53,7 +53,7 @@ struct BaseJob {
         let founding = try self.links.ask(.founding, at: self.context.node, for: Founding.self)
         let masterKey = try self.links.cluster.ask(.files(.environment), for: FilesEnvironment.self)
         return try BackupWriter.write(
-            to: self.repository, series: self.context.name.cluster + suffix, cluster: "\(founding.cluster)",
+            to: self.repository, series: self.context.name.series + suffix, cluster: "\(founding.cluster)",
             started: secondsSince1970(), nonce: .random(in: 0 ... .max), isFull: suffix == BackupName.extraSuffix
         ) { backup in
             // Listed after the backup's marker is stored, which keeps a sweep from deleting them.
@@ -62,7 +62,7 @@ struct BaseJob {
             for chain in chains { try self.saveOrGiveUp(chain, to: backup, Chunks(stored: stored, batch: firstBatch)) }
             backup.add(
                 Manifest.Bases(
-                    history: self.context.name.history, firstBatch: firstBatch, finished: realTime(),
+                    history: self.context.name.recoveries, firstBatch: firstBatch, finished: realTime(),
                     founding: founding.encoded, masterKey: masterKey))
         }
     }

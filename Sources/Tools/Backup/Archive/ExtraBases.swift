@@ -66,7 +66,7 @@ struct ExtraBases {
         let archive = self.context.name
         var known: [BackupName: [Base]] = [:]
         for name in try self.repository.backups()
-        where name.isBase && name.isFinished && name.series.hasPrefix(archive.cluster) {
+        where name.isBase && name.isFinished && BackupName.stem(of: name.series) == archive.series {
             if let bases = self.known[name] {
                 known[name] = bases
             } else if let backup = try BaseBackup(name, in: self.repository) {

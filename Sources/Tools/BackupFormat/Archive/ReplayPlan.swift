@@ -38,22 +38,28 @@ package struct ReplayPlan {
     /// - Parameters:
     ///   - names: if empty, the spaces that existed at that moment.
     ///   - moment: nil for the end of each space.
-    ///   - archives: the first that can give all of it is taken.
-    package init(_ names: [String], at moment: WallTime?, from archives: [StoredArchive]) throws(BackupError) {
+    ///   - archives: of one series, the first that can give all of it is taken.
+    ///   - own: of the cluster that is restored to. If it has an archive, no other is taken.
+    package init(_ names: [String], at moment: WallTime?, from archives: [StoredArchive], for own: HistoryName? = nil) throws {
         guard !archives.isEmpty else { throw Self.noArchive }
-        guard !names.isEmpty || Set(archives.map(\.name.cluster)).count == 1 else {
-            let choices = archives.compactMap(\.backups.last).map { "\($0.name.id)" }.joined(separator: ", ")
-            throw BackupError(
-                "the target holds the archives of several clusters: choose one with --id, from \(choices)")
+        let plans = archives.compactMap { archive -> ReplayPlan? in
+            guard let spaces = Self.choose(names, at: moment, in: archive), let catalog = archive.catalog else { return nil }
+            return ReplayPlan(spaces, catalog, isWhole: names.isEmpty, at: moment, in: archive, skippingBases: 0)
         }
-        for archive in archives {
-            guard let spaces = Self.choose(names, at: moment, in: archive), let catalog = archive.catalog else {
-                continue
-            }
-            self.init(spaces, catalog, isWhole: names.isEmpty, at: moment, in: archive, skippingBases: 0)
+        if let plan = plans.first(where: { own?.includes($0.archive.name) == true }) {
+            self = plan
             return
         }
-        throw Self.refusal(of: names, at: moment, in: archives)
+        let owned = archives.filter { own?.includes($0.name) == true }
+        let refusal = Self.refusal(of: names, at: moment, in: owned.isEmpty ? archives : owned)
+        guard let plan = plans.first else { throw refusal }
+        guard owned.isEmpty else { throw HistoryDoubt("\(refusal). Another history has it", plans.map(\.archive.choice)) }
+        // One that cannot give the moment may still be the one that is meant.
+        let rivals = archives.filter { names.isEmpty || $0.namedSpaces.contains { names.contains($0.name) } }
+        guard Set(rivals.map(\.name.series)).count == 1 else {
+            throw HistoryDoubt("the target holds the archives of several clusters", rivals.map(\.choice))
+        }
+        self = plan
     }
 
     /// For a test of the archive. It starts one base earlier, so that a whole interval of changes is replayed.

@@ -9,12 +9,12 @@ extension Repository {
 
     // MARK: Batches
 
-    package func store(_ batch: Batch, in archive: ArchiveName, nonce: UInt32) throws {
+    package func store(_ batch: Batch, in archive: HistoryName, nonce: UInt32) throws {
         try self.put(batch.encoded, as: "\(BatchName(batch.number, in: archive, nonce: nonce))", in: .log)
     }
 
     /// In order.
-    package func batches(of archive: ArchiveName, from first: UInt64 = 0) throws -> [BatchName] {
+    package func batches(of archive: HistoryName, from first: UInt64 = 0) throws -> [BatchName] {
         var names: [BatchName] = []
         try self.forEachPage(of: archive, in: first ... .max) {
             names += $0
@@ -24,7 +24,7 @@ extension Repository {
     }
 
     /// Lists batches in order, until `body` returns false. A year has too many to hold their names at once.
-    func forEachPage(of archive: ArchiveName, in numbers: ClosedRange<UInt64>, _ body: ([BatchName]) throws -> Bool) throws {
+    func forEachPage(of archive: HistoryName, in numbers: ClosedRange<UInt64>, _ body: ([BatchName]) throws -> Bool) throws {
         var range = NameRange(
             prefix: "\(archive).", after: BatchName.start(of: numbers.lowerBound, in: archive), limit: self.namesPerPage)
         while case let page = try self.store.list(.log, range), let last = page.keys.max() {
@@ -38,7 +38,7 @@ extension Repository {
     package func batch(_ name: BatchName) throws -> Batch { try Batch(encoded: self.get("\(name)", in: .log)) }
 
     /// The index that has come furthest, and the number of the newest batch. Nil if there is no batch from `first` on.
-    package func end(of archive: ArchiveName, from first: UInt64, through last: UInt64 = .max) throws
+    package func end(of archive: HistoryName, from first: UInt64, through last: UInt64 = .max) throws
         -> (index: ArchiveIndex, batch: UInt64)?
     {
         let margin = 2 * Uploader.indexDistance
@@ -59,12 +59,12 @@ extension Repository {
     // MARK: Chunks
 
     /// - Parameter batch: no later than the one that will have the entry which names the chunk.
-    package func store(chunk bytes: [UInt8], _ key: ChunkKey, in archive: ArchiveName, batch: UInt64) throws {
+    package func store(chunk bytes: [UInt8], _ key: ChunkKey, in archive: HistoryName, batch: UInt64) throws {
         try self.put(bytes, as: "\(archive).\(key.text).\(batch)", in: .chunks)
     }
 
     /// For each chunk, the batch numbers under which it is stored.
-    package func chunks(of archive: ArchiveName) throws -> [ChunkKey: [UInt64]] {
+    package func chunks(of archive: HistoryName) throws -> [ChunkKey: [UInt64]] {
         var chunks: [ChunkKey: [UInt64]] = [:]
         for name in try self.store.list(.chunks, NameRange(prefix: "\(archive).")).keys {
             guard let fields = name.removing(prefix: "\(archive).")?.fields("."), fields.count == 2,
@@ -75,14 +75,14 @@ extension Repository {
         return chunks
     }
 
-    package func chunk(_ key: ChunkKey, in archive: ArchiveName, batch: UInt64) throws -> [UInt8] {
+    package func chunk(_ key: ChunkKey, in archive: HistoryName, batch: UInt64) throws -> [UInt8] {
         try self.get("\(archive).\(key.text).\(batch)", in: .chunks)
     }
 
     // MARK: Promotion
 
     /// This stops a cluster, so it takes the seal's word, or for the empty marker of 0.8.0 that of a listing.
-    package func isPromoted(_ archive: ArchiveName) throws -> Bool {
+    package func isPromoted(_ archive: HistoryName) throws -> Bool {
         guard let bytes = try self.store.get(archive.marker, in: .backups, range: 0..<Self.maxMarkerBytes) else {
             return false
         }
@@ -92,29 +92,29 @@ extension Repository {
         return true
     }
 
-    package func markPromoted(_ archive: ArchiveName) throws {
+    package func markPromoted(_ archive: HistoryName) throws {
         if (try? self.isPromoted(archive)) != true { try self.put([], as: archive.marker, in: .backups) }
     }
 
     /// Includes one that a recovery has claimed, and whose cluster has stored nothing yet.
     package func lastHistory(of cluster: String) throws -> Int {
         let claims = try self.store.list(.backups).keys.compactMap {
-            $0.removing(prefix: ArchiveName.claim(of: cluster))
+            $0.removing(prefix: HistoryName.claim(of: cluster))
         }
         return claims.compactMap { UInt16($0) }.max().map { Int($0) } ?? 0
     }
 
-    package func claim(_ archive: ArchiveName) throws {
-        try self.store.put([], as: ArchiveName.claim(of: archive.cluster) + "\(archive.history)", in: .backups)
+    package func claim(_ archive: HistoryName) throws {
+        try self.store.put([], as: HistoryName.claim(of: archive.series) + "\(archive.recoveries)", in: .backups)
     }
 
     /// What later batches hold, the recovered cluster lacks.
-    package func noteRecovery(of archive: ArchiveName, through batch: UInt64) throws {
+    package func noteRecovery(of archive: HistoryName, through batch: UInt64) throws {
         guard try self.lastRecoveredBatch(of: archive) != batch else { return }
         try self.store.put([], as: archive.receipt + "\(batch)", in: .backups)
     }
 
-    package func lastRecoveredBatch(of archive: ArchiveName) throws -> UInt64? {
+    package func lastRecoveredBatch(of archive: HistoryName) throws -> UInt64? {
         try self.store.list(.backups).keys.compactMap { $0.removing(prefix: archive.receipt).flatMap { UInt64($0) } }
             .max()
     }
@@ -153,28 +153,36 @@ extension Repository {
     // MARK: Retention
 
     /// Deletes the batches and chunks that no remaining base leads to. In doubt it leaves them to the next sweep.
-    func sweepArchives(of cluster: String, at now: UInt32) throws {
+    func sweepArchives(in series: String, of owner: HistoryName?, at now: UInt32) throws {
         let listing = try self.listing()
-        let names = listing.backups.filter { $0.isBase && $0.series.hasPrefix(cluster) }
+        let names = listing.backups.filter { $0.isBase && BackupName.stem(of: $0.series) == series }
         let backups = try names.filter(\.isFinished).compactMap { try BaseBackup($0, in: self) }
         guard backups.count == names.count(where: \.isFinished), try listing == self.listing(),
-            listing.beingRead(at: now).isSubset(of: listing.backups.map(\.id)),
-            let latest = backups.map(\.archive.history).max()
+            listing.beingRead(at: now).isSubset(of: listing.backups.map(\.id))
         else { return }
-        for history in 0...latest {
-            let archive = ArchiveName(cluster: cluster, history: history)
-            let kept = backups.filter { $0.archive == archive }
-            let first = kept.map(\.bases.firstBatch).min() ?? .max
+        let archives = Dictionary(grouping: backups, by: \.archive).sorted { $0.key.recoveries < $1.key.recoveries }
+        for (archive, kept) in archives where archive == owner ?? archive {
+            let first = kept.map(\.bases.firstBatch).min() ?? 0
             // The last index before them stays too.
-            for name in try self.batches(of: archive) where name.number + 2 * Uploader.indexDistance < first {
-                try self.store.delete("\(name)", in: .log)
-            }
+            let margin = 2 * Uploader.indexDistance
+            if first > margin { try self.deleteBatches(of: archive, through: first - margin - 1) }
             // A base that is being written counts on the chunks that it has found there.
             if names.allSatisfy(\.isFinished) { try self.sweepChunks(of: archive, before: first, keptBy: kept) }
         }
     }
 
-    private func sweepChunks(of archive: ArchiveName, before first: UInt64, keptBy backups: [BaseBackup]) throws {
+    package func hasArchiveObjects(of archive: HistoryName) throws -> Bool {
+        try [Folder.log, .chunks].contains { try !self.store.list($0, NameRange(prefix: "\(archive).", limit: 1)).isEmpty }
+    }
+
+    func deleteBatches(of archive: HistoryName, through last: UInt64) throws {
+        try self.forEachPage(of: archive, in: 0...last) { names in
+            for name in names { try self.store.delete("\(name)", in: .log) }
+            return true
+        }
+    }
+
+    func sweepChunks(of archive: HistoryName, before first: UInt64, keptBy backups: [BaseBackup]) throws {
         var unused = try self.chunks(of: archive).filter { $0.value.contains { $0 < first } }
         for part in backups.reversed().flatMap(\.parts) where !unused.isEmpty && !part.base.stream.isWAL {
             let reader = try SpaceReader(part.space, in: self) { _ in }

@@ -11,7 +11,7 @@ package struct BaseBackup: Sendable {
     }
 
     package let name: BackupName
-    package let archive: ArchiveName
+    package let archive: HistoryName
     package let bases: Manifest.Bases
     package let parts: [Part]
 
@@ -21,7 +21,7 @@ package struct BaseBackup: Sendable {
             let cluster = name.series.cut(at: "-")?.before
         else { return nil }
         self.name = name
-        self.archive = ArchiveName(cluster: cluster, history: bases.history)
+        self.archive = HistoryName(series: cluster, recoveries: bases.history)
         self.bases = bases
         self.parts = try manifest.spaces.map { Part(base: try Base(encoded: $0.base ?? []), space: $0) }
     }
@@ -29,7 +29,7 @@ package struct BaseBackup: Sendable {
 
 /// One archive, as its target has it.
 package struct StoredArchive {
-    package let name: ArchiveName
+    package let name: HistoryName
     /// Oldest first, and never empty.
     package let backups: [BaseBackup]
     package let founding: Founding
@@ -63,7 +63,7 @@ package struct StoredArchive {
         var archives = Array(Dictionary(grouping: backups, by: \.archive).values)
         if let chosen { archives.removeAll { $0.last?.name != chosen } }
         func rank(_ own: [BaseBackup]) -> (Int, Int) {
-            (backups.lastIndex { $0.archive.cluster == own[0].archive.cluster } ?? 0, own[0].archive.history)
+            (backups.lastIndex { $0.archive.series == own[0].archive.series } ?? 0, own[0].archive.recoveries)
         }
         return try archives.sorted { rank($0) > rank($1) }.map { try StoredArchive($0, in: repository) }
     }
@@ -71,6 +71,10 @@ package struct StoredArchive {
     package var catalog: SpacePeriods? { self.spaces.first { $0.parent == .system } }
     /// Those that clients know.
     package var namedSpaces: [SpacePeriods] { self.spaces.filter { $0.parent != .system } }
+
+    var choice: HistoryDoubt.Choice {
+        .init(backup: self.backups[self.backups.count - 1].name, history: self.name, spaces: Set(self.namedSpaces.map(\.name)).sorted())
+    }
 
     /// Whether the next batches should bring the catalog or one of these spaces up to the moment. An idle stream trails a busy
     /// one, so the archive can show a change some seconds before it has the moment of that change.

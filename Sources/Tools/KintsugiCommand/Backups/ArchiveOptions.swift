@@ -47,7 +47,7 @@ struct ArchiveMoment: ParsableArguments {
     }
 
     /// - Parameter id: of a backup. Only its archive is used, and without a moment, that of the backup itself.
-    func plan(of spaces: [String], id: String?, in repository: Repository) throws -> ReplayPlan {
+    func plan(of spaces: [String], id: String?, for own: HistoryName?, in repository: Repository) throws -> ReplayPlan {
         // A time such as '10m ago' must not move while the target is read.
         var moment = try self.time()
         var archives = try StoredArchive.all(in: repository, upTo: id)
@@ -58,7 +58,7 @@ struct ArchiveMoment: ParsableArguments {
                 \.periods.last?.upperBound)
             moment = min(WallTime(nanoseconds: backup.bases.finished), ends.min() ?? WallTime(nanoseconds: .max))
         }
-        var plan = try ReplayPlan(spaces, at: moment, from: archives)
+        var plan = try ReplayPlan(spaces, at: moment, from: archives, for: own)
         plan.isBeforeEvent = self.before != nil
         return plan
     }

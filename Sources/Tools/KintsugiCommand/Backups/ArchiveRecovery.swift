@@ -47,7 +47,7 @@ struct ArchiveRecovery: ParsableArguments {
         let next = try Self.fenceLaterHistories(than: found.name, in: repository)
         let last = try Self.promote(found.name, from: found.lastBatch, in: repository)
         try repository.claim(next)
-        let purpose = PastCluster.Purpose.recovery(target, history: next.history)
+        let purpose = PastCluster.Purpose.recovery(target, history: next.recoveries)
         // The old site may have stored another base meanwhile.
         let backups =
             try StoredArchive.all(in: repository, upTo: self.id).first { $0.name == found.name }?.backups
@@ -65,20 +65,20 @@ struct ArchiveRecovery: ParsableArguments {
     }
 
     /// An earlier recovery may have made a cluster too, and only one may go on. Returns the next history.
-    private static func fenceLaterHistories(than archive: ArchiveName, in repository: Repository) throws -> ArchiveName
+    private static func fenceLaterHistories(than archive: HistoryName, in repository: Repository) throws -> HistoryName
     {
         var later = archive
-        later.history = max(archive.history, try repository.lastHistory(of: archive.cluster))
+        later.recoveries = max(archive.recoveries, try repository.lastHistory(of: archive.series))
         if later != archive {
             _ = try Self.promote(later, from: 0, in: repository)
             note("Warning: a cluster that an earlier recovery has made is fenced too. This one has none of its writes.")
         }
-        later.history += 1
+        later.recoveries += 1
         return later
     }
 
     /// Returns the last batch that counts.
-    private static func promote(_ archive: ArchiveName, from known: UInt64, in repository: Repository) throws -> UInt64
+    private static func promote(_ archive: HistoryName, from known: UInt64, in repository: Repository) throws -> UInt64
     {
         func latest() throws -> UInt64 { try repository.batches(of: archive, from: known).last?.number ?? known }
         // An earlier attempt has fenced the old site, which may still be uploading.

@@ -91,12 +91,14 @@ struct BackupCommand: ParsableCommand {
         private struct Archive: Encodable {
             var cluster: String
             var history: Int
+            var name: String
             var last_base: String
             var spaces: [ArchiveStatus.Space]
 
             init(_ archive: StoredArchive) {
                 self.cluster = "\(archive.founding.cluster)"
-                self.history = archive.name.history
+                self.history = archive.name.recoveries
+                self.name = "\(archive.name)"
                 self.last_base = archive.backups.last.map { "\($0.name.id)" } ?? ""
                 self.spaces = archive.namedSpaces.filter { $0.isFollowed || !$0.periods.isEmpty }.map(
                     ArchiveStatus.Space.init)
@@ -113,7 +115,7 @@ struct BackupCommand: ParsableCommand {
             print(rows.isEmpty ? "No backups." : Summary.heading)
             for row in rows { print(row.line) }
             for archive in archives {
-                print("\nThe archive of cluster \(archive.cluster), with bases up to \(archive.last_base), restores:")
+                print("\nThe archive of history \(archive.name), with bases up to \(archive.last_base), restores:")
                 for line in archive.spaces.lines { print(line) }
             }
         }

@@ -46,7 +46,7 @@ extension BackupCommand {
         func perform() throws {
             let origin = try self.location.target()
             let repository = try origin.existingRepository()
-            let plan = try self.moment.plan(of: self.space, id: self.id, in: repository)
+            let plan = try self.moment.plan(of: self.space, id: self.id, for: self.target.ownHistory, in: repository)
             let node = try origin.whileReading(plan.backups) {
                 try withInterruptibleProgress {
                     try TemporaryNode(

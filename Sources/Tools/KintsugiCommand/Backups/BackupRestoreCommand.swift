@@ -46,15 +46,16 @@ extension BackupCommand {
         func perform() throws {
             let origin = try self.location.target()
             let repository = try origin.open()
+            let cluster = try self.target.backupClient()
             var warnings: [String] = []
             func warn(_ warning: String) {
                 warnings.append(warning)
                 note("Warning: \(warning).")
             }
             var summary =
-                try self.isFromArchive(repository)
-                ? self.restoreMoment(from: origin, repository, warn: warn)
-                : self.restoreBackup(from: origin, repository, warn: warn)
+                try self.isFromArchive(repository, for: cluster.history())
+                ? self.restoreMoment(from: origin, repository, into: cluster, warn: warn)
+                : self.restoreBackup(from: origin, repository, into: cluster, warn: warn)
             // What a backup lacks has come from earlier ones, or was not asked for.
             summary.state = "complete"
             summary.missing = nil
@@ -74,25 +75,28 @@ extension BackupCommand {
             self.prefix.map { "the objects under '\($0.escapedForTerminal())' in \(space)" } ?? space
         }
 
-        /// Without a moment, whichever is newer: an archive's end, or an ordinary backup.
-        private func isFromArchive(_ repository: Repository) throws -> Bool {
+        /// Without a moment, whichever is the cluster's own, or else newer: an archive's end, or an ordinary backup.
+        private func isFromArchive(_ repository: Repository, for own: HistoryName?) throws -> Bool {
             guard !self.moment.isGiven else { return true }
-            let backup = try repository.find(self.id)
-            guard !backup.isBase, self.id == nil else { return backup.isBase }
-            guard let end = try StoredArchive.all(in: repository).first?.catalog?.periods.last?.upperBound else {
-                return false
+            guard self.id == nil else { return try repository.find(self.id).isBase }
+            let archives = try StoredArchive.all(in: repository)
+            let ownArchive = archives.first { own?.includes($0.name) == true }
+            let ownBackup = try own.flatMap(repository.latestBackup)
+            guard (ownArchive == nil) == (ownBackup == nil) else { return ownBackup == nil }
+            let backup = try ownBackup ?? repository.find(nil)
+            guard !backup.isBase, let end = (ownArchive ?? archives.first)?.catalog?.periods.last?.upperBound else {
+                return backup.isBase
             }
             return try end.milliseconds / 1000 >= repository.intactManifest(of: backup)?.started ?? 0
         }
 
         private func restoreBackup(
-            from origin: BackupTarget, _ repository: Repository, warn: @escaping (String) -> Void
+            from origin: BackupTarget, _ repository: Repository, into cluster: ClusterClient, warn: @escaping (String) -> Void
         ) throws -> Summary {
-            let choice = try repository.choose(id: self.id, only: self.space)
+            let choice = try repository.choose(id: self.id, only: self.space, for: cluster.history())
             let sources = try choice.sources.map {
                 try RestoreSource($0.space, as: self.newName, prefix: self.prefix, isChosen: self.id != nil)
             }
-            let cluster = try self.target.backupClient()
             for source in choice.sources where "\(source.backup.id)" != choice.manifest.id {
                 warn(
                     "\(source.space.definition.name) comes from the earlier backup \(source.backup.id) of "
@@ -114,10 +118,9 @@ extension BackupCommand {
 
         /// Serves the moment from a temporary node, and restores an ordinary backup of that.
         private func restoreMoment(
-            from origin: BackupTarget, _ repository: Repository, warn: @escaping (String) -> Void
+            from origin: BackupTarget, _ repository: Repository, into cluster: ClusterClient, warn: @escaping (String) -> Void
         ) throws -> Summary {
-            let plan = try self.moment.plan(of: self.space, id: self.id, in: repository)
-            let cluster = try self.target.backupClient()
+            let plan = try self.moment.plan(of: self.space, id: self.id, for: cluster.history(), in: repository)
             try self.refuseEarly(plan, in: cluster)
             if self.replace,
                 try cluster.ask(.backup(.status), for: BackupStatus.self).isArchiveFailing(at: realTime() / 1_000_000)
@@ -129,6 +132,9 @@ extension BackupCommand {
                 let (past, copy) = try origin.whileReading(plan.backups) {
                     let node = try TemporaryNode(plan, for: .reading, from: repository, in: scratch, progress: progress)
                     return (node.past, try node.backUp())
+                }
+                if self.id == nil, try !copy.manifest.spaces.contains(where: copy.repository.holdsData) {
+                    try self.refuseIfOthersMayHoldData(than: plan, in: repository)
                 }
                 let sources = try copy.manifest.spaces.map {
                     try RestoreSource($0, as: self.newName, prefix: self.prefix, isChosen: self.id != nil)
@@ -143,6 +149,12 @@ extension BackupCommand {
                 summary.as_of = ends.map(SpaceMoment.init)
                 return summary
             }
+        }
+
+        private func refuseIfOthersMayHoldData(than plan: ReplayPlan, in repository: Repository) throws {
+            let others = try repository.alternatives(to: plan.archive.name.series, for: self.space, holdsData: repository.holdsData)
+            guard !others.isEmpty, let base = plan.archive.backups.last?.name.id else { return }
+            throw HistoryDoubt("the archive of backup \(base) holds no data to restore, but another history may", others)
         }
 
         /// A replay may take long, and the commonest mistake shows without it.

@@ -62,7 +62,7 @@ extension BackupCommand {
             var job = try BackupJob(of: cluster, to: destination, maxRate: 0)
             job.selection = self.spaces.selection
             try job.check()
-            if self.continuous { try job.checkIsUnfenced(history: status.history ?? 0) }
+            if self.continuous { try job.checkIsUnfenced() }
             let secrets = String(decoding: AdminJSON.encode(destination), as: UTF8.self)
             if status.isContinuous { cluster.flushArchiveOrWarn() }
             try cluster.changeStatus { .schedule($0.following(schedule), secrets: secrets) }
@@ -123,6 +123,9 @@ extension BackupCommand {
 
         func perform() throws {
             let status = try Self.show(self.target)
+            if !self.target.json, status.version > 0, let report = try? decoded(NodeReport.self, self.target.ask(.report).text) {
+                print("history    \(HistoryName(ofCluster: report.cluster, status))")
+            }
             let failsTest = status.last_verified?.error != nil
             if status.last_failure != nil || status.isArchiveFailing(at: Self.now) || failsTest || status.fenced == true
             {

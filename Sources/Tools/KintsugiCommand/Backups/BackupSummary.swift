@@ -29,6 +29,7 @@ extension BackupCommand {
         var new_bytes: Int?
         var warnings: [String]?
         var cluster: String?
+        var history: String?
         var missing: [Gap]?
         var excluded: [String]?
         /// It holds the bases of a continuous archive.
@@ -59,13 +60,14 @@ extension BackupCommand.Summary {
         if name.isFinished, let manifest = try repository.intactManifest(of: name) {
             self.init(manifest)
             self.cluster = manifest.clusterLabel(as: name)
+            self.history = manifest.history(as: name)?.description
         } else {
             self.init(id: "\(name.id)", state: name.isFinished ? "corrupt" : "unfinished")
         }
         self.scheduled = name.series != BackupName.manualSeries
     }
 
-    static let heading = "id               made by   started              spaces       size        new  cluster"
+    static let heading = "id               made by   started              spaces       size        new  history"
 
     var text: String {
         func counted(_ count: Int?, _ noun: String) -> String { "\(count ?? 0) \(noun)\(count == 1 ? "" : "s")" }
@@ -81,7 +83,7 @@ extension BackupCommand.Summary {
     }
 
     private var remarks: String {
-        var remarks = [self.cluster ?? "unknown"]
+        var remarks = [self.history ?? "unknown"]
         if self.base == true { remarks.append("base") }
         if let missing { remarks.append("INCOMPLETE: \(missing.map(\.space).joined(separator: ", "))") }
         if let excluded { remarks.append("without \(excluded.joined(separator: ", "))") }

@@ -20,7 +20,7 @@ extension BackupCommand {
         @Option(help: "Only this backup.") var id: String?
         @Flag(help: "Replay the continuous archive to its end.") var replay = false
         @OptionGroup var scratch: ScratchOption
-        /// The cluster's series. The target and its secrets come on standard input.
+        /// The cluster's history, or from a node of 0.8.0 its series. The target and its secrets come on standard input.
         @Option(help: .private) var forSchedule: String?
         @OptionGroup var target: Target
 
@@ -39,7 +39,9 @@ extension BackupCommand {
             let started = secondsSince1970()
             let source = try self.forSchedule == nil ? self.location.target() : Self.scheduledTarget()
             let archives = try StoredArchive.all(in: source.open(), upTo: self.id)
-            guard let archive = archives.first(where: { $0.name.cluster == self.forSchedule ?? $0.name.cluster }) else {
+            let own = self.id == nil ? self.target.ownHistory : nil
+            let wanted = self.forSchedule ?? archives.first { $0.name == own }.map { "\($0.name)" }
+            guard let archive = archives.first(where: { [nil, "\($0.name)", $0.name.series].contains(wanted) }) else {
                 throw ReplayPlan.noArchive
             }
             let outcome = try withInterruptibleProgress {

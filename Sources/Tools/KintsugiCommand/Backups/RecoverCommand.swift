@@ -82,8 +82,10 @@ struct RecoverCommand: ParsableCommand {
         let masterKey = ([best] + all).compactMap(\.clusterKey).first.map(S3Key.init(clusterKey:))
         for survivor in all { draft.offer(survivor.authority) }
         let catalog = try CatalogSalvage(draft, strategy: best.strategy, derivedMasterKey: masterKey)
+        let backups = SurvivorBackups(catalog.backups)
+        findings.warnings = backups.warnings(for: all, of: best.identity.cluster)
         catalog.complete(
-            &draft, loss: "recovered from the surviving disks: writes that only the lost nodes had are missing")
+            &draft, loss: "recovered from the surviving disks: writes that only the lost nodes had are missing", then: [backups.command()])
         if !catalog.keepsMasterKey {
             findings.warnings.append(
                 "No survivor's seed can be read, so the S3 master key changes: see `kintsugi files env`.")

@@ -4,6 +4,7 @@ import Client
 import Digests
 import Formats
 import Glibc
+import Journal
 import LocalCluster
 import Replication
 import Terminal
@@ -45,6 +46,7 @@ struct SetupCommand: ParsableCommand {
                     once, keep one seed for all machines: stop this node, and move \(directory) and its data directory away.
                     """)
         }
+        try self.checkHistory(of: seed, against: installed, in: directory)
         try Self.check(me, against: directory)
         if mkdir(directory, 0o755) == 0 { chmod(directory, 0o755) }
         let password = try Self.password(of: seed, in: directory)
@@ -90,6 +92,23 @@ struct SetupCommand: ParsableCommand {
     }
 
     // MARK: The files
+
+    /// A recovery keeps the cluster's ID, and has another founder. Machines that kept their old seed or data would form the old
+    /// cluster again.
+    private func checkHistory(of seed: ClusterSeed, against installed: ClusterSeed?, in directory: String) throws(CommandFailure) {
+        let path = directory + "/node.yaml"
+        let data = try Settings.values(inFile: LocalCluster.read(path) ?? "", path: path)[.dir] ?? (self.into == nil ? "/var/lib/kintsugi" : nil)
+        let formatted = data.flatMap { DataDirectory.seed(path: $0, cluster: seed.cluster)?.seed }
+        let founders = [installed, formatted].compactMap { $0?.peers.map(\.member) }
+        guard founders.contains(where: { $0 != seed.peers.map(\.member) }) else { return }
+        throw CommandFailure(
+            code: 73,
+            message: """
+                This machine and \(self.seed) are of different histories of the cluster: `kintsugi recover` was run in between. \
+                Nothing was changed. If the file is the recovered cluster's, stop this node, move \(directory) and the contents \
+                of \(data ?? "its data directory") away, and run this again.
+                """)
+    }
 
     /// Refuses what would leave a node that cannot start, or that starts under another number.
     private static func check(_ node: ClusterSeed.Node, against directory: String) throws(CommandFailure) {
