@@ -79,6 +79,11 @@ package enum PageChanges {
         return count
     }
 
+    /// Up to the first that is malformed.
+    package static func forEachPage(in changes: UnsafeRawBufferPointer, _ body: (UInt32) -> Void) {
+        try? Self.read(changes) { number, _, _ in body(number) }
+    }
+
     /// Whether `apply` would take all of it.
     static func parses(_ changes: UnsafeRawBufferPointer) -> Bool { (try? Self.read(changes) { _, _, _ in }) != nil }
 

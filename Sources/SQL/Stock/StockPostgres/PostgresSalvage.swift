@@ -17,6 +17,8 @@ package struct PostgresSalvage {
     private let copy: CopyDirectory
     let end: WALPosition
 
+    package var walEnd: UInt64 { self.end.lsn }
+
     /// Chooses the sound copy with the most WAL. Nil if no survivor has a copy that could start.
     package init?(_ group: GroupID, among survivors: [Survivor]) {
         let candidates = survivors.compactMap { PostgresSalvage(group, at: $0.path) }
