@@ -37,7 +37,8 @@ struct ArchiveKeeper: Sendable {
                 continue
             }
             do {
-                if archiver?.context.schedule != schedule {
+                let history = HistoryName(ofCluster: snapshot.report.cluster, status)
+                if archiver?.context.schedule != schedule || archiver?.context.name != history {
                     let context = try ArchiveContext(snapshot, schedule, self.monitor, view: self.view)
                     // Without the authority, so that a missing file is reported as the reason.
                     archiver = Archiver(context, reportingTo: try ClusterClient(self.view(nil)), logger: self.logger)

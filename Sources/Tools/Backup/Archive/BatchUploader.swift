@@ -51,6 +51,9 @@ struct BatchUploader {
         self.repository = try context.openTarget()
         self.key = HashKey(try self.links.ask(.founding, at: context.node, for: Founding.self).cluster)
 
+        // 1. A recovered node leads before it has applied its log, so its catalog still names the old history.
+        // 2. The uploader starts with that name. 3. The node serves, and the old cluster's archive gets a batch.
+        guard try self.links.cluster.history() == context.name else { throw BackupScheduler.cancellation }
         let expected = progress.value.batch ?? context.status.archive?.batch
         let end = try self.repository.end(of: context.name, from: expected ?? 0)
         if let expected, end == nil {
