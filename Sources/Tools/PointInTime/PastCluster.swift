@@ -54,6 +54,8 @@ package final class PastCluster {
         self.losses + self.missing.map { "the archive does not have '\($0)' at that moment" }
     }
 
+    package var caveats: [String] { self.plan.caveats }
+
     private let plan: ReplayPlan
     private let purpose: Purpose
     private let path: String

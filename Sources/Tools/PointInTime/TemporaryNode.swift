@@ -40,9 +40,7 @@ package final class TemporaryNode {
             try progress(activity, bytes)
         }
         try scratch.checkRoom(for: plan.parts.reduce(Self.journalBytes) { $0 + $1.base.space.bytes })
-        let search = try EventSearch(
-            of: [], since: WallTime(nanoseconds: 0), in: repository, scratch: scratch, progress: progress)
-        let plan = try search.aligningShards(of: plan)
+        let plan = try EventSearch.aligningShards(of: plan, in: repository, scratch: scratch, progress: progress)
         self.past = try PastCluster(plan, for: purpose, at: self.directory, from: repository, progress: self.progress)
 
         let passwordFile = scratch.path + "/password"

@@ -6,10 +6,12 @@ package import Replication
 package struct ReplayPlan {
     package struct Part {
         package let chain: Chain
-        package let backup: BaseBackup
-        package let base: BaseBackup.Part
+        package fileprivate(set) var backup: BaseBackup
+        package fileprivate(set) var base: BaseBackup.Part
         /// Changes of a later time are left out. Nil takes all that the archive has.
         package var limit: WallTime?
+        /// Overrules the limit: the change at this position is the first that is left out.
+        package var stop: UInt64?
 
         package init(_ chain: Chain, from start: (backup: BaseBackup, part: BaseBackup.Part), until limit: WallTime?) {
             self.chain = chain
@@ -17,6 +19,9 @@ package struct ReplayPlan {
             self.base = start.part
             self.limit = limit
         }
+
+        /// Whether a replay applies this change, if it has applied all before it.
+        package func includes(_ index: UInt64, at time: WallTime) -> Bool { self.stop.map { index < $0 } ?? (time <= self.limit ?? time) }
     }
 
     package static let noArchive = BackupError(
@@ -31,6 +36,8 @@ package struct ReplayPlan {
 
     /// The moment is the last before an event, which may reach the shards of a cache at different times.
     package var isBeforeEvent = false
+    /// Why the result may not be exactly what was asked for, as phrases.
+    package var caveats: [String] = []
 
     /// Those that the restore reads.
     package var backups: [BackupName] { Array(Set(self.parts.map(\.backup.name))) }
@@ -91,6 +98,25 @@ package struct ReplayPlan {
             else { continue }
             self.parts.append(Part(chain, from: start, until: limit))
         }
+    }
+
+    package mutating func stop(_ at: Int, before index: UInt64) throws {
+        self.parts[at].stop = index
+        guard self.restart(at, fromLastBaseThat: { $0.base.position.index < index }) else {
+            throw BackupError("'\(self.parts[at].chain.source.space)' has no base from before that event")
+        }
+    }
+
+    /// Considers a part's base and the earlier ones. Returns false if none suits.
+    private mutating func restart(_ at: Int, fromLastBaseThat suits: (BaseBackup.Part) throws -> Bool) rethrows -> Bool {
+        let part = self.parts[at]
+        let earlier = self.archive.bases(of: part.chain).filter {
+            $0.part.base.time <= part.base.base.time && $0.part.base.position.index <= part.base.base.position.index
+        }
+        guard let start = try earlier.last(where: { try suits($0.part) }) else { return false }
+        self.parts[at].backup = start.backup
+        self.parts[at].base = start.part
+        return true
     }
 
     /// Of spaces that have had the same name, the last that has the moment.

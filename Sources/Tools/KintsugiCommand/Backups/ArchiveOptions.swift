@@ -58,8 +58,13 @@ struct ArchiveMoment: ParsableArguments {
                 \.periods.last?.upperBound)
             moment = min(WallTime(nanoseconds: backup.bases.finished), ends.min() ?? WallTime(nanoseconds: .max))
         }
-        var plan = try ReplayPlan(spaces, at: moment, from: archives, for: own)
-        plan.isBeforeEvent = self.before != nil
+        let event = self.before.flatMap { EventID($0) }
+        let holder = archives.first { event?.isIn($0) == true }?.name
+        // The event tells which history is meant, unless the cluster has an archive and the event is a stranger's.
+        let owned = archives.map(\.name).filter { own?.includes($0) == true }
+        let meant = holder.flatMap { owned.isEmpty || owned.contains($0) ? $0 : nil } ?? own
+        var plan = try ReplayPlan(spaces, at: moment, from: archives, for: meant)
+        try event?.refine(&plan)
         return plan
     }
 

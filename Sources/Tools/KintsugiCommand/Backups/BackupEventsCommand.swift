@@ -32,6 +32,9 @@ extension BackupCommand {
             var kind: String
             var count: Int?
             var description: String
+            /// Otherwise its beginning is a guess.
+            var exact: Bool
+            var history: String?
         }
 
         private struct Outcome: Encodable {
@@ -60,12 +63,12 @@ extension BackupCommand {
             let rows = search.events.map {
                 Row(
                     id: "\($0.id)", time: timestamp($0.time), space: $0.space, kind: $0.kind.rawValue, count: $0.count,
-                    description: $0.description)
+                    description: $0.description, exact: !$0.isGuess, history: $0.history?.description)
             }
             let periods = archives.flatMap(\.namedSpaces).filter { self.space.isEmpty || self.space.contains($0.name) }
                 .flatMap(\.periods)
             let outcome = Outcome(since: timestamp(since), events: rows, warnings: search.failures)
-            print(self.target.json ? encoded(outcome) : Self.text(outcome, since: since, periods))
+            print(self.target.json ? encoded(outcome) : Self.text(outcome, since: since, periods, namesHistory: archives.count > 1))
             for failure in search.failures { note("Warning: \(failure).") }
             if !search.failures.isEmpty { throw ExitCode(1) }
         }
@@ -81,7 +84,7 @@ extension BackupCommand {
             return archives
         }
 
-        private static func text(_ outcome: Outcome, since: WallTime, _ periods: [SpacePeriods.Period]) -> String {
+        private static func text(_ outcome: Outcome, since: WallTime, _ periods: [SpacePeriods.Period], namesHistory: Bool) -> String {
             guard !outcome.events.isEmpty else {
                 guard let start = periods.map(\.lowerBound).min(), let end = periods.map(\.upperBound).max(),
                     end >= since
@@ -91,9 +94,12 @@ extension BackupCommand {
                 return
                     "No events between \(timestamp(max(start, since))) and \(timestamp(end)), where the archive ends."
             }
+            let idWidth = (outcome.events.map(\.id.utf8.count).max() ?? 0) + 2
             let width = (outcome.events.map(\.space.utf8.count).max() ?? 0) + 2
-            return outcome.events.map {
-                "\($0.id)  \($0.time)  \($0.space.padded(to: width))\($0.description)".escapedForTerminal()
+            return outcome.events.map { row in
+                let guess = row.exact ? "" : " (its beginning is a guess)"
+                let history = namesHistory ? row.history.map { ", in history \($0)" } ?? "" : ""
+                return "\(row.id.padded(to: idWidth))\(row.time)  \(row.space.padded(to: width))\(row.description)\(guess)\(history)".escapedForTerminal()
             }
             .joined(separator: "\n")
         }

@@ -136,6 +136,7 @@ extension BackupCommand {
                 if self.id == nil, try !copy.manifest.spaces.contains(where: copy.repository.holdsData) {
                     try self.refuseIfOthersMayHoldData(than: plan, in: repository)
                 }
+                past.caveats.forEach(warn)
                 let sources = try copy.manifest.spaces.map {
                     try RestoreSource($0, as: self.newName, prefix: self.prefix, isChosen: self.id != nil)
                 }

@@ -19,7 +19,7 @@ final class CountWatch: ChangeWatch {
     private var falls: FallWatch
     private var flushes: [ArchiveEvent] = []
     private var last = 0
-    private var time = WallTime(nanoseconds: 0)
+    private var mark = ChangeMark()
 
     /// - Parameter shards: each sees its share of a deletion.
     init(_ cache: CacheMachine, shards: Int) {
@@ -30,7 +30,7 @@ final class CountWatch: ChangeWatch {
                 ["FLUSHALL", "FLUSHDB"].contains($0)
             }
         }
-        self.falls = FallWatch(threshold: max(Self.threshold / 10, Self.threshold / shards))
+        self.falls = FallWatch(threshold: max(Self.threshold / 10, Self.threshold / shards)) { $0.isSharp || shards > 1 }
     }
 
     init(_ bucket: FilesMachine) {
@@ -41,22 +41,28 @@ final class CountWatch: ChangeWatch {
     }
 
     func begin(_ entry: Entry) {
-        self.time = entry.time
+        self.mark = ChangeMark(time: entry.time, index: entry.index)
         self.last = self.count()
     }
 
     func applied(_ command: UnsafeRawBufferPointer) {
         let before = self.last
         self.last = self.count()
-        guard self.last < before, let name = self.flushName(command) else {
-            return self.falls.note(from: before, to: self.last, at: self.time)
+        guard self.last < before || self.last == 0, let name = self.flushName(command) else {
+            return self.falls.note(from: before, to: self.last, at: self.mark)
         }
         self.falls.endRun()
-        self.flushes.append(ArchiveEvent(.flush, at: self.time, name, count: before - self.last, self.unit))
+        var flush = ArchiveEvent(.flush, at: self.mark, name, count: before - self.last, self.unit)
+        flush.isMinor = before == 0
+        self.flushes.append(flush)
     }
 
     func finish() -> [ArchiveEvent] {
         self.flushes
-            + self.falls.finish().map { ArchiveEvent(.deletion, at: $0.began, "", count: $0.amount, self.unit) }
+            + self.falls.finish().map { fall in
+                var event = ArchiveEvent(fall, "", self.unit)
+                event.isMinor = !fall.isSharp
+                return event
+            }
     }
 }

@@ -13,9 +13,6 @@ import StockPostgres
 
 /// Replays an archive from a moment on, and notes what looks like a mistake.
 package struct EventSearch {
-    /// The shards of a cache apply one command within this time.
-    private static let shardSpread = Nanoseconds.seconds(2)
-
     package private(set) var events: [ArchiveEvent] = []
     /// What could not be searched, as phrases.
     package private(set) var failures: [String] = []
@@ -44,7 +41,7 @@ package struct EventSearch {
     package mutating func search(_ archive: StoredArchive, in target: BackupTarget) throws {
         let spaces = archive.namedSpaces.filter { self.names.isEmpty || self.names.contains($0.name) }
         let parts = spaces.flatMap(\.chains).compactMap { self.part(of: $0, in: archive) }
-        var found = spaces.compactMap(Self.drop)
+        var found = spaces.compactMap { Self.drop(of: $0, in: archive.name) }
         for round in rounds(
             of: parts, bytes: \.base.space.bytes, clashes: { $0.chain.source.stream == $1.chain.source.stream })
         {
@@ -54,27 +51,35 @@ package struct EventSearch {
             found += outcome.events.values.joined()
             self.failures += outcome.failures
         }
-        found = Self.merged(found) + (try self.remainder(of: archive, in: spaces))
+        found = ArchiveEvent.merged(found) + (try self.remainder(of: archive, in: spaces))
         self.events = (self.events + found.filter { $0.time >= self.since }).sorted { $0.time < $1.time }
     }
 
     /// Lets each shard of a cache run up to its own part of the event. Their clocks differ, so one time for all could leave
     /// out a write that another shard had acknowledged before the mistake was sent.
-    func aligningShards(of plan: ReplayPlan) throws -> ReplayPlan {
-        var aligned = plan
+    package static func aligningShards(
+        of plan: ReplayPlan, in repository: Repository, scratch: @autoclosure () throws -> Scratch, progress: @escaping BackupProgress
+    ) throws -> ReplayPlan {
         let shards = plan.parts.indices.filter { plan.parts[$0].chain.source.slots != nil }
         guard plan.isBeforeEvent, let moment = shards.first.flatMap({ plan.parts[$0].limit }) else { return plan }
         var longer = shards.map { plan.parts[$0] }
-        for at in longer.indices { longer[at].limit = WallTime(nanoseconds: moment.nanoseconds + Self.shardSpread) }
-        let events = try self.replay(longer, of: plan.archive).events
+        for at in longer.indices {
+            longer[at].limit = WallTime(nanoseconds: moment.nanoseconds + ArchiveEvent.shardSpread)
+            longer[at].stop = nil
+        }
+        let search = try EventSearch(of: [], since: moment, in: repository, scratch: scratch(), progress: progress)
+        let events = try search.replay(longer, of: plan.archive).events
         // Only a cache that the event belongs to has an event within its microsecond.
         let first = events.values.joined().filter { $0.id.momentBefore == moment }
-        for at in shards {
-            let own = events[plan.parts[at].chain.source.stream]?.filter { event in
-                event.time > moment && first.contains { $0.isAlike(event) }
-            }
-            if let event = own?.min(by: { $0.time < $1.time }) { aligned.parts[at].limit = event.id.momentBefore }
+        var aligned = plan
+        var isUnsure = false
+        for at in shards where plan.parts[at].stop == nil {
+            let source = plan.parts[at].chain.source
+            let own = (events[source.stream] ?? []).filter { $0.time > moment && first.contains(where: $0.isAlike) }
+            if let index = own.map(\.mark.index).min() { try aligned.stop(at, before: index) }
+            if own.count != 1, first.contains(where: { $0.space == source.space }) { isUnsure = true }
         }
+        if isUnsure, plan.caveats.isEmpty { aligned.caveats.append("the event's beginning is a guess in some shards: check the result") }
         return aligned
     }
 
@@ -88,11 +93,10 @@ package struct EventSearch {
     }
 
     /// Its time is just after the space's last moment, which the drop has waited for.
-    private static func drop(of space: SpacePeriods) -> ArchiveEvent? {
+    private static func drop(of space: SpacePeriods, in history: HistoryName) -> ArchiveEvent? {
         guard space.isDropped, let end = space.periods.last?.upperBound else { return nil }
-        var event = ArchiveEvent(.droppedSpace, at: end, "the space was dropped or replaced")
-        event.space = space.name
-        return event
+        let chain = space.chains.last { $0.since <= end } ?? space.chains[0]
+        return ArchiveEvent(.droppedSpace, at: ChangeMark(time: end), "the space was dropped or replaced").placed(in: chain, of: history)
     }
 
     private func replay(_ parts: [ReplayPlan.Part], of archive: StoredArchive) throws -> (
@@ -112,8 +116,10 @@ package struct EventSearch {
             let source = run.part.chain.source
             let found = (run.replay as? GroupReplay)?.watch?.finish() ?? (run.replay as? WALReplay)?.watch?.finish()
             for var event in found ?? [] {
-                event.space = source.space
-                events[source.stream, default: []].append(event)
+                // The run may have begun before the base.
+                let age = event.mark.time(since: ChangeMark(time: run.part.base.base.time))
+                if event.kind != .flush, event.kind != .update, event.count != nil, age <= FallWatch.pause { event.isGuess = true }
+                events[source.stream, default: []].append(event.placed(in: run.part.chain, of: archive.name))
             }
         }
         let cause = walk.damage?.description ?? "a batch is missing"
@@ -143,23 +149,6 @@ package struct EventSearch {
         return replay
     }
 
-    /// The same event in several shards becomes one, with the time of the first.
-    private static func merged(_ events: [ArchiveEvent]) -> [ArchiveEvent] {
-        var merged: [ArchiveEvent] = []
-        for event in events.sorted(by: { $0.time < $1.time }) {
-            let recent = merged.indices.reversed().prefix {
-                event.time.nanoseconds - merged[$0].time.nanoseconds <= Self.shardSpread
-            }
-            let same = recent.first { merged[$0].isAlike(event) }
-            if let same, let count = event.count {
-                merged[same].count? += count
-            } else {
-                merged.append(event)
-            }
-        }
-        return merged
-    }
-
     /// What the old site has archived after another site's recovery.
     private func remainder(of archive: StoredArchive, in spaces: [SpacePeriods]) throws -> [ArchiveEvent] {
         guard let last = try self.repository.lastRecoveredBatch(of: archive.name), last < archive.lastBatch,
@@ -184,7 +173,7 @@ package struct EventSearch {
             let end = recovered.filter { $0.source.parent == space.parent && $0.state == .open }.map(\.until).min()
             let text =
                 "lost: the old site may have later writes. Restore its last state with --id \(backup) --at latest --as NAME"
-            var event = ArchiveEvent(.lost, at: end ?? space.chains[0].since, text)
+            var event = ArchiveEvent(.lost, at: ChangeMark(time: end ?? space.chains[0].since), text)
             event.space = space.name
             return event
         }

@@ -4,151 +4,86 @@ import Replication
 
 /// Finds dropped and emptied tables, and mass deletions, in the pages of an embedded database.
 final class TableWatch: ChangeWatch {
-    /// In pages.
-    private static let threshold = 16
+    private static let threshold = (rows: 100, pages: 16)
 
     private let machine: DatabaseMachine
-    private var falls = FallWatch(threshold: TableWatch.threshold)
-    private var events: [ArchiveEvent] = []
-    private var time = WallTime(nanoseconds: 0)
+    private var counter = RowCounter()
+    private var rowFalls: [String: FallWatch] = [:]
+    /// A few rows can be much data.
+    private var pageFalls = FallWatch(threshold: TableWatch.threshold.pages)
+    private var drops: [ArchiveEvent] = []
+    private var mark = ChangeMark()
     private var version: UInt64
-    private var pages: SQLitePages
+    private var hasCommitted = false
+    private var schemaCookie: Int?
     /// The root page of each.
-    private var tables: [String: UInt32]
-    private var usedPages: Int
+    private var tables: [String: UInt32] = [:]
+    private var rows: [String: Int] = [:]
+    private var usedPages = 0
 
     init(_ machine: DatabaseMachine) {
         self.machine = machine
         self.version = machine.state.version
-        self.pages = SQLitePages(machine.state.pages)
-        self.tables = self.pages.tables
-        self.usedPages = machine.occupiedBytes / PageName.pageBytes
+        self.compare()
     }
 
-    func begin(_ entry: Entry) { self.time = entry.time }
+    func begin(_ entry: Entry) { self.mark = ChangeMark(time: entry.time, index: entry.index) }
 
-    func applied(_ command: UnsafeRawBufferPointer) {
+    func applied(_ bytes: UnsafeRawBufferPointer) {
+        guard let command = try? DatabaseCommand(bytes), [.part, .commit, .commitAndRelease].contains(command.action) else { return }
+        PageChanges.forEachPage(in: command.changes) { self.counter.forget($0) }
         guard self.machine.state.version != self.version else { return }
-        let pages = SQLitePages(self.machine.state.pages)
-        let tables = pages.schemaCookie == self.pages.schemaCookie ? self.tables : pages.tables
-        let usedPages = self.machine.occupiedBytes / PageName.pageBytes
-        let found = usedPages > self.usedPages && tables == self.tables ? [] : self.losses(in: pages, tables)
-        // `VACUUM` moves the tables, and frees pages without deleting anything.
-        if found.isEmpty, pages.schemaCookie == self.pages.schemaCookie {
-            self.falls.note(from: self.usedPages, to: usedPages, at: self.time)
-        }
-        self.events += found
+        // Its first parts may have come with the base.
+        if !self.hasCommitted, command.basis.parts > 0 { self.counter = RowCounter() }
+        self.hasCommitted = true
         self.version = self.machine.state.version
-        self.pages = pages
-        self.tables = tables
-        self.usedPages = usedPages
+        self.compare()
     }
 
-    private func losses(in pages: SQLitePages, _ tables: [String: UInt32]) -> [ArchiveEvent] {
-        let events = self.tables.compactMap { name, root -> ArchiveEvent? in
-            guard let newRoot = tables[name] else {
-                let isRenamed = tables.contains { $0.value == root && self.tables[$0.key] == nil }
-                return isRenamed ? nil : ArchiveEvent(.droppedTable, at: self.time, "DROP TABLE \(name)")
-            }
-            guard pages.isEmpty(newRoot), self.pages.hasSeveralRows(root) else { return nil }
-            return ArchiveEvent(.truncatedTable, at: self.time, "TRUNCATE \(name), or DELETE of all its rows")
+    private func compare() {
+        let pages = SQLitePages(self.machine.state.pages)
+        let usedPages = self.machine.occupiedBytes / PageName.pageBytes
+        // `VACUUM` changes the schema, and frees pages without deleting anything.
+        if pages.schemaCookie == self.schemaCookie {
+            self.pageFalls.note(from: self.usedPages, to: usedPages, at: self.mark)
+        } else {
+            self.follow(pages.tables)
         }
-        return events.sorted { $0.text < $1.text }
+        self.schemaCookie = pages.schemaCookie
+        self.usedPages = usedPages
+        for (name, root) in self.tables {
+            let after = self.counter.rows(under: root, reading: pages.node)
+            guard let before = self.rows.updateValue(after, forKey: name), before != after else { continue }
+            self.rowFalls[name, default: FallWatch(threshold: Self.threshold.rows) { $0.isSharp || $0.leavesNothing }]
+                .note(from: before, to: after, at: self.mark)
+        }
+    }
+
+    private func follow(_ tables: [String: UInt32]) {
+        for (name, root) in self.tables where tables[name] == nil {
+            self.rows[name] = nil
+            let isRenamed = tables.contains { $0.value == root && self.tables[$0.key] == nil }
+            if !isRenamed { self.drops.append(ArchiveEvent(.droppedTable, at: self.mark, "DROP TABLE \(name)")) }
+        }
+        self.tables = tables
     }
 
     func finish() -> [ArchiveEvent] {
-        self.events
-            + self.falls.finish().map {
-                ArchiveEvent(
-                    .deletion, at: $0.began, "", count: $0.amount * PageName.pageBytes / 1024, "KiB of rows deleted")
-            }
-    }
-}
-
-/// Reads as much of SQLite's file format as the events need. A page that cannot be read counts as having nothing.
-private struct SQLitePages {
-    private enum PageKind: UInt8 {
-        case indexInterior = 2
-        case tableInterior = 5
-        case indexLeaf = 10
-        case tableLeaf = 13
-    }
-
-    private static let fileHeaderBytes = 100
-    private static let ownPrefixes = ["sqlite_", "kintsugi", "_kintsugi"]
-
-    private let pages: PageTable
-
-    init(_ pages: PageTable) { self.pages = pages }
-
-    /// Changes with the schema.
-    var schemaCookie: Int { self.read(1) { Self.number(in: $0, at: 40, bytes: 4) } ?? 0 }
-
-    var tables: [String: UInt32] {
-        var tables: [String: UInt32] = [:]
-        var seen: Set<UInt32> = []
-        var pending: [UInt32] = [1]
-        while let number = pending.popLast() {
-            guard seen.insert(number).inserted, let page = self.read(number, Array.init) else { continue }
-            let start = number == 1 ? Self.fileHeaderBytes : 0
-            let isLeaf = PageKind(rawValue: page[start]) == .tableLeaf
-            let cells = (0..<Self.number(in: page, at: start + 3, bytes: 2)).map {
-                Self.number(in: page, at: start + (isLeaf ? 8 : 12) + 2 * $0, bytes: 2)
-            }
-            if isLeaf {
-                for case let (name, root)? in cells.map({ Self.table(in: page.dropFirst($0)) }) { tables[name] = root }
-            } else {
-                pending += (cells + [start + 8]).map { UInt32(Self.number(in: page, at: $0, bytes: 4)) }
-            }
+        let falls = self.rowFalls.flatMap { name, watch in watch.finish().map { (table: name, fall: $0) } }
+        var events = self.drops
+        for (table, fall) in falls {
+            let text = fall.leavesNothing ? "TRUNCATE \(table), or DELETE of all its rows" : "DELETE FROM \(table)"
+            var event = ArchiveEvent(fall, text, "rows deleted")
+            if fall.leavesNothing { event.kind = .truncatedTable }
+            events.append(event)
         }
-        return tables.filter { table in !Self.ownPrefixes.contains { table.key.hasPrefix($0) } }
-    }
-
-    func isEmpty(_ root: UInt32) -> Bool { self.rows(inRoot: root) == 0 }
-    func hasSeveralRows(_ root: UInt32) -> Bool { self.rows(inRoot: root) ?? 0 > 1 }
-
-    /// `Int.max` if they take several pages.
-    private func rows(inRoot root: UInt32) -> Int? {
-        self.read(root) { page in
-            [.tableLeaf, .indexLeaf].contains(PageKind(rawValue: page[0]))
-                ? Self.number(in: page, at: 3, bytes: 2) : .max
+        for fall in self.pageFalls.finish()
+        where !falls.contains(where: { $0.fall.began.index <= fall.last.index && fall.began.index <= $0.fall.last.index }) {
+            var event = ArchiveEvent(.deletion, at: fall.began, "", count: fall.amount * PageName.pageBytes / 1024, "KiB of rows deleted")
+            // Earlier deletions may have freed no page.
+            event.isGuess = true
+            events.append(event)
         }
-    }
-
-    private func read<Value>(_ number: UInt32, _ body: (UnsafeRawBufferPointer) -> Value) -> Value? {
-        guard number >= 1, number <= self.pages.count, let page = try? self.pages.page(number) else { return nil }
-        return withExtendedLifetime(page) { body(page.buffer) }
-    }
-
-    /// A row of `sqlite_schema` has a type, a name, a table's name and a root page.
-    private static func table(in cell: ArraySlice<UInt8>) -> (name: String, root: UInt32)? {
-        var rest = cell
-        for _ in ["size", "row ID"] { _ = Self.varint(&rest) }
-        var header = rest
-        var values = rest.dropFirst(Self.varint(&header))
-        let fields = (0..<4).map { _ -> ArraySlice<UInt8> in
-            let type = Self.varint(&header)
-            let length = type >= 12 ? (type - 12) / 2 : type <= 4 ? type : 0
-            defer { values = values.dropFirst(length) }
-            return values.prefix(length)
-        }
-        guard fields[0].elementsEqual("table".utf8), !fields[3].isEmpty else { return nil }
-        return (
-            String(decoding: fields[1], as: UTF8.self), UInt32(clamping: Self.number(in: fields[3], at: 0, bytes: 4))
-        )
-    }
-
-    private static func varint(_ bytes: inout ArraySlice<UInt8>) -> Int {
-        var value = 0
-        for _ in 0..<8 {
-            guard let byte = bytes.popFirst() else { break }
-            value = value << 7 | Int(byte & 0x7f)
-            if byte < 0x80 { break }
-        }
-        return value
-    }
-
-    private static func number(in bytes: some Collection<UInt8>, at offset: Int, bytes count: Int) -> Int {
-        bytes.dropFirst(offset).prefix(count).reduce(0) { $0 << 8 | Int($1) }
+        return events.sorted { ($0.mark.index, $0.text) < ($1.mark.index, $1.text) }
     }
 }

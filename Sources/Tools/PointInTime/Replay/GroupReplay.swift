@@ -58,7 +58,7 @@ final class GroupReplay: StreamReplay {
     var comparison = Comparison.never
     var watch: (any ChangeWatch)?
     private let group: GroupID
-    private let limit: WallTime?
+    private let part: ReplayPlan.Part
     private let room: ReplayRoom
     private var stored: SnapshotMark
     private var digests: [(position: StreamPosition, digest: Hash128)] = []
@@ -73,7 +73,7 @@ final class GroupReplay: StreamReplay {
         try replay.endLoading(at: head.mark, pages: loaded.pages)
         self.replay = replay
         self.group = group
-        self.limit = part.limit
+        self.part = part
         self.room = room
         self.stored = head.mark
         self.digests = [(replay.position, loaded.digest)]
@@ -86,7 +86,7 @@ final class GroupReplay: StreamReplay {
     func take(_ stretch: Stretch) throws -> Bool {
         if (stretch.from.index..<max(stretch.from.index, stretch.to.index)).contains(self.position.index) {
             for entry in try stretch.entries(key: self.room.key) where self.replay.isNext(entry) {
-                guard entry.time <= self.limit ?? entry.time else {
+                guard self.part.includes(entry.index, at: entry.time) else {
                     try self.compare(with: stretch.confirmed)
                     return false
                 }

@@ -24,10 +24,12 @@ struct BatchWalk {
         /// The replay has every change up to this time.
         fileprivate(set) var reached: WallTime
         fileprivate var isOver = false
+        fileprivate var hasStopped = false
 
         /// False if the archive is damaged on the way.
         var isComplete: Bool {
-            self.part.limit.map { self.reached >= $0 } ?? (self.replay.position.index >= self.part.chain.tip.index)
+            guard self.part.stop == nil else { return self.hasStopped }
+            return self.part.limit.map { self.reached >= $0 } ?? (self.replay.position.index >= self.part.chain.tip.index)
         }
 
         /// The moment that its state is of.
@@ -73,6 +75,7 @@ struct BatchWalk {
         if !isWithinLimit, let limit = run.part.limit {
             self.runs[at].reached = limit
             self.runs[at].isOver = true
+            self.runs[at].hasStopped = true
         } else {
             self.advance(at, to: run.replay.position == stretch.to ? stretch.until : run.replay.time)
         }
@@ -94,6 +97,6 @@ struct BatchWalk {
         let reached = max(run.reached, time, hasEnded ? chain.until : time)
         self.runs[at].reached = reached
         self.runs[at].isOver =
-            hasEnded || run.part.limit.map { reached.nanoseconds >= $0.nanoseconds + Self.margin } == true
+            hasEnded || run.part.stop == nil && run.part.limit.map { reached.nanoseconds >= $0.nanoseconds + Self.margin } == true
     }
 }

@@ -4,19 +4,19 @@ import PostgresFailover
 import Replication
 import StockPostgres
 
-/// Follows PostgreSQL's WAL from a base, verifies each record, and stops before the first commit after the limit.
+/// Follows PostgreSQL's WAL from a base, verifies each record, and stops before the first commit that its part leaves out.
 final class WALReplay: StreamReplay {
     private(set) var position: StreamPosition
     private(set) var time: WallTime
     /// Gets the WAL, unless only events are wanted.
     var copy: PostgresRebuild?
     var watch: TransactionWatch?
-    private let limit: WallTime?
+    private let part: ReplayPlan.Part
 
     init(_ part: ReplayPlan.Part) {
         self.position = part.base.base.position
         self.time = part.base.base.time
-        self.limit = part.limit
+        self.part = part
     }
 
     func take(_ stretch: Stretch) throws -> Bool {
@@ -31,11 +31,11 @@ final class WALReplay: StreamReplay {
         while isWithinLimit, end < stretch.to.index {
             guard reader.readRecord() == nil else { throw BackupError("its WAL is invalid at \(end.postgresText)") }
             if case .commit(let commit) = reader.record {
-                isWithinLimit = commit.time <= self.limit ?? commit.time
+                isWithinLimit = self.part.includes(reader.end, at: commit.time)
                 if isWithinLimit { self.time = max(self.time, commit.time) }
             }
             guard isWithinLimit else { break }
-            self.watch?.read(reader.record, tablesAfterwards: stretch.tables)
+            self.watch?.read(reader.record, endingAt: reader.end, tablesAfterwards: stretch.tables)
             end = reader.end
         }
         try self.copy?.append(bytes.prefix(Int(end - start)), on: stretch.to.wal.timeline)
