@@ -64,6 +64,17 @@ extension BackupStatus {
         return abs(Int(now) - Int(last.started)) >= (last.error == nil ? day : 3600)
     }
 
+    /// The status with a test's outcome. When an archive's test begins to fail, a base is due at once.
+    package func verified(by test: Attempt) -> BackupStatus {
+        var status = self
+        status.last_verified = test
+        if self.isContinuous, test.error != nil, self.last_verified?.error == nil { status.next_due = nil }
+        return status
+    }
+
+    /// The last test has failed, so the next base must rely on nothing that it has not read back.
+    package var needsRepair: Bool { self.last_verified?.error != nil }
+
     /// The status with an uploader's progress or outcome, or nil if it has lost its claim.
     package func reporting(_ attempt: Attempt) -> BackupStatus? {
         guard let schedule = self.schedule, self.running?.node == attempt.node, self.running?.started == attempt.started

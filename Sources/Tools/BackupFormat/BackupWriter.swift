@@ -23,9 +23,10 @@ package final class BackupWriter {
     /// - Parameters:
     ///   - nonce: random.
     ///   - isFull: use no piece of an earlier backup.
+    ///   - checksAll: read back every piece that it would share.
     package static func write(
         to repository: Repository, series: String, cluster: String? = nil, owner: HistoryName? = nil, started: UInt32, nonce: UInt32,
-        isFull: Bool = false, _ body: (BackupWriter) throws -> Void
+        isFull: Bool = false, checksAll: Bool = false, _ body: (BackupWriter) throws -> Void
     ) throws -> Manifest {
         let earlier = try repository.listing()
         // A backup of a few spaces, made by hand, would have the schedule store all the others again.
@@ -40,7 +41,7 @@ package final class BackupWriter {
         writer.manifest.owner = owner
         do {
             try repository.store.put([], as: "\(marker)", in: .backups)
-            if let base = try parent.flatMap(repository.intactManifest), !isFull { try writer.build(on: base) }
+            if let base = try parent.flatMap(repository.intactManifest), !isFull { try writer.build(on: base, checksAll: checksAll) }
             try body(writer)
             // It would only push a useful backup out.
             if writer.manifest.spaces.isEmpty, writer.manifest.missing != nil {
@@ -66,14 +67,14 @@ package final class BackupWriter {
     /// Leaves out packs that are missing or truncated, and those that are mostly unused, so that they can be deleted in time.
     ///
     /// Corruption would pass from each backup to the next. So a share of the packs is read back, in turns.
-    private func build(on parent: Manifest) throws {
+    private func build(on parent: Manifest, checksAll: Bool) throws {
         var inherited: [Pack: [Piece]] = [:]
         for index in try parent.spaces.flatMap({ try Piece.list(in: $0.index) }) {
             guard let pieces = try? Piece.list(in: self.repository.load([index])[0]) else { continue }
             for piece in pieces + [index] { inherited[piece.pack, default: []].append(piece) }
         }
         let sizes = try self.repository.store.list(.packs)
-        let turns = parent.bytes <= Self.alwaysCheckedBytes ? 1 : Self.checkingTurns
+        let turns = checksAll || parent.bytes <= Self.alwaysCheckedBytes ? 1 : Self.checkingTurns
         for (pack, pieces) in inherited.sorted(by: { $0.key.name < $1.key.name }) {
             guard let size = sizes[pack.name], pieces.allSatisfy({ $0.range.upperBound <= size }),
                 parent.packs[pack.name] ?? 0 >= size / 2

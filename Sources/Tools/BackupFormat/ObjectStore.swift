@@ -36,6 +36,9 @@ package protocol ObjectStore: AnyObject {
     func put(_ bytes: [UInt8], as name: String, in folder: Folder) throws
     /// Fewer bytes if the object is shorter, and nil if it is missing.
     func get(_ name: String, in folder: Folder, range: Range<Int>) throws -> [UInt8]?
+    /// In any order, and perhaps at once. After an error, any of them may be stored.
+    func put(_ objects: [(name: String, bytes: [UInt8])], in folder: Folder) throws
+    func get(_ names: [String], in folder: Folder, range: Range<Int>) throws -> [[UInt8]?]
     /// Names and sizes.
     func list(_ folder: Folder) throws -> [String: Int]
     func list(_ folder: Folder, _ range: NameRange) throws -> [String: Int]
@@ -47,6 +50,14 @@ package protocol ObjectStore: AnyObject {
 }
 
 extension ObjectStore {
+    package func put(_ objects: [(name: String, bytes: [UInt8])], in folder: Folder) throws {
+        for object in objects { try self.put(object.bytes, as: object.name, in: folder) }
+    }
+
+    package func get(_ names: [String], in folder: Folder, range: Range<Int>) throws -> [[UInt8]?] {
+        try names.map { try self.get($0, in: folder, range: range) }
+    }
+
     package func list(_ folder: Folder, _ range: NameRange) throws -> [String: Int] {
         range.part(of: try self.list(folder))
     }

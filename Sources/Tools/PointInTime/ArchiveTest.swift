@@ -7,6 +7,7 @@ import Platform
 import Replication
 
 /// Proves that an archive restores: replays each space to its end, compares its checkpoints, serves it, and reads all of it.
+/// It looks for missing batches in the earlier periods.
 package struct ArchiveTest {
     package struct Outcome {
         package var ends: [PastCluster.SpaceEnd] = []
@@ -60,6 +61,8 @@ package struct ArchiveTest {
                 outcome.failures.append("\(error)")
             }
         }
+        let holes = try ArchiveAudit(self.archive, in: repository).holes(readsAll: false) { try progress("listing batches", $0) }
+        outcome.failures += holes.map(\.description)
         return outcome
     }
 

@@ -21,8 +21,10 @@ package final class PastCluster {
         case reading
         /// The same, and every checkpoint is compared.
         case test
-        /// It takes the old cluster's place, and goes on archiving there. Where the archive is damaged, a space ends early.
-        case recovery(BackupTarget, history: Int)
+        /// It takes the old cluster's place. Where the archive is damaged, a space ends early.
+        ///
+        /// With a `history`, it has fenced that cluster, and goes on archiving there. Otherwise it has no schedule.
+        case recovery(BackupTarget, history: Int?)
 
         var isRecovery: Bool { if case .recovery = self { true } else { false } }
         var isTest: Bool { if case .test = self { true } else { false } }
@@ -126,9 +128,9 @@ package final class PastCluster {
                 self.purpose.isTest ? .always : .from(WallTime(nanoseconds: end - min(end, Self.comparedTime)))
             return replay
         } catch {
-            let advice =
-                (error as? BackupError)?.isDamage == true ? ". With --id, an earlier backup can take its place" : ""
-            throw BackupError("loading '\(name)' from backup \(part.backup.name.id): \(error)\(advice)")
+            let isDamage = (error as? BackupError)?.isDamage == true
+            let advice = isDamage ? ". With --id, an earlier backup can take its place" : ""
+            throw BackupError("loading '\(name)' from backup \(part.backup.name.id): \(error)\(advice)", isDamage: isDamage)
         }
     }
 
@@ -177,9 +179,14 @@ package final class PastCluster {
             var after: UInt64 = 0
             while after < .max {
                 let page = machine.chunkPage(after: after, limit: Self.chunksPerPage)
-                for chunk in page.named {
-                    if try !self.copy(chunk, of: source.stream.group, among: stored, to: filler) { lost += 1 }
-                    try self.progress("loading \(source.space)", Int(chunk.length))
+                for wave in Wave.split(page.named, bytes: { Int($0.length) }) {
+                    let group = source.stream.group
+                    let keys = wave.map { ChunkKey(ContentsID($0), of: group) }
+                    let found = try self.repository.load(chunks: keys, among: stored, in: self.plan.archive.name)
+                    for (chunk, key) in zip(wave, keys) {
+                        if try found[key].map({ try filler.add(chunk, $0, to: group) }) != true { lost += 1 }
+                        try self.progress("loading \(source.space)", Int(chunk.length))
+                    }
                 }
                 after = page.through
             }
@@ -188,25 +195,6 @@ package final class PastCluster {
             }
         }
         try filler.finish()
-    }
-
-    /// False if the archive has no sound copy.
-    private func copy(_ chunk: Chunk, of group: GroupID, among stored: [ChunkKey: [UInt64]], to filler: ChunkFiller)
-        throws -> Bool
-    {
-        let key = ChunkKey(ContentsID(chunk), of: group)
-        for batch in stored[key] ?? [] {
-            do {
-                if try filler.add(
-                    chunk, self.repository.chunk(key, in: self.plan.archive.name, batch: batch), to: group)
-                {
-                    return true
-                }
-            } catch let error as BackupError where error.isDamage {
-                continue
-            }
-        }
-        return false
     }
 
     // MARK: The catalog
@@ -232,6 +220,10 @@ package final class PastCluster {
     private func record(after old: BackupRecord) -> BackupRecord {
         guard case .recovery(let target, let history) = self.purpose else { return BackupRecord(version: old.version) }
         var status = BackupStatus()
+        guard let history else {
+            status.lineage = .random(in: 0 ... .max)
+            return BackupRecord(version: old.version, status: AdminJSON.encode(status))
+        }
         status.schedule = BackupStatus(version: old.version, json: old.status).schedule
         status.schedule?.since = secondsSince1970()
         status.schedule?.target = target.location

@@ -80,9 +80,7 @@ struct ArchiveKeeper: Sendable {
             self.logger.error("the test of the archive failed", metadata: ["reason": "\(error)"])
         }
         _ = try? ClusterClient(self.view(nil)).changeStatus { stored in
-            var changed = stored
-            changed.last_verified = attempt
-            return stored.schedule == schedule ? .report(changed) : nil
+            stored.schedule == schedule ? .report(stored.verified(by: attempt)) : nil
         }
     }
 }

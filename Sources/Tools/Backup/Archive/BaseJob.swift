@@ -19,12 +19,15 @@ struct BaseJob {
     private let links: NodeLinks
     private let repository: Repository
     private let progress: (Int) -> Void
+    /// It reads back all that it would share, and stores again what is corrupt.
+    private let distrustsTarget: Bool
 
     init(_ context: ArchiveContext, progress: @escaping (Int) -> Void = { _ in }) throws {
         self.context = context
         self.links = try context.connect()
         self.repository = try context.openTarget()
         self.progress = progress
+        self.distrustsTarget = context.status.needsRepair
     }
 
     /// Takes a base of every stream. The uploader has to have begun, so that each base lies within its chain.
@@ -54,11 +57,11 @@ struct BaseJob {
         let masterKey = try self.links.cluster.ask(.files(.environment), for: FilesEnvironment.self)
         return try BackupWriter.write(
             to: self.repository, series: self.context.name.series + suffix, cluster: "\(founding.cluster)",
-            started: secondsSince1970(), nonce: .random(in: 0 ... .max), isFull: suffix == BackupName.extraSuffix
+            started: secondsSince1970(), nonce: .random(in: 0 ... .max), isFull: suffix == BackupName.extraSuffix, checksAll: self.distrustsTarget
         ) { backup in
             // Listed after the backup's marker is stored, which keeps a sweep from deleting them.
             let hasBuckets = chains.contains { $0.source.kind == .files }
-            let stored = hasBuckets ? Set(try self.repository.chunks(of: self.context.name).keys) : []
+            let stored = hasBuckets ? try self.repository.chunks(of: self.context.name) : [:]
             for chain in chains { try self.saveOrGiveUp(chain, to: backup, Chunks(stored: stored, batch: firstBatch)) }
             backup.add(
                 Manifest.Bases(
@@ -68,7 +71,7 @@ struct BaseJob {
     }
 
     private struct Chunks {
-        var stored: Set<ChunkKey>
+        var stored: [ChunkKey: [UInt64]]
         var batch: UInt64
     }
 
@@ -173,20 +176,27 @@ struct BaseJob {
             let page = try self.chunkPage(of: group, after: after, limit: Self.chunksPerPage)
             let ids = page.named.map(ContentsID.init)
             try writer.write(chunkList: ids)
-            for id in ids where !chunks.stored.contains(ChunkKey(id, of: group)) {
-                guard let bytes = try? self.links.bytes(for: .contents(group, id), preferring: self.context.node) else {
-                    let isNamed =
-                        try self.chunkPage(of: group, after: id.name - 1, limit: 1).named.first.map(ContentsID.init)
-                        == id
-                    if isNamed { try writer.omit("chunk \(String(id.name, radix: 16))") }
-                    continue
+            let doubtful = ids.filter { self.distrustsTarget || chunks.stored[ChunkKey($0, of: group)] == nil }
+            for wave in Wave.split(doubtful, bytes: { Int($0.length) }) {
+                let keys = wave.map { ChunkKey($0, of: group) }
+                let sound = Set(try self.repository.load(chunks: keys, among: chunks.stored, in: self.context.name).keys)
+                var fetched: [(key: ChunkKey, batch: UInt64, bytes: [UInt8])] = []
+                for (id, key) in zip(wave, keys) {
+                    if !sound.contains(key), let bytes = try self.fetch(id, of: group, writer) { fetched.append((key, chunks.batch, bytes)) }
+                    try advance(Int(id.length))
                 }
-                try self.repository.store(
-                    chunk: bytes, ChunkKey(id, of: group), in: self.context.name, batch: chunks.batch)
-                try advance(bytes.count)
+                try self.repository.store(chunks: fetched, in: self.context.name)
             }
             after = page.through
         }
+    }
+
+    /// Nil if no node has it. The base then lacks it, unless it has just been deleted.
+    private func fetch(_ id: ContentsID, of group: GroupID, _ writer: SpaceWriter) throws -> [UInt8]? {
+        if let bytes = try? self.links.bytes(for: .contents(group, id), preferring: self.context.node) { return bytes }
+        let isNamed = try self.chunkPage(of: group, after: id.name - 1, limit: 1).named.first.map(ContentsID.init) == id
+        if isNamed { try writer.omit("chunk \(String(id.name, radix: 16))") }
+        return nil
     }
 
     private func chunkPage(of group: GroupID, after: UInt64, limit: UInt32) throws -> ChunkPage {

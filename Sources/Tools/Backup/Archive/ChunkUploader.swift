@@ -7,7 +7,7 @@ import Platform
 import Replication
 import Synchronization
 
-/// Stores the chunks that the stretches of buckets name. It has a thread of its own, and takes the buckets in turn, so a large
+/// Stores the chunks that the stretches of buckets name. It has a thread of its own, and gives each bucket a share of each wave, so a large
 /// object delays no other space.
 final class ChunkUploader: Sendable {
     enum Outcome {
@@ -32,7 +32,7 @@ final class ChunkUploader: Sendable {
     private let context: ArchiveContext
     private let jobs = Mutex<[StreamID: Job]>([:])
     private let added = Signal()
-    /// Raised whenever a stretch's chunks are stored.
+    /// Raised whenever chunks are stored.
     let progressed = Signal()
     /// Until the next chunk is stored.
     let failure = Mutex<String?>(nil)
@@ -80,23 +80,41 @@ final class ChunkUploader: Sendable {
             if jobs.isEmpty { self.failure.withLock { $0 = nil } }
             if jobs.values.allSatisfy({ $0.failingSince != nil }) { self.added.wait(atMost: .milliseconds(500)) }
             links.refresh(expecting: self.context.nodes.up)
-            for (stream, job) in jobs { try self.storeNext(of: job, stream, links, repository) }
+            try self.storeWave(of: jobs, links, repository)
         }
     }
 
-    private func storeNext(of job: Job, _ stream: StreamID, _ links: NodeLinks, _ repository: Repository) throws {
-        guard let id = job.chunks.last else { return }
-        let bytes = try? links.bytes(for: .contents(stream.group, id), preferring: self.context.node)
-        if let bytes {
-            try repository.store(chunk: bytes, ChunkKey(id, of: stream.group), in: self.context.name, batch: job.batch)
+    private func storeWave(of jobs: [StreamID: Job], _ links: NodeLinks, _ repository: Repository) throws {
+        var turns: [(stream: StreamID, job: Job, id: ContentsID)] = []
+        for turn in 0..<Wave.maxObjects {
+            for (stream, job) in jobs.shuffled() where turn < job.chunks.count { turns.append((stream, job, job.chunks[turn])) }
+        }
+        var wave: [(key: ChunkKey, batch: UInt64, bytes: [UInt8])] = []
+        var fetched: [StreamID: Set<ContentsID>] = [:]
+        var failing: Set<StreamID> = []
+        for (stream, job, id) in Wave.split(turns, bytes: { Int($0.id.length) }).first ?? [] where !failing.contains(stream) {
+            guard let bytes = try? links.bytes(for: .contents(stream.group, id), preferring: self.context.node) else {
+                failing.insert(stream)
+                continue
+            }
+            wave.append((ChunkKey(id, of: stream.group), job.batch, bytes))
+            fetched[stream, default: []].insert(id)
+        }
+        if !wave.isEmpty {
+            try repository.store(chunks: wave, in: self.context.name)
             self.failure.withLock { $0 = nil }
         }
-        self.jobs.withLock { jobs in
-            guard jobs[stream]?.end == job.end, jobs[stream]?.chunks.last == id else { return }
-            jobs[stream]?.failingSince = bytes == nil ? job.failingSince ?? monotonicNow() : nil
-            if bytes != nil { jobs[stream]?.chunks.removeLast() }
+        self.jobs.withLock { [fetched, failing] current in
+            for (stream, job) in jobs where current[stream]?.end == job.end {
+                if let stored = fetched[stream] {
+                    current[stream]?.chunks.removeAll(where: stored.contains)
+                    current[stream]?.failingSince = nil
+                } else if failing.contains(stream) {
+                    current[stream]?.failingSince = job.failingSince ?? monotonicNow()
+                }
+            }
         }
-        if job.chunks.count == 1 { self.progressed.raise() }
+        if !wave.isEmpty { self.progressed.raise() }
     }
 }
 

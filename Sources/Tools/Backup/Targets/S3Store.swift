@@ -4,12 +4,13 @@ import Client
 import Digests
 import Glibc
 import Platform
+import Synchronization
 import TLS
 
 /// Backups in a bucket, addressed by path.
 ///
 /// A proxy may answer in the server's place, with any status. So an answer that is not plainly S3's counts only if a listing agrees.
-final class S3Store: ObjectStore {
+final class S3Store: ObjectStore, Sendable {
     private static let retrySeconds = 180
     private static let maxPauseMilliseconds = 20_000
     /// For a server that has never answered, since its address is probably wrong.
@@ -21,12 +22,22 @@ final class S3Store: ObjectStore {
     private let signer: S3Signer
     private let tls: ClientTLS?
     private let isCancelled: @Sendable () -> Bool
-    private var idle: ClientSocket?
-    private var hasAnswered = false
+    /// At most one for each object of a `Wave`.
+    private let idle = Mutex<[Idle]>([])
+    private let hasAnswered = Atomic(false)
     /// After one request has used up its time, those that tidy up are tried only once.
-    private var hasGivenUp = false
+    private let hasGivenUp = Atomic(false)
     /// How many seconds the server's clock is ahead, once it has complained.
-    private var skew = 0
+    private let skew = Atomic(0)
+
+    private struct Idle: @unchecked Sendable {
+        // @unchecked: only the thread that takes it from the list uses it.
+        let socket: ClientSocket
+    }
+
+    private final class Outcome<Value: Sendable>: Sendable {
+        let result = Mutex<Result<Value, any Error>?>(nil)
+    }
 
     init(_ settings: S3Settings, isCancelled: @escaping @Sendable () -> Bool) throws {
         self.settings = settings
@@ -66,6 +77,27 @@ final class S3Store: ObjectStore {
         case 416 where range.lowerBound >= size: return []
         default: throw self.contradiction(response, to: "GET", self.key(folder, name))
         }
+    }
+
+    func put(_ objects: [(name: String, bytes: [UInt8])], in folder: Folder) throws {
+        _ = try Self.atOnce(objects) { try self.put($0.bytes, as: $0.name, in: folder) }
+    }
+
+    func get(_ names: [String], in folder: Folder, range: Range<Int>) throws -> [[UInt8]?] {
+        try Self.atOnce(names) { try self.get($0, in: folder, range: range) }
+    }
+
+    private static func atOnce<Item: Sendable, Value: Sendable>(_ wave: [Item], _ body: @escaping @Sendable (Item) throws -> Value) throws -> [Value] {
+        let calls = wave.map { item in
+            let (thread, outcome) = (JoinableThread(), Outcome<Value>())
+            thread.start(name: "backup target") {
+                let result = Result { try body(item) }
+                outcome.result.withLock { $0 = result }
+            }
+            return (thread: thread, outcome: outcome)
+        }
+        for call in calls { call.thread.join() }
+        return try calls.map { call in try call.outcome.result.withLock { $0! }.get() }
     }
 
     private func size(of name: String, in folder: Folder) throws -> Int? { try self.list(folder, NameRange(prefix: name))[name] }
@@ -118,8 +150,9 @@ final class S3Store: ObjectStore {
         var attempts = 0
         while true {
             attempts += 1
+            let skew = self.skew.load(ordering: .relaxed)
             let head = self.signer.head(
-                method, path: path, query: query, body: body, host: self.settings.authority, at: time(nil) + self.skew)
+                method, path: path, query: query, body: body, host: self.settings.authority, at: time(nil) + skew)
             let ceiling = min(100 << min(attempts, 10), Self.maxPauseMilliseconds)
             var pause = Int.random(in: ceiling / 2...ceiling)
             var failure = "the target failed: \(method) \(self.settings.authority)\(path): "
@@ -127,19 +160,19 @@ final class S3Store: ObjectStore {
                 try self.exchange("\(head)\(body.count)\r\n\(fields)\r\n", body)
             }) {
             case .success(let response):
-                self.hasAnswered = true
+                self.hasAnswered.store(true, ordering: .relaxed)
                 if accepting.contains(response.status), response.status < 300 { return response }
                 let refusal = S3Failure(response, signedFor: self.settings.region)
                 if accepting.contains(response.status), !refusal.mayPass { return response }
                 failure += refusal.description
                 if method == "DELETE", refusal.isProhibition { throw DeletionRefused(failure) }
-                guard refusal.mayPass, !refusal.isSkewed || self.adoptClock(of: response) else {
+                guard refusal.mayPass, !refusal.isSkewed || self.adoptClock(of: response, insteadOf: skew) else {
                     throw BackupError(failure)
                 }
                 pause = max(pause, min(response.retryAfter(now: time(nil)) ?? 0, Self.retrySeconds) * 1000)
             case .failure(let error):
                 failure += error.description
-                guard self.hasAnswered || attempts < Self.firstAttempts else { throw BackupError(failure) }
+                guard self.hasAnswered.load(ordering: .relaxed) || attempts < Self.firstAttempts else { throw BackupError(failure) }
             }
             guard self.pause(milliseconds: pause, before: deadline) else { throw BackupError(failure) }
         }
@@ -148,8 +181,8 @@ final class S3Store: ObjectStore {
     /// Returns false if there is to be no other attempt.
     private func pause(milliseconds: Int, before deadline: UInt64) -> Bool {
         let end = monotonicNow() + UInt64(milliseconds) * 1_000_000
-        if end > deadline { self.hasGivenUp = true }
-        while !self.hasGivenUp, !self.isCancelled() {
+        if end > deadline { self.hasGivenUp.store(true, ordering: .relaxed) }
+        while !self.hasGivenUp.load(ordering: .relaxed), !self.isCancelled() {
             guard monotonicNow() < end else { return true }
             usleep(20_000)
         }
@@ -157,12 +190,12 @@ final class S3Store: ObjectStore {
     }
 
     /// Returns false if that would change nothing.
-    private func adoptClock(of response: HTTPResponse) -> Bool {
+    private func adoptClock(of response: HTTPResponse, insteadOf used: Int) -> Bool {
         // Days of far-off years do not fit a signature.
         guard let skew = response.serverTime.map({ $0 - time(nil) }), skew.magnitude < 1 << 32,
-            abs(skew - self.skew) > 60
+            abs(skew - used) > 60
         else { return false }
-        self.skew = skew
+        self.skew.store(skew, ordering: .relaxed)
         return true
     }
 
@@ -180,7 +213,7 @@ final class S3Store: ObjectStore {
         {
             throw ClientError(description: "the response ends early")
         }
-        if isSent, response.isKeptAlive { self.idle = socket }
+        if isSent, response.isKeptAlive { self.idle.withLock { [idle = Idle(socket: socket)] in $0.append(idle) } }
         return response
     }
 
@@ -193,7 +226,7 @@ final class S3Store: ObjectStore {
     }
 
     private func connection() throws(ClientError) -> ClientSocket {
-        if let socket = self.idle.take(), socket.isOpen { return socket }
+        if let socket = self.idle.withLock({ $0.popLast() })?.socket, socket.isOpen { return socket }
         let socket = try ClientSocket(
             host: self.settings.host, port: self.settings.port, timeoutMilliseconds: Self.timeoutMilliseconds)
         if let tls { try socket.encrypt(tls, host: self.settings.host) }

@@ -40,6 +40,14 @@ final class WatchedStore: ObjectStore, @unchecked Sendable {
         try self.call(within: self.seconds) { try self.store.get(name, in: folder, range: range) }
     }
 
+    func put(_ objects: [(name: String, bytes: [UInt8])], in folder: Folder) throws {
+        try self.call(within: self.seconds) { try self.store.put(objects, in: folder) }
+    }
+
+    func get(_ names: [String], in folder: Folder, range: Range<Int>) throws -> [[UInt8]?] {
+        try self.call(within: self.seconds) { try self.store.get(names, in: folder, range: range) }
+    }
+
     func list(_ folder: Folder) throws -> [String: Int] { try self.list(folder, NameRange()) }
 
     func list(_ folder: Folder, _ range: NameRange) throws -> [String: Int] {

@@ -30,7 +30,7 @@ package struct ReplayPlan {
     package let archive: StoredArchive
     /// The catalog's comes first.
     package var parts: [Part] = []
-    package let spaces: [SpacePeriods]
+    package private(set) var spaces: [SpacePeriods]
     /// The spaces were not chosen by name.
     package let isWhole: Bool
 
@@ -105,6 +105,28 @@ package struct ReplayPlan {
         guard self.restart(at, fromLastBaseThat: { $0.base.position.index < index }) else {
             throw BackupError("'\(self.parts[at].chain.source.space)' has no base from before that event")
         }
+    }
+
+    /// Reads the bases. An earlier one takes the place of a damaged one, and a space that has none is left out.
+    ///
+    /// - Returns: why, for each such space.
+    package mutating func avoidDamagedBases(in repository: Repository, progress: @escaping (Int) throws -> Void) throws -> [String] {
+        var lost: [GroupID: String] = [:]
+        for (at, source) in self.parts.map(\.chain.source).enumerated() where lost[source.parent] == nil {
+            var cause = ""
+            let hasBase = try self.restart(at) { base in
+                do { try repository.verify(base.space, progress: progress) } catch let error as BackupError where error.isDamage {
+                    cause = error.description
+                    return false
+                }
+                return true
+            }
+            if !hasBase { lost[source.parent] = "\(cause), so '\(source.space)' has no sound base" }
+            if let reason = lost[.system] { throw BackupError(reason) }
+        }
+        self.parts.removeAll { lost[$0.chain.source.parent] != nil }
+        self.spaces.removeAll { lost[$0.parent] != nil }
+        return lost.values.sorted()
     }
 
     /// Considers a part's base and the earlier ones. Returns false if none suits.

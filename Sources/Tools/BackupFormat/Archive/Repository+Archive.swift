@@ -37,6 +37,21 @@ extension Repository {
 
     package func batch(_ name: BatchName) throws -> Batch { try Batch(encoded: self.get("\(name)", in: .log)) }
 
+    /// Reads them in order, until `body` returns false. A failure is a batch that is corrupt, or gone since it was listed.
+    package func forEachBatch(of archive: HistoryName, in numbers: ClosedRange<UInt64>, _ body: (BatchName, Result<Batch, BackupError>) throws -> Bool) throws {
+        try self.forEachPage(of: archive, in: numbers) { names in
+            for wave in Wave.split(names, bytes: \.bytes) {
+                for (name, object) in zip(wave, try self.get(wave.map(\.description), in: .log)) {
+                    switch object {
+                    case .success(let bytes): guard try body(name, .success(Batch(encoded: bytes))) else { return false }
+                    case .failure(let damage): guard try body(name, .failure(damage)) else { return false }
+                    }
+                }
+            }
+            return true
+        }
+    }
+
     /// The index that has come furthest, and the number of the newest batch. Nil if there is no batch from `first` on.
     package func end(of archive: HistoryName, from first: UInt64, through last: UInt64 = .max) throws
         -> (index: ArchiveIndex, batch: UInt64)?
@@ -58,9 +73,13 @@ extension Repository {
 
     // MARK: Chunks
 
-    /// - Parameter batch: no later than the one that will have the entry which names the chunk.
-    package func store(chunk bytes: [UInt8], _ key: ChunkKey, in archive: HistoryName, batch: UInt64) throws {
-        try self.put(bytes, as: "\(archive).\(key.text).\(batch)", in: .chunks)
+    /// - Parameter wave: each `batch` is no later than the one that will have the entry which names the chunk.
+    package func store(chunks wave: [(key: ChunkKey, batch: UInt64, bytes: [UInt8])], in archive: HistoryName) throws {
+        let objects = wave.map { chunk in
+            let name = "\(archive).\(chunk.key.text).\(chunk.batch)"
+            return (name: name, bytes: self.sealed(chunk.bytes, named: name))
+        }
+        try self.store.put(objects, in: .chunks)
     }
 
     /// For each chunk, the batch numbers under which it is stored.
@@ -75,8 +94,17 @@ extension Repository {
         return chunks
     }
 
-    package func chunk(_ key: ChunkKey, in archive: HistoryName, batch: UInt64) throws -> [UInt8] {
-        try self.get("\(archive).\(key.text).\(batch)", in: .chunks)
+    /// The bytes of those that have a sound copy.
+    ///
+    /// - Parameter stored: as `chunks(of:)` gives them.
+    package func load(chunks wave: [ChunkKey], among stored: [ChunkKey: [UInt64]], in archive: HistoryName) throws -> [ChunkKey: [UInt8]] {
+        var found: [ChunkKey: [UInt8]] = [:]
+        for copy in 0..<(wave.compactMap { stored[$0]?.count }.max() ?? 0) {
+            let keys = wave.filter { found[$0] == nil && copy < stored[$0]?.count ?? 0 }
+            let objects = try self.get(keys.map { "\(archive).\($0.text).\(stored[$0]![copy])" }, in: .chunks)
+            for (key, object) in zip(keys, objects) { found[key] = try? object.get() }
+        }
+        return found
     }
 
     // MARK: Promotion
@@ -127,6 +155,10 @@ extension Repository {
 
     private func get(_ name: String, in folder: Folder) throws -> [UInt8] {
         try self.contents(of: self.store.get(name, in: folder, range: 0..<Self.maxObjectBytes), name, in: folder).get()
+    }
+
+    private func get(_ wave: [String], in folder: Folder) throws -> [Result<[UInt8], BackupError>] {
+        zip(wave, try self.store.get(wave, in: folder, range: 0..<Self.maxObjectBytes)).map { self.contents(of: $1, $0, in: folder) }
     }
 
     private func contents(of object: [UInt8]?, _ name: String, in folder: Folder) -> Result<[UInt8], BackupError> {

@@ -31,7 +31,7 @@ struct ArchiveMoment: ParsableArguments {
     }
 
     /// Nil for the end of the archive.
-    private func time() throws -> WallTime? {
+    func time() throws -> WallTime? {
         if let before {
             guard let event = EventID(before) else {
                 throw ValidationError(

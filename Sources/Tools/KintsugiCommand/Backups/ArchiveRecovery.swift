@@ -10,7 +10,7 @@ import PointInTime
 import Replication
 import Terminal
 
-/// `kintsugi recover --from`: makes a cluster of the end of a continuous archive, and fences the one that wrote it.
+/// `kintsugi recover --from`: makes a cluster of a continuous archive, and fences the one that wrote it.
 struct ArchiveRecovery: ParsableArguments {
     @Option(
         help: ArgumentHelp(
@@ -21,6 +21,9 @@ struct ArchiveRecovery: ParsableArguments {
     @Option(help: "With --from: use the archive of this backup, and no later base.") var id: String?
     @Flag(help: "With --from: give up the writes that were not archived.") var acceptLoss = false
     @Flag(help: "With --from: the old cluster is stopped, or out of its clients' reach.") var stopped = false
+    @Flag(help: "With --from: only read the target. The old cluster is not fenced, and the new one has no schedule.")
+    var noFence = false
+    @OptionGroup var moment: ArchiveMoment
 
     private struct Receipt: Encodable {
         var node: UInt32
@@ -29,13 +32,16 @@ struct ArchiveRecovery: ParsableArguments {
         var spaces: [SpaceMoment]
         var missing: [String]
         var warnings: [String]
+        var error: BackupCommand.Summary.Failure?
     }
 
     func recover(into directory: String, json: Bool) throws {
         let target = try BackupLocation.target(self.from ?? "", keyFile: self.keyFile)
         let repository = try target.open()
-        let found = try ReplayPlan([], at: nil, from: StoredArchive.all(in: repository, upTo: self.id)).archive
-        guard self.acceptLoss, self.stopped else {
+        var plan = try self.moment.isGiven
+            ? self.moment.plan(of: [], id: self.id, for: nil, in: repository)
+            : ReplayPlan([], at: nil, from: StoredArchive.all(in: repository, upTo: self.id))
+        guard self.acceptLoss, self.stopped || self.noFence else {
             throw CommandFailure(
                 code: 1,
                 message: """
@@ -44,24 +50,38 @@ struct ArchiveRecovery: ParsableArguments {
                     """)
         }
         try Salvage.requireEmpty(directory)
+        let fence = try self.noFence ? nil : self.fence(for: &plan, in: repository)
+        let purpose = PastCluster.Purpose.recovery(target, history: fence?.next.recoveries)
+        let (past, damage) = try target.whileReading(self.noFence ? [] : plan.backups) {
+            try withInterruptibleProgress { progress -> (PastCluster, [String]) in
+                do { return (try Self.replay(plan, for: purpose, into: directory, from: repository, progress), []) } catch let error as BackupError where error.isDamage {
+                    let damage = try plan.avoidDamagedBases(in: repository) { try progress("checking bases", $0) }
+                    return (try Self.replay(plan, for: purpose, into: directory, from: repository, progress), damage)
+                }
+            }
+        }
+        if let fence { try repository.noteRecovery(of: plan.archive.name, through: fence.lastBatch) }
+        var receipt = Receipt(
+            node: past.node.rawValue, dir: directory, from: target.location, spaces: past.ends.map(SpaceMoment.init),
+            missing: past.missing, warnings: past.losses + past.caveats)
+        if !damage.isEmpty { receipt.error = .init(code: 1, message: "\(damage.joined(separator: "; ")). The other spaces are recovered.") }
+        self.report(receipt, json: json)
+        guard let failure = receipt.error else { return }
+        note("kintsugi: \(failure.message)")
+        throw ExitCode(1)
+    }
+
+    /// A plan for the archive's end then has all that was stored before the fence.
+    private func fence(for plan: inout ReplayPlan, in repository: Repository) throws -> (next: HistoryName, lastBatch: UInt64) {
+        let found = plan.archive
         let next = try Self.fenceLaterHistories(than: found.name, in: repository)
         let last = try Self.promote(found.name, from: found.lastBatch, in: repository)
         try repository.claim(next)
-        let purpose = PastCluster.Purpose.recovery(target, history: next.recoveries)
+        guard try self.moment.time() == nil else { return (next, last) }
         // The old site may have stored another base meanwhile.
-        let backups =
-            try StoredArchive.all(in: repository, upTo: self.id).first { $0.name == found.name }?.backups
-            ?? found.backups
-        let plan = try ReplayPlan([], at: nil, from: [StoredArchive(backups, through: last, in: repository)])
-        let past = try target.whileReading(plan.backups) {
-            try Self.replay(plan, for: purpose, into: directory, from: repository)
-        }
-        try repository.noteRecovery(of: found.name, through: last)
-        Self.report(
-            Receipt(
-                node: past.node.rawValue, dir: directory, from: target.location,
-                spaces: past.ends.map(SpaceMoment.init),
-                missing: past.missing, warnings: past.losses), json: json)
+        let backups = try StoredArchive.all(in: repository, upTo: self.id).first { $0.name == found.name }?.backups ?? found.backups
+        plan = try ReplayPlan([], at: nil, from: [StoredArchive(backups, through: last, in: repository)])
+        return (next, last)
     }
 
     /// An earlier recovery may have made a cluster too, and only one may go on. Returns the next history.
@@ -95,7 +115,9 @@ struct ArchiveRecovery: ParsableArguments {
                 while monotonicNow() < deadline, try latest() == first { sleep(1) }
                 promotion.done()
             case .storeMarker:
-                try repository.markPromoted(archive)
+                do { try repository.markPromoted(archive) } catch {
+                    throw BackupError("the old cluster cannot be fenced: \(error). If the target is read-only, pass --no-fence")
+                }
                 promotion.done()
             case .refuse:
                 throw CommandFailure(
@@ -110,22 +132,20 @@ struct ArchiveRecovery: ParsableArguments {
 
     /// After a failure it empties the directory again, so that the command can be repeated.
     private static func replay(
-        _ plan: ReplayPlan, for purpose: PastCluster.Purpose, into directory: String, from repository: Repository
-    ) throws
-        -> PastCluster
+        _ plan: ReplayPlan, for purpose: PastCluster.Purpose, into directory: String, from repository: Repository, _ progress: @escaping BackupProgress
+    ) throws -> PastCluster
     {
         let before = Set(Files.list(directory))
         do {
-            return try withInterruptibleProgress {
-                try PastCluster(plan, for: purpose, at: directory, from: repository, progress: $0)
-            }
+            let plan = try EventSearch.aligningShards(of: plan, in: repository, scratch: Scratch(in: nil), progress: progress)
+            return try PastCluster(plan, for: purpose, at: directory, from: repository, progress: progress)
         } catch {
             for name in Files.list(directory) where !before.contains(name) { Scratch.remove("\(directory)/\(name)") }
             throw error
         }
     }
 
-    private static func report(_ receipt: Receipt, json: Bool) {
+    private func report(_ receipt: Receipt, json: Bool) {
         for warning in receipt.warnings { note("Warning: \(warning).") }
         guard !json else { return print(encoded(receipt)) }
         print("A new cluster of one node is in \(receipt.dir), with its users and S3 keys. Each space ends at:")
@@ -138,7 +158,8 @@ struct ArchiveRecovery: ParsableArguments {
         if DataDirectory.seed(path: receipt.dir)?.seed.authority.version ?? 0 > 0 {
             print("It requires TLS, with the old cluster's certificate authority.")
         }
-        print("Later writes are missing. If the old cluster reaches the target again, it turns its clients away.")
+        let fate = self.noFence ? "The old cluster is not fenced, and the new one has no backup schedule." : "If the old cluster reaches the target again, it turns its clients away."
+        print("Later writes are missing. \(fate)")
         print("Start it: kintsugi serve --dir \(receipt.dir) --node \(receipt.node)")
     }
 }

@@ -61,7 +61,7 @@ extension BackupCommand {
                     : "\(replayed.checkpoints) checkpoints match the replicas', in \(replayed.seconds) s")
         }
 
-        /// Only a test of all that the schedule stores counts. The verdict on the backups does not depend on the
+        /// Only a failure, or a test of all that the schedule stores, counts. The verdict on the backups does not depend on the
         /// cluster.
         private func record(_ failures: [String], of source: BackupTarget, since started: UInt32) {
             guard self.target.dir != nil || self.target.connect != nil, self.id == nil else { return }
@@ -70,10 +70,8 @@ extension BackupCommand {
             attempt.error = failures.first.map { String(decoding: $0.utf8.prefix(500), as: UTF8.self) }
             do {
                 let stored = try self.target.backupClient().changeStatus { stored in
-                    var status = stored
-                    status.last_verified = attempt
-                    let isOfSchedule = stored.schedule?.target == source.location && stored.isContinuous == self.replay
-                    return isOfSchedule ? .report(status) : nil
+                    let counts = stored.isContinuous == self.replay || stored.isContinuous && !failures.isEmpty
+                    return counts && stored.schedule?.target == source.location ? .report(stored.verified(by: attempt)) : nil
                 }
                 guard stored == nil else { return }
                 note(
@@ -89,6 +87,18 @@ extension BackupCommand {
             _ = nice(10)
             exitWithParent()
             return try BackupTarget(secrets: Array((readLine() ?? "").utf8))
+        }
+
+        private static func damageOfArchives(in repository: Repository) throws -> [String] {
+            try StoredArchive.all(in: repository).flatMap { archive in
+                try withBackupProgress { progress -> [String] in
+                    let audit = ArchiveAudit(archive, in: repository)
+                    var failures = try audit.holes(readsAll: true) { try progress("checking batches", $0) }.map(\.description)
+                    let corrupt = try audit.corruptChunks { try progress("checking chunks", $0) }
+                    if corrupt > 0 { failures.append("\(corrupt) of the chunks \(corrupt == 1 ? "is" : "are") corrupt") }
+                    return failures.map { "in history \(archive.name), \($0)" }
+                }
+            }
         }
 
         private func readBackups() throws {
@@ -117,12 +127,10 @@ extension BackupCommand {
                     }
                 }
             }
+            let advice = failures.isEmpty ? "" : ". `kintsugi backup create --full` makes one that shares nothing with it"
+            if self.id == nil { failures += try Self.damageOfArchives(in: repository) }
             self.record(failures, of: source, since: started)
-            guard failures.isEmpty else {
-                throw BackupError(
-                    "\(failures.joined(separator: "; ")). `kintsugi backup create --full` makes one that shares nothing with it"
-                )
-            }
+            guard failures.isEmpty else { throw BackupError(failures.joined(separator: "; ") + advice) }
             if self.target.json { print(encoded(["backups": rows])) }
         }
     }

@@ -40,6 +40,9 @@ struct RecoverCommand: ParsableCommand {
         guard self.survivors.isEmpty == (self.archive.from != nil) else {
             throw ValidationError("Give either --survivors or --from.")
         }
+        guard self.archive.from != nil || !self.archive.moment.isGiven && !self.archive.noFence else {
+            throw ValidationError("--at, --before and --no-fence need --from.")
+        }
     }
 
     func run() throws {
@@ -60,6 +63,8 @@ struct RecoverCommand: ParsableCommand {
             self.report(best, findings, address: settings[.redisListen])
         } catch let refused as DirectoryRefused {
             throw CommandFailure(code: 73, message: refused.description)
+        } catch let code as ExitCode {
+            throw code
         } catch let failure as CommandFailure {
             throw failure
         } catch {

@@ -48,20 +48,19 @@ struct BatchWalk {
     }
 
     mutating func walk(_ archive: StoredArchive, in repository: Repository, progress: (Int) throws -> Void) throws {
-        guard let first = self.runs.map(\.part.backup.bases.firstBatch).min() else { return }
+        guard let first = self.runs.map(\.part.backup.bases.firstBatch).min(), first <= archive.lastBatch else { return }
         var expected = first
-        for name in try repository.batches(of: archive.name, from: first) where name.number <= archive.lastBatch {
-            if self.runs.allSatisfy(\.isOver) { break }
+        try repository.forEachBatch(of: archive.name, in: first...archive.lastBatch) { name, read in
             if name.number > expected, self.damage == nil { self.damage = BackupError("batch \(expected) is missing") }
             expected = name.number + 1
-            let batch: Batch
-            do { batch = try repository.batch(name) } catch let error as BackupError where error.isDamage {
-                self.damage = self.damage ?? error
-                continue
+            switch read {
+            case .failure(let damage): self.damage = self.damage ?? damage
+            case .success(let batch):
+                for stretch in batch.stretches { try self.take(stretch) }
+                for chain in batch.index?.chains ?? [] { self.follow(chain) }
+                try progress(batch.stretches.reduce(0) { $0 + $1.body.count })
             }
-            for stretch in batch.stretches { try self.take(stretch) }
-            for chain in batch.index?.chains ?? [] { self.follow(chain) }
-            try progress(batch.stretches.reduce(0) { $0 + $1.body.count })
+            return !self.runs.allSatisfy(\.isOver)
         }
     }
 
