@@ -51,6 +51,9 @@ class Keys(Items):
     def read(self, port):
         return {int(key) for key in self.connect(port).keys("[0-9]*")}
 
+    def delete(self, client, items):
+        client.delete(*items)
+
     def destroy(self, client):
         client.flushall()
 
@@ -75,6 +78,9 @@ class Rows(Items):
     def read(self, port):
         with self.connect(port) as session:
             return {row[0] for row in session.execute("select id from items")}
+
+    def delete(self, session, items):
+        session.execute(f"delete from items where id in ({', '.join(map(str, items))})")
 
     def destroy(self, session):
         session.execute("drop table items")
@@ -108,8 +114,11 @@ class Objects(Items):
         bodies = {int(key): client.get_object(Bucket=self.name, Key=key)["Body"].read() for key in self.keys(client)}
         return {item for item, body in bodies.items() if body == self.body(item)}
 
+    def delete(self, client, items):
+        client.delete_objects(Bucket=self.name, Delete={"Objects": [{"Key": str(item)} for item in items]})
+
     def destroy(self, client):
-        client.delete_objects(Bucket=self.name, Delete={"Objects": [{"Key": key} for key in self.keys(client)]})
+        self.delete(client, self.keys(client))
 
 
 def every_kind(kintsugi, strategy="consensus"):

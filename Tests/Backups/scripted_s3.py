@@ -66,6 +66,7 @@ def scripted_s3(monkeypatch):
     """Its `script` gets each request, and returns a response, or None for the usual one."""
     with ThreadingHTTPServer((HOST, 0), Handler) as server:
         server.objects = {}
+        server.socket.listen(64)
         server.script = lambda _: None
         # It sends `100 Continue` unasked, and ends each body by closing the connection.
         server.is_terse = False

@@ -29,6 +29,12 @@ import Testing
         #expect(self.millisecondsAgo(text) == nil)
     }
 
+    @Test func anEventKeepsItsPlaceAndIsNotTakenWithoutItsCheck() {
+        let id = EventID(self.now, EventID.Place(chain: .max, index: 1 << 50, isGuess: true))
+        #expect(EventID("\(id)") == id)
+        for cut in 1...12 { #expect(EventID(String("\(id)".dropLast(cut))) == nil) }
+    }
+
     @Test func anEventNamesTheMomentBeforeItAndShowsMostMistypedDigits() throws {
         let id = EventID(WallTime(nanoseconds: self.now.nanoseconds + 1999))
         #expect(try #require(EventID("\(id)")).momentBefore.nanoseconds == self.now.nanoseconds + 999)

@@ -25,7 +25,8 @@ package final class BackupWriter {
     ///   - isFull: use no piece of an earlier backup.
     ///   - checksAll: read back every piece that it would share.
     package static func write(
-        to repository: Repository, series: String, cluster: String? = nil, owner: HistoryName? = nil, started: UInt32, nonce: UInt32,
+        to repository: Repository, series: String, cluster: String? = nil, owner: HistoryName? = nil, started: UInt32,
+        nonce: UInt32,
         isFull: Bool = false, checksAll: Bool = false, _ body: (BackupWriter) throws -> Void
     ) throws -> Manifest {
         let earlier = try repository.listing()
@@ -41,7 +42,9 @@ package final class BackupWriter {
         writer.manifest.owner = owner
         do {
             try repository.store.put([], as: "\(marker)", in: .backups)
-            if let base = try parent.flatMap(repository.intactManifest), !isFull { try writer.build(on: base, checksAll: checksAll) }
+            if let base = try parent.flatMap(repository.intactManifest), !isFull {
+                try writer.build(on: base, checksAll: checksAll)
+            }
             try body(writer)
             // It would only push a useful backup out.
             if writer.manifest.spaces.isEmpty, writer.manifest.missing != nil {

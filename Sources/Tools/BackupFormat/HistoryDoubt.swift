@@ -17,7 +17,8 @@ package struct HistoryDoubt: Error, CustomStringConvertible {
             let history = choice.history.map { "history \($0)" } ?? "an unknown cluster"
             return "\(choice.backup.id) of \(history), with \(choice.spaces.joined(separator: ", "))"
         }
-        self.description = "\(reason): \(listed.joined(separator: "; ")). Choose one with --id; `kintsugi backup list` shows them all"
+        self.description =
+            "\(reason): \(listed.joined(separator: "; ")). Choose one with --id; `kintsugi backup list` shows them all"
     }
 }
 
@@ -26,17 +27,23 @@ extension Repository {
     /// could tell.
     ///
     /// - Parameter names: empty for any space.
-    package func alternatives(to series: String?, for names: [String], holdsData: (Manifest.Space) throws -> Bool) throws -> [HistoryDoubt.Choice] {
+    package func alternatives(to series: String?, for names: [String], holdsData: (Manifest.Space) throws -> Bool)
+        throws -> [HistoryDoubt.Choice]
+    {
         func isWanted(_ space: String) -> Bool { names.isEmpty || names.contains(space) }
         // A backup of unknown origin may be another cluster's.
         var settled: Set<String?> = series.map { [$0] } ?? []
         var choices: [HistoryDoubt.Choice] = []
-        for name in try self.backups().reversed() where name.isFinished && !settled.contains(BackupName.stem(of: name.series)) {
+        for name in try self.backups().reversed()
+        where name.isFinished && !settled.contains(BackupName.stem(of: name.series)) {
             guard let other = try self.intactManifest(of: name), !settled.contains(other.origin(as: name)),
-                try name.isBase ? other.spaceNames.contains(where: isWanted) : other.spaces.filter({ isWanted($0.definition.name) }).contains(where: holdsData)
+                try name.isBase
+                    ? other.spaceNames.contains(where: isWanted)
+                    : other.spaces.filter({ isWanted($0.definition.name) }).contains(where: holdsData)
             else { continue }
             settled.insert(other.origin(as: name))
-            choices.append(.init(backup: name, history: other.history(as: name), cluster: other.cluster, spaces: other.spaceNames))
+            choices.append(
+                .init(backup: name, history: other.history(as: name), cluster: other.cluster, spaces: other.spaceNames))
         }
         return choices
     }

@@ -99,7 +99,9 @@ package struct Manifest: Codable, Sendable {
 
     /// Nil for a backup that an earlier release made by hand, without the cluster's ID.
     package func history(as name: BackupName) -> HistoryName? {
-        let series = name.series == BackupName.manualSeries ? self.cluster.map(BackupName.series) : BackupName.stem(of: name.series)
+        let series =
+            name.series == BackupName.manualSeries
+            ? self.cluster.map(BackupName.series) : BackupName.stem(of: name.series)
         return self.owner ?? series.map { HistoryName(series: $0, recoveries: self.bases?.history ?? 0) }
     }
 

@@ -22,7 +22,9 @@ package struct NameRange: Sendable {
 
     package func contains(_ name: String) -> Bool { name.hasPrefix(self.prefix) && name > self.after }
 
-    package func first(of names: [String]) -> [String] { Array(names.filter(self.contains).sorted().prefix(self.limit)) }
+    package func first(of names: [String]) -> [String] {
+        Array(names.filter(self.contains).sorted().prefix(self.limit))
+    }
 
     package func part(of listing: [String: Int]) -> [String: Int] {
         let names = Set(self.first(of: Array(listing.keys)))

@@ -1,3 +1,4 @@
+import AdminAPI
 import Archiving
 import ByteText
 import Replication
@@ -13,15 +14,20 @@ extension Repository {
     /// The backups of a series that the policy does not keep and that nobody uses, oldest first. Each history counts by itself.
     ///
     /// - Parameter owner: leave all other histories alone.
-    package func expired(in series: String, of owner: HistoryName? = nil, by policy: RetentionPolicy, at now: UInt32) throws -> [BackupName] {
+    package func expired(in series: String, of owner: HistoryName? = nil, by policy: RetentionPolicy, at now: UInt32)
+        throws -> [BackupName]
+    {
         let listing = try self.listing()
         let extras = series.removing(suffix: BackupName.baseSuffix).map { $0 + BackupName.extraSuffix }
         let members = listing.backups.filter { $0.series == series || $0.series == extras }
         let readable = try self.readable(among: members)
         var kept = Set(readable.map(\.name.id))
         var horizons: [BackupID] = []
-        for (history, own) in Dictionary(grouping: readable, by: { $0.manifest.history(as: $0.name) }) where owner == nil || history == owner {
-            let regular = own.filter { $0.name.series == series }.map { RetentionPolicy.Candidate($0.name.id, $0.manifest) }
+        for (history, own) in Dictionary(grouping: readable, by: { $0.manifest.history(as: $0.name) })
+        where owner == nil || history == owner {
+            let regular = own.filter { $0.name.series == series }.map {
+                RetentionPolicy.Candidate($0.name.id, $0.manifest)
+            }
             guard let horizon = policy.horizon(of: regular) else { continue }
             horizons.append(horizon)
             kept.subtract(own.map(\.name.id).filter { $0 < horizon })
@@ -62,10 +68,14 @@ extension Repository {
 
     /// Deletes the expired backups of a series, and returns them.
     @discardableResult
-    package func prune(_ series: String, of owner: HistoryName? = nil, by policy: RetentionPolicy, at now: UInt32) throws -> [BackupName] {
+    package func prune(_ series: String, of owner: HistoryName? = nil, by policy: RetentionPolicy, at now: UInt32)
+        throws -> [BackupName]
+    {
         let expired = try self.expired(in: series, of: owner, by: policy, at: now)
         try self.delete(Set(expired.map(\.id)), at: now)
-        if let stem = series.removing(suffix: BackupName.baseSuffix) { try self.sweepArchives(in: stem, of: owner, at: now) }
+        if let stem = series.removing(suffix: BackupName.baseSuffix) {
+            try self.sweepArchives(in: stem, of: owner, at: now)
+        }
         return expired
     }
 
@@ -76,7 +86,8 @@ extension Repository {
         let manual = all.filter { withManual && $0.series == BackupName.manualSeries }
         let readable = try self.readable(among: scheduled + manual)
         let own = Set(readable.filter { $0.manifest.history(as: $0.name) == history }.map(\.name))
-        let isShared = try self.lastHistory(of: history.series) != history.recoveries
+        let isShared =
+            try self.lastHistory(of: history.series) != history.recoveries
             || readable.contains { scheduled.contains($0.name) && !own.contains($0.name) }
         return all.filter { own.contains($0) || !isShared && scheduled.contains($0) }
     }

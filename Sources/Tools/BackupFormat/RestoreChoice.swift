@@ -26,7 +26,8 @@ package struct RestoreChoice {
     ///   - own: of the cluster that is restored to. If it has backups, the latest of those counts.
     ///   - holdsData: false for the copy of a space that nothing was written to.
     package init(
-        from repository: Repository, id: String?, only names: [String], for own: HistoryName? = nil, holdsData: (Manifest.Space) throws -> Bool
+        from repository: Repository, id: String?, only names: [String], for own: HistoryName? = nil,
+        holdsData: (Manifest.Space) throws -> Bool
     ) throws {
         let logical = try repository.backups().filter { $0.isFinished && !$0.isBase }
         let ownLatest = try id == nil ? own.flatMap(repository.latestBackup) : nil
@@ -71,14 +72,17 @@ package struct RestoreChoice {
     }
 
     private func refuseIfInDoubt(
-        about names: [String], isOwn: Bool, hasData: Bool, in repository: Repository, _ holdsData: (Manifest.Space) throws -> Bool
+        about names: [String], isOwn: Bool, hasData: Bool, in repository: Repository,
+        _ holdsData: (Manifest.Space) throws -> Bool
     ) throws {
         guard !hasData || !isOwn && self.manifest.cluster != nil else { return }
-        let others = try repository.alternatives(to: self.manifest.origin(as: self.name), for: names, holdsData: holdsData)
+        let others = try repository.alternatives(
+            to: self.manifest.origin(as: self.name), for: names, holdsData: holdsData)
         // Nothing tells a rehearsal from the cluster that it was copied from.
         let rivals = others.filter { !hasData || $0.cluster == self.manifest.cluster }
         guard !rivals.isEmpty else { return }
-        let reason = hasData ? "is of a cluster that has other histories" : "holds no data to restore, but another history may"
+        let reason =
+            hasData ? "is of a cluster that has other histories" : "holds no data to restore, but another history may"
         throw HistoryDoubt("the latest backup, \(self.name.id), \(reason)", rivals)
     }
 

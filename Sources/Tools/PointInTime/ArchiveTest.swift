@@ -61,7 +61,9 @@ package struct ArchiveTest {
                 outcome.failures.append("\(error)")
             }
         }
-        let holes = try ArchiveAudit(self.archive, in: repository).holes(readsAll: false) { try progress("listing batches", $0) }
+        let holes = try ArchiveAudit(self.archive, in: repository).holes(readsAll: false) {
+            try progress("listing batches", $0)
+        }
         outcome.failures += holes.map(\.description)
         return outcome
     }

@@ -130,7 +130,8 @@ package final class PastCluster {
         } catch {
             let isDamage = (error as? BackupError)?.isDamage == true
             let advice = isDamage ? ". With --id, an earlier backup can take its place" : ""
-            throw BackupError("loading '\(name)' from backup \(part.backup.name.id): \(error)\(advice)", isDamage: isDamage)
+            throw BackupError(
+                "loading '\(name)' from backup \(part.backup.name.id): \(error)\(advice)", isDamage: isDamage)
         }
     }
 

@@ -69,6 +69,18 @@ package final class TemporaryNode {
         return try ClusterClient(ClusterView(addresses: [(0, redis)], access: Access(password: self.password)))
     }
 
+    /// Why its spaces may not be exactly what was asked for, as phrases.
+    package func caveats() -> [String] {
+        self.past.caveats
+            + self.definitions.filter { $0.kind == "postgres" }.compactMap { space in
+                let names = (try? self.connect().unloggedTables(in: space.name)) ?? ["any that it has"]
+                return names.isEmpty
+                    ? nil
+                    : "the unlogged tables of '\(space.name)' come back empty: \(names.joined(separator: ", "))"
+                        .escapedForTerminal()
+            }
+    }
+
     package func checkIsRunning() throws(BackupError) {
         guard self.program.isRunning else { throw self.failure("has ended") }
     }

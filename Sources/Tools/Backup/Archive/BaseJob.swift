@@ -47,7 +47,8 @@ struct BaseJob {
     }
 
     func prune(by policy: RetentionPolicy) throws {
-        try self.repository.prune(self.context.name.series + BackupName.baseSuffix, of: self.context.name, by: policy, at: secondsSince1970())
+        try self.repository.prune(
+            self.context.name.series + BackupName.baseSuffix, of: self.context.name, by: policy, at: secondsSince1970())
     }
 
     /// - Parameter batch: one that is stored already.
@@ -57,7 +58,8 @@ struct BaseJob {
         let masterKey = try self.links.cluster.ask(.files(.environment), for: FilesEnvironment.self)
         return try BackupWriter.write(
             to: self.repository, series: self.context.name.series + suffix, cluster: "\(founding.cluster)",
-            started: secondsSince1970(), nonce: .random(in: 0 ... .max), isFull: suffix == BackupName.extraSuffix, checksAll: self.distrustsTarget
+            started: secondsSince1970(), nonce: .random(in: 0 ... .max), isFull: suffix == BackupName.extraSuffix,
+            checksAll: self.distrustsTarget
         ) { backup in
             // Listed after the backup's marker is stored, which keeps a sweep from deleting them.
             let hasBuckets = chains.contains { $0.source.kind == .files }
@@ -179,10 +181,13 @@ struct BaseJob {
             let doubtful = ids.filter { self.distrustsTarget || chunks.stored[ChunkKey($0, of: group)] == nil }
             for wave in Wave.split(doubtful, bytes: { Int($0.length) }) {
                 let keys = wave.map { ChunkKey($0, of: group) }
-                let sound = Set(try self.repository.load(chunks: keys, among: chunks.stored, in: self.context.name).keys)
+                let sound = Set(
+                    try self.repository.load(chunks: keys, among: chunks.stored, in: self.context.name).keys)
                 var fetched: [(key: ChunkKey, batch: UInt64, bytes: [UInt8])] = []
                 for (id, key) in zip(wave, keys) {
-                    if !sound.contains(key), let bytes = try self.fetch(id, of: group, writer) { fetched.append((key, chunks.batch, bytes)) }
+                    if !sound.contains(key), let bytes = try self.fetch(id, of: group, writer) {
+                        fetched.append((key, chunks.batch, bytes))
+                    }
                     try advance(Int(id.length))
                 }
                 try self.repository.store(chunks: fetched, in: self.context.name)

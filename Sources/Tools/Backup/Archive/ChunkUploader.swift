@@ -87,12 +87,15 @@ final class ChunkUploader: Sendable {
     private func storeWave(of jobs: [StreamID: Job], _ links: NodeLinks, _ repository: Repository) throws {
         var turns: [(stream: StreamID, job: Job, id: ContentsID)] = []
         for turn in 0..<Wave.maxObjects {
-            for (stream, job) in jobs.shuffled() where turn < job.chunks.count { turns.append((stream, job, job.chunks[turn])) }
+            for (stream, job) in jobs.shuffled() where turn < job.chunks.count {
+                turns.append((stream, job, job.chunks[turn]))
+            }
         }
         var wave: [(key: ChunkKey, batch: UInt64, bytes: [UInt8])] = []
         var fetched: [StreamID: Set<ContentsID>] = [:]
         var failing: Set<StreamID> = []
-        for (stream, job, id) in Wave.split(turns, bytes: { Int($0.id.length) }).first ?? [] where !failing.contains(stream) {
+        for (stream, job, id) in Wave.split(turns, bytes: { Int($0.id.length) }).first ?? []
+        where !failing.contains(stream) {
             guard let bytes = try? links.bytes(for: .contents(stream.group, id), preferring: self.context.node) else {
                 failing.insert(stream)
                 continue

@@ -44,14 +44,27 @@ struct PostgresContents: SpaceContents {
         if let difference = saved.difference(from: restored) { throw BackupError("after the restore, \(difference)") }
     }
 
-    func connect(_ timeout: Int) throws -> PostgresClient {
+    func connect(_ timeout: Int, forSQL: Bool = false) throws -> PostgresClient {
         guard let address = try self.cluster.preferred().address(of: "postgres") else {
             throw ClientError(description: "the node has no PostgreSQL port")
         }
         let client = try PostgresClient(
             host: address.host, port: address.port, database: self.name, access: self.cluster.access,
-            timeoutMilliseconds: 60_000, parameters: ["kintsugi.archive": "on"])
+            timeoutMilliseconds: 60_000, parameters: forSQL ? [:] : ["kintsugi.archive": "on"])
         client.limit(timeout)
         return client
+    }
+}
+
+extension ClusterClient {
+    /// The first few. No WAL has their rows.
+    package func unloggedTables(in space: String) throws -> [String] {
+        try self.retrying {
+            var names: [String] = []
+            try PostgresContents(cluster: self, name: space).connect(60_000, forSQL: true).copyOut(
+                "COPY (SELECT oid::regclass FROM pg_catalog.pg_class WHERE relkind = 'r' AND relpersistence = 'u' ORDER BY relname LIMIT 20) TO STDOUT"
+            ) { names.append(String(decoding: $0.dropLast(), as: UTF8.self)) }
+            return names
+        }
     }
 }

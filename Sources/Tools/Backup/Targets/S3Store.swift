@@ -67,12 +67,16 @@ final class S3Store: ObjectStore, Sendable {
     func get(_ name: String, in folder: Folder, range: Range<Int>) throws -> [UInt8]? {
         let field = "range: bytes=\(range.lowerBound)-\(range.upperBound - 1)\r\n"
         // Some policies answer 403 for a missing key.
-        let response = try self.request("GET", self.key(folder, name), fields: field, accepting: [200, 206, 403, 404, 416])
-        if response.status == 206, response.fields["content-type"]?.hasPrefix("text/html") != true { return response.body }
+        let response = try self.request(
+            "GET", self.key(folder, name), fields: field, accepting: [200, 206, 403, 404, 416])
+        if response.status == 206, response.fields["content-type"]?.hasPrefix("text/html") != true {
+            return response.body
+        }
         if response.status == 404, Self.texts(of: "Code", in: response.body) == ["NoSuchKey"] { return nil }
         guard let size = try self.size(of: name, in: folder) else { return nil }
         switch response.status {
-        case 200 where response.body.count == size: return Array(response.body.dropFirst(range.lowerBound).prefix(range.count))
+        case 200 where response.body.count == size:
+            return Array(response.body.dropFirst(range.lowerBound).prefix(range.count))
         case 206 where response.fields["content-range"]?.hasSuffix("/\(size)") == true: return response.body
         case 416 where range.lowerBound >= size: return []
         default: throw self.contradiction(response, to: "GET", self.key(folder, name))
@@ -87,7 +91,9 @@ final class S3Store: ObjectStore, Sendable {
         try Self.atOnce(names) { try self.get($0, in: folder, range: range) }
     }
 
-    private static func atOnce<Item: Sendable, Value: Sendable>(_ wave: [Item], _ body: @escaping @Sendable (Item) throws -> Value) throws -> [Value] {
+    private static func atOnce<Item: Sendable, Value: Sendable>(
+        _ wave: [Item], _ body: @escaping @Sendable (Item) throws -> Value
+    ) throws -> [Value] {
         let calls = wave.map { item in
             let (thread, outcome) = (JoinableThread(), Outcome<Value>())
             thread.start(name: "backup target") {
@@ -100,12 +106,15 @@ final class S3Store: ObjectStore, Sendable {
         return try calls.map { call in try call.outcome.result.withLock { $0! }.get() }
     }
 
-    private func size(of name: String, in folder: Folder) throws -> Int? { try self.list(folder, NameRange(prefix: name))[name] }
+    private func size(of name: String, in folder: Folder) throws -> Int? {
+        try self.list(folder, NameRange(prefix: name))[name]
+    }
 
     private func contradiction(_ response: HTTPResponse, to method: String, _ key: String) -> BackupError {
         let answer = S3Failure(response, signedFor: self.settings.region)
         return BackupError(
-            "the target failed: \(method) \(self.settings.authority)/\(self.settings.bucket)/\(key): \(answer), which does not agree with its listing")
+            "the target failed: \(method) \(self.settings.authority)/\(self.settings.bucket)/\(key): \(answer), which does not agree with its listing"
+        )
     }
 
     func delete(_ name: String, in folder: Folder) throws {
@@ -132,7 +141,9 @@ final class S3Store: ObjectStore, Sendable {
             for (key, length) in zip(keys, lengths) {
                 if case let name = key.cut(atLast: "/")?.after ?? key, range.contains(name) { sizes[name] = length }
             }
-            if sizes.count >= range.limit || Self.texts(of: "IsTruncated", in: body) == ["false"] { return range.part(of: sizes) }
+            if sizes.count >= range.limit || Self.texts(of: "IsTruncated", in: body) == ["false"] {
+                return range.part(of: sizes)
+            }
             let next = Self.texts(of: "NextContinuationToken", in: body).map {
                 "continuation-token=\(Self.escaped($0))&"
             }
@@ -172,7 +183,9 @@ final class S3Store: ObjectStore, Sendable {
                 pause = max(pause, min(response.retryAfter(now: time(nil)) ?? 0, Self.retrySeconds) * 1000)
             case .failure(let error):
                 failure += error.description
-                guard self.hasAnswered.load(ordering: .relaxed) || attempts < Self.firstAttempts else { throw BackupError(failure) }
+                guard self.hasAnswered.load(ordering: .relaxed) || attempts < Self.firstAttempts else {
+                    throw BackupError(failure)
+                }
             }
             guard self.pause(milliseconds: pause, before: deadline) else { throw BackupError(failure) }
         }

@@ -36,7 +36,8 @@ package struct ArchiveAudit {
         var holes: [Hole] = []
         for damage in try self.damage(readsAll: readsAll, progress) {
             for hole in try self.holes(of: damage)
-            where !holes.contains(where: { $0.space == hole.space && $0.until == hole.until && $0.after <= hole.after }) {
+            where !holes.contains(where: { $0.space == hole.space && $0.until == hole.until && $0.after <= hole.after })
+            {
                 holes.append(hole)
             }
         }
@@ -58,7 +59,9 @@ package struct ArchiveAudit {
     }
 
     private func damage(readsAll: Bool, _ progress: (Int) throws -> Void) throws -> [Damage] {
-        guard var next = self.archive.backups.map(\.bases.firstBatch).min(), next <= self.archive.lastBatch else { return [] }
+        guard var next = self.archive.backups.map(\.bases.firstBatch).min(), next <= self.archive.lastBatch else {
+            return []
+        }
         let numbers = next...self.archive.lastBatch
         var found: [Damage] = []
         func note(_ name: BatchName) {
@@ -89,23 +92,29 @@ package struct ArchiveAudit {
         let remaining = Set(try self.repository.backups())
         return after.compactMap { chain in
             func leadsOn(from start: UInt64) -> Bool {
-                (steps[chain.source.stream] ?? []).reduce(start) { $1.from <= $0 ? max($0, $1.to) : $0 } >= chain.tip.index
+                (steps[chain.source.stream] ?? []).reduce(start) { $1.from <= $0 ? max($0, $1.to) : $0 }
+                    >= chain.tip.index
             }
             let earlier = before.first { $0.source.stream == chain.source.stream && $0.since == chain.since }
             let bases = self.archive.bases(of: chain).filter { remaining.contains($0.backup.name) }.map(\.part.base)
-            guard let first = bases.first, !leadsOn(from: max(first.position.index, earlier?.tip.index ?? 0)) else { return nil }
+            guard let first = bases.first, !leadsOn(from: max(first.position.index, earlier?.tip.index ?? 0)) else {
+                return nil
+            }
             return Hole(
                 space: chain.source.space, after: max(first.time, earlier?.until ?? first.time),
                 until: bases.first { leadsOn(from: $0.position.index) }?.time, cause: damage.cause)
         }
     }
 
-    private func surroundings(of numbers: ClosedRange<UInt64>) throws -> (before: [Chain], steps: Steps, after: [Chain]) {
+    private func surroundings(of numbers: ClosedRange<UInt64>) throws -> (before: [Chain], steps: Steps, after: [Chain])
+    {
         var (before, steps, after) = ([Chain](), Steps(), [Chain]())
         let first = numbers.lowerBound - min(numbers.lowerBound, 2 * Uploader.indexDistance)
         try self.repository.forEachBatch(of: self.archive.name, in: first...self.archive.lastBatch) { _, read in
             guard case .success(let batch) = read else { return true }
-            for stretch in batch.stretches { steps[stretch.stream, default: []].append((stretch.from.index, stretch.to.index)) }
+            for stretch in batch.stretches {
+                steps[stretch.stream, default: []].append((stretch.from.index, stretch.to.index))
+            }
             guard let chains = batch.index?.chains else { return true }
             if batch.number < numbers.lowerBound { before = chains }
             if batch.number > numbers.upperBound { after = chains }

@@ -29,7 +29,9 @@ package struct HistoryName: Hashable, Codable, Sendable, CustomStringConvertible
     package var description: String { "\(self.series)-\(self.recoveries)" }
 
     /// Whether the other is this history, or a predecessor.
-    package func includes(_ other: HistoryName) -> Bool { self.series == other.series && other.recoveries <= self.recoveries }
+    package func includes(_ other: HistoryName) -> Bool {
+        self.series == other.series && other.recoveries <= self.recoveries
+    }
 
     /// The object that fences the cluster.
     var marker: String { "promoted.\(self)" }

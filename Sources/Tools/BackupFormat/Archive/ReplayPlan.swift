@@ -21,7 +21,9 @@ package struct ReplayPlan {
         }
 
         /// Whether a replay applies this change, if it has applied all before it.
-        package func includes(_ index: UInt64, at time: WallTime) -> Bool { self.stop.map { index < $0 } ?? (time <= self.limit ?? time) }
+        package func includes(_ index: UInt64, at time: WallTime) -> Bool {
+            self.stop.map { index < $0 } ?? (time <= self.limit ?? time)
+        }
     }
 
     package static let noArchive = BackupError(
@@ -47,10 +49,14 @@ package struct ReplayPlan {
     ///   - moment: nil for the end of each space.
     ///   - archives: of one series, the first that can give all of it is taken.
     ///   - own: of the cluster that is restored to. If it has an archive, no other is taken.
-    package init(_ names: [String], at moment: WallTime?, from archives: [StoredArchive], for own: HistoryName? = nil) throws {
+    package init(_ names: [String], at moment: WallTime?, from archives: [StoredArchive], for own: HistoryName? = nil)
+        throws
+    {
         guard !archives.isEmpty else { throw Self.noArchive }
         let plans = archives.compactMap { archive -> ReplayPlan? in
-            guard let spaces = Self.choose(names, at: moment, in: archive), let catalog = archive.catalog else { return nil }
+            guard let spaces = Self.choose(names, at: moment, in: archive), let catalog = archive.catalog else {
+                return nil
+            }
             return ReplayPlan(spaces, catalog, isWhole: names.isEmpty, at: moment, in: archive, skippingBases: 0)
         }
         if let plan = plans.first(where: { own?.includes($0.archive.name) == true }) {
@@ -60,7 +66,9 @@ package struct ReplayPlan {
         let owned = archives.filter { own?.includes($0.name) == true }
         let refusal = Self.refusal(of: names, at: moment, in: owned.isEmpty ? archives : owned)
         guard let plan = plans.first else { throw refusal }
-        guard owned.isEmpty else { throw HistoryDoubt("\(refusal). Another history has it", plans.map(\.archive.choice)) }
+        guard owned.isEmpty else {
+            throw HistoryDoubt("\(refusal). Another history has it", plans.map(\.archive.choice))
+        }
         // One that cannot give the moment may still be the one that is meant.
         let rivals = archives.filter { names.isEmpty || $0.namedSpaces.contains { names.contains($0.name) } }
         guard Set(rivals.map(\.name.series)).count == 1 else {
@@ -110,12 +118,16 @@ package struct ReplayPlan {
     /// Reads the bases. An earlier one takes the place of a damaged one, and a space that has none is left out.
     ///
     /// - Returns: why, for each such space.
-    package mutating func avoidDamagedBases(in repository: Repository, progress: @escaping (Int) throws -> Void) throws -> [String] {
+    package mutating func avoidDamagedBases(in repository: Repository, progress: @escaping (Int) throws -> Void) throws
+        -> [String]
+    {
         var lost: [GroupID: String] = [:]
         for (at, source) in self.parts.map(\.chain.source).enumerated() where lost[source.parent] == nil {
             var cause = ""
             let hasBase = try self.restart(at) { base in
-                do { try repository.verify(base.space, progress: progress) } catch let error as BackupError where error.isDamage {
+                do { try repository.verify(base.space, progress: progress) } catch let error as BackupError
+                    where error.isDamage
+                {
                     cause = error.description
                     return false
                 }
@@ -130,7 +142,8 @@ package struct ReplayPlan {
     }
 
     /// Considers a part's base and the earlier ones. Returns false if none suits.
-    private mutating func restart(_ at: Int, fromLastBaseThat suits: (BaseBackup.Part) throws -> Bool) rethrows -> Bool {
+    private mutating func restart(_ at: Int, fromLastBaseThat suits: (BaseBackup.Part) throws -> Bool) rethrows -> Bool
+    {
         let part = self.parts[at]
         let earlier = self.archive.bases(of: part.chain).filter {
             $0.part.base.time <= part.base.base.time && $0.part.base.position.index <= part.base.base.position.index

@@ -24,9 +24,12 @@ extension Repository {
     }
 
     /// Lists batches in order, until `body` returns false. A year has too many to hold their names at once.
-    func forEachPage(of archive: HistoryName, in numbers: ClosedRange<UInt64>, _ body: ([BatchName]) throws -> Bool) throws {
+    func forEachPage(of archive: HistoryName, in numbers: ClosedRange<UInt64>, _ body: ([BatchName]) throws -> Bool)
+        throws
+    {
         var range = NameRange(
-            prefix: "\(archive).", after: BatchName.start(of: numbers.lowerBound, in: archive), limit: self.namesPerPage)
+            prefix: "\(archive).", after: BatchName.start(of: numbers.lowerBound, in: archive), limit: self.namesPerPage
+        )
         while case let page = try self.store.list(.log, range), let last = page.keys.max() {
             let names = page.compactMap { BatchName($0.key, in: archive, bytes: $0.value) }.sorted()
             let wanted = names.filter { numbers.contains($0.number) }
@@ -38,12 +41,16 @@ extension Repository {
     package func batch(_ name: BatchName) throws -> Batch { try Batch(encoded: self.get("\(name)", in: .log)) }
 
     /// Reads them in order, until `body` returns false. A failure is a batch that is corrupt, or gone since it was listed.
-    package func forEachBatch(of archive: HistoryName, in numbers: ClosedRange<UInt64>, _ body: (BatchName, Result<Batch, BackupError>) throws -> Bool) throws {
+    package func forEachBatch(
+        of archive: HistoryName, in numbers: ClosedRange<UInt64>,
+        _ body: (BatchName, Result<Batch, BackupError>) throws -> Bool
+    ) throws {
         try self.forEachPage(of: archive, in: numbers) { names in
             for wave in Wave.split(names, bytes: \.bytes) {
                 for (name, object) in zip(wave, try self.get(wave.map(\.description), in: .log)) {
                     switch object {
-                    case .success(let bytes): guard try body(name, .success(Batch(encoded: bytes))) else { return false }
+                    case .success(let bytes):
+                        guard try body(name, .success(Batch(encoded: bytes))) else { return false }
                     case .failure(let damage): guard try body(name, .failure(damage)) else { return false }
                     }
                 }
@@ -97,7 +104,9 @@ extension Repository {
     /// The bytes of those that have a sound copy.
     ///
     /// - Parameter stored: as `chunks(of:)` gives them.
-    package func load(chunks wave: [ChunkKey], among stored: [ChunkKey: [UInt64]], in archive: HistoryName) throws -> [ChunkKey: [UInt8]] {
+    package func load(chunks wave: [ChunkKey], among stored: [ChunkKey: [UInt64]], in archive: HistoryName) throws
+        -> [ChunkKey: [UInt8]]
+    {
         var found: [ChunkKey: [UInt8]] = [:]
         for copy in 0..<(wave.compactMap { stored[$0]?.count }.max() ?? 0) {
             let keys = wave.filter { found[$0] == nil && copy < stored[$0]?.count ?? 0 }
@@ -158,7 +167,9 @@ extension Repository {
     }
 
     private func get(_ wave: [String], in folder: Folder) throws -> [Result<[UInt8], BackupError>] {
-        zip(wave, try self.store.get(wave, in: folder, range: 0..<Self.maxObjectBytes)).map { self.contents(of: $1, $0, in: folder) }
+        zip(wave, try self.store.get(wave, in: folder, range: 0..<Self.maxObjectBytes)).map {
+            self.contents(of: $1, $0, in: folder)
+        }
     }
 
     private func contents(of object: [UInt8]?, _ name: String, in folder: Folder) -> Result<[UInt8], BackupError> {
@@ -204,7 +215,9 @@ extension Repository {
     }
 
     package func hasArchiveObjects(of archive: HistoryName) throws -> Bool {
-        try [Folder.log, .chunks].contains { try !self.store.list($0, NameRange(prefix: "\(archive).", limit: 1)).isEmpty }
+        try [Folder.log, .chunks].contains {
+            try !self.store.list($0, NameRange(prefix: "\(archive).", limit: 1)).isEmpty
+        }
     }
 
     func deleteBatches(of archive: HistoryName, through last: UInt64) throws {

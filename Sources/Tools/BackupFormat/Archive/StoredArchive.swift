@@ -73,7 +73,9 @@ package struct StoredArchive {
     package var namedSpaces: [SpacePeriods] { self.spaces.filter { $0.parent != .system } }
 
     var choice: HistoryDoubt.Choice {
-        .init(backup: self.backups[self.backups.count - 1].name, history: self.name, spaces: Set(self.namedSpaces.map(\.name)).sorted())
+        .init(
+            backup: self.backups[self.backups.count - 1].name, history: self.name,
+            spaces: Set(self.namedSpaces.map(\.name)).sorted())
     }
 
     /// Whether the next batches should bring the catalog or one of these spaces up to the moment. An idle stream trails a busy

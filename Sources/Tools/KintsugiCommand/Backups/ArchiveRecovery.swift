@@ -38,7 +38,8 @@ struct ArchiveRecovery: ParsableArguments {
     func recover(into directory: String, json: Bool) throws {
         let target = try BackupLocation.target(self.from ?? "", keyFile: self.keyFile)
         let repository = try target.open()
-        var plan = try self.moment.isGiven
+        var plan =
+            try self.moment.isGiven
             ? self.moment.plan(of: [], id: self.id, for: nil, in: repository)
             : ReplayPlan([], at: nil, from: StoredArchive.all(in: repository, upTo: self.id))
         guard self.acceptLoss, self.stopped || self.noFence else {
@@ -54,7 +55,9 @@ struct ArchiveRecovery: ParsableArguments {
         let purpose = PastCluster.Purpose.recovery(target, history: fence?.next.recoveries)
         let (past, damage) = try target.whileReading(self.noFence ? [] : plan.backups) {
             try withInterruptibleProgress { progress -> (PastCluster, [String]) in
-                do { return (try Self.replay(plan, for: purpose, into: directory, from: repository, progress), []) } catch let error as BackupError where error.isDamage {
+                do {
+                    return (try Self.replay(plan, for: purpose, into: directory, from: repository, progress), [])
+                } catch let error as BackupError where error.isDamage {
                     let damage = try plan.avoidDamagedBases(in: repository) { try progress("checking bases", $0) }
                     return (try Self.replay(plan, for: purpose, into: directory, from: repository, progress), damage)
                 }
@@ -64,7 +67,13 @@ struct ArchiveRecovery: ParsableArguments {
         var receipt = Receipt(
             node: past.node.rawValue, dir: directory, from: target.location, spaces: past.ends.map(SpaceMoment.init),
             missing: past.missing, warnings: past.losses + past.caveats)
-        if !damage.isEmpty { receipt.error = .init(code: 1, message: "\(damage.joined(separator: "; ")). The other spaces are recovered.") }
+        if !damage.isEmpty {
+            receipt.error = .init(
+                code: 1, message: "\(damage.joined(separator: "; ")). The other spaces are recovered.")
+        }
+        if plan.spaces.contains(where: { $0.kind == .postgres }) {
+            note("Unlogged tables of PostgreSQL come back empty.")
+        }
         self.report(receipt, json: json)
         guard let failure = receipt.error else { return }
         note("kintsugi: \(failure.message)")
@@ -72,14 +81,18 @@ struct ArchiveRecovery: ParsableArguments {
     }
 
     /// A plan for the archive's end then has all that was stored before the fence.
-    private func fence(for plan: inout ReplayPlan, in repository: Repository) throws -> (next: HistoryName, lastBatch: UInt64) {
+    private func fence(for plan: inout ReplayPlan, in repository: Repository) throws -> (
+        next: HistoryName, lastBatch: UInt64
+    ) {
         let found = plan.archive
         let next = try Self.fenceLaterHistories(than: found.name, in: repository)
         let last = try Self.promote(found.name, from: found.lastBatch, in: repository)
         try repository.claim(next)
         guard try self.moment.time() == nil else { return (next, last) }
         // The old site may have stored another base meanwhile.
-        let backups = try StoredArchive.all(in: repository, upTo: self.id).first { $0.name == found.name }?.backups ?? found.backups
+        let backups =
+            try StoredArchive.all(in: repository, upTo: self.id).first { $0.name == found.name }?.backups
+            ?? found.backups
         plan = try ReplayPlan([], at: nil, from: [StoredArchive(backups, through: last, in: repository)])
         return (next, last)
     }
@@ -116,7 +129,8 @@ struct ArchiveRecovery: ParsableArguments {
                 promotion.done()
             case .storeMarker:
                 do { try repository.markPromoted(archive) } catch {
-                    throw BackupError("the old cluster cannot be fenced: \(error). If the target is read-only, pass --no-fence")
+                    throw BackupError(
+                        "the old cluster cannot be fenced: \(error). If the target is read-only, pass --no-fence")
                 }
                 promotion.done()
             case .refuse:
@@ -132,12 +146,13 @@ struct ArchiveRecovery: ParsableArguments {
 
     /// After a failure it empties the directory again, so that the command can be repeated.
     private static func replay(
-        _ plan: ReplayPlan, for purpose: PastCluster.Purpose, into directory: String, from repository: Repository, _ progress: @escaping BackupProgress
-    ) throws -> PastCluster
-    {
+        _ plan: ReplayPlan, for purpose: PastCluster.Purpose, into directory: String, from repository: Repository,
+        _ progress: @escaping BackupProgress
+    ) throws -> PastCluster {
         let before = Set(Files.list(directory))
         do {
-            let plan = try EventSearch.aligningShards(of: plan, in: repository, scratch: Scratch(in: nil), progress: progress)
+            let plan = try EventSearch.aligningShards(
+                of: plan, in: repository, scratch: Scratch(in: nil), progress: progress)
             return try PastCluster(plan, for: purpose, at: directory, from: repository, progress: progress)
         } catch {
             for name in Files.list(directory) where !before.contains(name) { Scratch.remove("\(directory)/\(name)") }
@@ -158,7 +173,10 @@ struct ArchiveRecovery: ParsableArguments {
         if DataDirectory.seed(path: receipt.dir)?.seed.authority.version ?? 0 > 0 {
             print("It requires TLS, with the old cluster's certificate authority.")
         }
-        let fate = self.noFence ? "The old cluster is not fenced, and the new one has no backup schedule." : "If the old cluster reaches the target again, it turns its clients away."
+        let fate =
+            self.noFence
+            ? "The old cluster is not fenced, and the new one has no backup schedule."
+            : "If the old cluster reaches the target again, it turns its clients away."
         print("Later writes are missing. \(fate)")
         print("Start it: kintsugi serve --dir \(receipt.dir) --node \(receipt.node)")
     }

@@ -68,7 +68,9 @@ extension BackupCommand {
             let periods = archives.flatMap(\.namedSpaces).filter { self.space.isEmpty || self.space.contains($0.name) }
                 .flatMap(\.periods)
             let outcome = Outcome(since: timestamp(since), events: rows, warnings: search.failures)
-            print(self.target.json ? encoded(outcome) : Self.text(outcome, since: since, periods, namesHistory: archives.count > 1))
+            print(
+                self.target.json
+                    ? encoded(outcome) : Self.text(outcome, since: since, periods, namesHistory: archives.count > 1))
             for failure in search.failures { note("Warning: \(failure).") }
             if !search.failures.isEmpty { throw ExitCode(1) }
         }
@@ -84,7 +86,9 @@ extension BackupCommand {
             return archives
         }
 
-        private static func text(_ outcome: Outcome, since: WallTime, _ periods: [SpacePeriods.Period], namesHistory: Bool) -> String {
+        private static func text(
+            _ outcome: Outcome, since: WallTime, _ periods: [SpacePeriods.Period], namesHistory: Bool
+        ) -> String {
             guard !outcome.events.isEmpty else {
                 guard let start = periods.map(\.lowerBound).min(), let end = periods.map(\.upperBound).max(),
                     end >= since
@@ -99,7 +103,9 @@ extension BackupCommand {
             return outcome.events.map { row in
                 let guess = row.exact ? "" : " (its beginning is a guess)"
                 let history = namesHistory ? row.history.map { ", in history \($0)" } ?? "" : ""
-                return "\(row.id.padded(to: idWidth))\(row.time)  \(row.space.padded(to: width))\(row.description)\(guess)\(history)".escapedForTerminal()
+                return
+                    "\(row.id.padded(to: idWidth))\(row.time)  \(row.space.padded(to: width))\(row.description)\(guess)\(history)"
+                    .escapedForTerminal()
             }
             .joined(separator: "\n")
         }

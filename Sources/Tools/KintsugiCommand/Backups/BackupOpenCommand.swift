@@ -54,7 +54,7 @@ extension BackupCommand {
                         port: self.port ?? 0, progress: $0)
                 }
             }
-            for warning in node.past.caveats + node.past.warnings { note("Warning: \(warning).") }
+            for warning in node.caveats() + node.past.warnings { note("Warning: \(warning).") }
             let opened = try Self.describe(node)
             print(self.target.json ? encoded(opened) : Self.text(opened))
             fflush(nil)

@@ -18,7 +18,9 @@ extension BackupCommand {
         @OptionGroup var location: BackupLocation
         @Option(help: ArgumentHelp("How many of the latest backups to keep.", valueName: "count")) var keep: Int?
         @OptionGroup var periods: BackupPeriods
-        @Option(help: ArgumentHelp("Only this history of `backup list`. With no count, delete all of it.", valueName: "name"))
+        @Option(
+            help: ArgumentHelp(
+                "Only this history of `backup list`. With no count, delete all of it.", valueName: "name"))
         var history: String?
         @Flag(help: "Also prune those of `backup create`, counted separately.") var manual = false
         @Flag(help: "Only show what would be deleted.") var dryRun = false
@@ -42,7 +44,9 @@ extension BackupCommand {
             var removed: [BackupName] = []
             func report(_ names: [BackupName]) {
                 removed += names
-                for name in names where !self.target.json { print("\(self.dryRun ? "would remove" : "removed") \(name.id)") }
+                for name in names where !self.target.json {
+                    print("\(self.dryRun ? "would remove" : "removed") \(name.id)")
+                }
             }
             if let policy {
                 let prune = self.dryRun ? repository.expired : repository.prune
@@ -62,14 +66,16 @@ extension BackupCommand {
         /// An interrupted removal leaves only batches or chunks.
         private static func history(named text: String, in repository: Repository) throws -> HistoryName {
             guard let history = HistoryName(text),
-                try !repository.backups(of: history, withManual: true).isEmpty || repository.hasArchiveObjects(of: history)
+                try !repository.backups(of: history, withManual: true).isEmpty
+                    || repository.hasArchiveObjects(of: history)
             else { throw BackupError("there is no history '\(text.escapedForTerminal())': see `kintsugi backup list`") }
             return history
         }
 
         private func remove(_ history: HistoryName, from repository: Repository) throws -> [BackupName] {
             let chains = try StoredArchive.all(in: repository).first { $0.name == history }?.catalog?.chains ?? []
-            guard chains.allSatisfy({ $0.until.nanoseconds + Uploader.longestSilence < realTime() }), history != self.target.ownHistory
+            guard chains.allSatisfy({ $0.until.nanoseconds + Uploader.longestSilence < realTime() }),
+                history != self.target.ownHistory
             else { throw BackupError("the cluster of history \(history) is still running, so nothing was deleted") }
             let names = try repository.backups(of: history, withManual: self.manual)
             if !self.dryRun { try repository.remove(history, withManual: self.manual, at: secondsSince1970()) }

@@ -91,7 +91,8 @@ extension BackupCommand {
         }
 
         private func restoreBackup(
-            from origin: BackupTarget, _ repository: Repository, into cluster: ClusterClient, warn: @escaping (String) -> Void
+            from origin: BackupTarget, _ repository: Repository, into cluster: ClusterClient,
+            warn: @escaping (String) -> Void
         ) throws -> Summary {
             let choice = try repository.choose(id: self.id, only: self.space, for: cluster.history())
             let sources = try choice.sources.map {
@@ -118,7 +119,8 @@ extension BackupCommand {
 
         /// Serves the moment from a temporary node, and restores an ordinary backup of that.
         private func restoreMoment(
-            from origin: BackupTarget, _ repository: Repository, into cluster: ClusterClient, warn: @escaping (String) -> Void
+            from origin: BackupTarget, _ repository: Repository, into cluster: ClusterClient,
+            warn: @escaping (String) -> Void
         ) throws -> Summary {
             let plan = try self.moment.plan(of: self.space, id: self.id, for: cluster.history(), in: repository)
             try self.refuseEarly(plan, in: cluster)
@@ -131,12 +133,12 @@ extension BackupCommand {
             return try withInterruptibleProgress { progress in
                 let (past, copy) = try origin.whileReading(plan.backups) {
                     let node = try TemporaryNode(plan, for: .reading, from: repository, in: scratch, progress: progress)
+                    node.caveats().forEach(warn)
                     return (node.past, try node.backUp())
                 }
                 if self.id == nil, try !copy.manifest.spaces.contains(where: copy.repository.holdsData) {
                     try self.refuseIfOthersMayHoldData(than: plan, in: repository)
                 }
-                past.caveats.forEach(warn)
                 let sources = try copy.manifest.spaces.map {
                     try RestoreSource($0, as: self.newName, prefix: self.prefix, isChosen: self.id != nil)
                 }
@@ -153,9 +155,11 @@ extension BackupCommand {
         }
 
         private func refuseIfOthersMayHoldData(than plan: ReplayPlan, in repository: Repository) throws {
-            let others = try repository.alternatives(to: plan.archive.name.series, for: self.space, holdsData: repository.holdsData)
+            let others = try repository.alternatives(
+                to: plan.archive.name.series, for: self.space, holdsData: repository.holdsData)
             guard !others.isEmpty, let base = plan.archive.backups.last?.name.id else { return }
-            throw HistoryDoubt("the archive of backup \(base) holds no data to restore, but another history may", others)
+            throw HistoryDoubt(
+                "the archive of backup \(base) holds no data to restore, but another history may", others)
         }
 
         /// A replay may take long, and the commonest mistake shows without it.

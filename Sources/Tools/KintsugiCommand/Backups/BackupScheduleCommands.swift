@@ -123,7 +123,9 @@ extension BackupCommand {
 
         func perform() throws {
             let status = try Self.show(self.target)
-            if !self.target.json, status.version > 0, let report = try? decoded(NodeReport.self, self.target.ask(.report).text) {
+            if !self.target.json, status.version > 0,
+                let report = try? decoded(NodeReport.self, self.target.ask(.report).text)
+            {
                 print("history    \(HistoryName(ofCluster: report.cluster, status))")
             }
             let failsTest = status.last_verified?.error != nil

@@ -71,7 +71,8 @@ extension BackupCommand {
             do {
                 let stored = try self.target.backupClient().changeStatus { stored in
                     let counts = stored.isContinuous == self.replay || stored.isContinuous && !failures.isEmpty
-                    return counts && stored.schedule?.target == source.location ? .report(stored.verified(by: attempt)) : nil
+                    return counts && stored.schedule?.target == source.location
+                        ? .report(stored.verified(by: attempt)) : nil
                 }
                 guard stored == nil else { return }
                 note(
@@ -93,9 +94,12 @@ extension BackupCommand {
             try StoredArchive.all(in: repository).flatMap { archive in
                 try withBackupProgress { progress -> [String] in
                     let audit = ArchiveAudit(archive, in: repository)
-                    var failures = try audit.holes(readsAll: true) { try progress("checking batches", $0) }.map(\.description)
+                    var failures = try audit.holes(readsAll: true) { try progress("checking batches", $0) }.map(
+                        \.description)
                     let corrupt = try audit.corruptChunks { try progress("checking chunks", $0) }
-                    if corrupt > 0 { failures.append("\(corrupt) of the chunks \(corrupt == 1 ? "is" : "are") corrupt") }
+                    if corrupt > 0 {
+                        failures.append("\(corrupt) of the chunks \(corrupt == 1 ? "is" : "are") corrupt")
+                    }
                     return failures.map { "in history \(archive.name), \($0)" }
                 }
             }
@@ -127,7 +131,8 @@ extension BackupCommand {
                     }
                 }
             }
-            let advice = failures.isEmpty ? "" : ". `kintsugi backup create --full` makes one that shares nothing with it"
+            let advice =
+                failures.isEmpty ? "" : ". `kintsugi backup create --full` makes one that shares nothing with it"
             if self.id == nil { failures += try Self.damageOfArchives(in: repository) }
             self.record(failures, of: source, since: started)
             guard failures.isEmpty else { throw BackupError(failures.joined(separator: "; ") + advice) }

@@ -90,7 +90,8 @@ struct RecoverCommand: ParsableCommand {
         let backups = SurvivorBackups(catalog.backups)
         findings.warnings = backups.warnings(for: all, of: best.identity.cluster)
         catalog.complete(
-            &draft, loss: "recovered from the surviving disks: writes that only the lost nodes had are missing", then: [backups.command()])
+            &draft, loss: "recovered from the surviving disks: writes that only the lost nodes had are missing",
+            then: [backups.command()])
         if !catalog.keepsMasterKey {
             findings.warnings.append(
                 "No survivor's seed can be read, so the S3 master key changes: see `kintsugi files env`.")

@@ -29,7 +29,8 @@ struct SurvivorBackups {
 
     func warnings(for survivors: [Survivor], of cluster: ClusterID) -> [String] {
         guard let schedule = self.status.schedule else { return [] }
-        let notice = "The schedule goes on in \(schedule.target), as a new history. If this is a rehearsal, end it with `kintsugi backup unschedule`."
+        let notice =
+            "The schedule goes on in \(schedule.target), as a new history. If this is a rehearsal, end it with `kintsugi backup unschedule`."
         guard self.status.isContinuous else { return [notice] }
         do { return try [self.lead(over: survivors, of: cluster), notice].compactMap { $0 } } catch {
             return ["The archive may have later writes than the survivors, but cannot be read: \(error).", notice]
@@ -40,12 +41,15 @@ struct SurvivorBackups {
         let deadline = monotonicNow() + Self.timeout
         let repository = try BackupTarget(secrets: self.secrets).open { monotonicNow() > deadline }
         let history = HistoryName(ofCluster: "\(cluster)", self.status)
-        guard let archive = try StoredArchive.all(in: repository).first(where: { $0.name == history }), let base = archive.backups.last?.name.id
+        guard let archive = try StoredArchive.all(in: repository).first(where: { $0.name == history }),
+            let base = archive.backups.last?.name.id
         else { throw BackupError("the target has no base of history \(history)") }
         let ahead = archive.namedSpaces.filter { space in
             space.chains.contains { chain in
                 let group = chain.source.stream.group
-                let end = chain.source.stream.isWAL ? PostgresSalvage(group, among: survivors)?.walEnd : survivors.map { $0.end(of: group).1 }.max()
+                let end =
+                    chain.source.stream.isWAL
+                    ? PostgresSalvage(group, among: survivors)?.walEnd : survivors.map { $0.end(of: group).1 }.max()
                 return chain.state == .open && chain.tip.index > end ?? 0
             }
         }

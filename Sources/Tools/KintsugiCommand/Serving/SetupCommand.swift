@@ -95,9 +95,13 @@ struct SetupCommand: ParsableCommand {
 
     /// A recovery keeps the cluster's ID, and has another founder. Machines that kept their old seed or data would form the old
     /// cluster again.
-    private func checkHistory(of seed: ClusterSeed, against installed: ClusterSeed?, in directory: String) throws(CommandFailure) {
+    private func checkHistory(of seed: ClusterSeed, against installed: ClusterSeed?, in directory: String)
+        throws(CommandFailure)
+    {
         let path = directory + "/node.yaml"
-        let data = try Settings.values(inFile: LocalCluster.read(path) ?? "", path: path)[.dir] ?? (self.into == nil ? "/var/lib/kintsugi" : nil)
+        let data =
+            try Settings.values(inFile: LocalCluster.read(path) ?? "", path: path)[.dir]
+            ?? (self.into == nil ? "/var/lib/kintsugi" : nil)
         let formatted = data.flatMap { DataDirectory.seed(path: $0, cluster: seed.cluster)?.seed }
         let founders = [installed, formatted].compactMap { $0?.peers.map(\.member) }
         guard founders.contains(where: { $0 != seed.peers.map(\.member) }) else { return }

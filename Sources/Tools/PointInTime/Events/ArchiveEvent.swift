@@ -9,6 +9,7 @@ package struct ArchiveEvent: Equatable, Sendable {
         case deletion
         case update
         case droppedTable = "dropped table"
+        case droppedColumn = "dropped column"
         case truncatedTable = "truncated table"
         case droppedSpace = "dropped space"
         /// The old site took writes after another had recovered from its archive.
@@ -69,7 +70,9 @@ package struct ArchiveEvent: Equatable, Sendable {
     static func merged(_ events: [ArchiveEvent]) -> [ArchiveEvent] {
         var merged: [(event: ArchiveEvent, chains: Set<UInt32?>)] = []
         for event in events.sorted(by: { ($0.time, $0.chain ?? 0) < ($1.time, $1.chain ?? 0) }) {
-            let recent = merged.indices.reversed().prefix { event.mark.time(since: merged[$0].event.mark) <= Self.shardSpread }
+            let recent = merged.indices.reversed().prefix {
+                event.mark.time(since: merged[$0].event.mark) <= Self.shardSpread
+            }
             let same = recent.last { merged[$0].event.isAlike(event) && !merged[$0].chains.contains(event.chain) }
             guard let same, let count = event.count else {
                 merged.append((event, [event.chain]))

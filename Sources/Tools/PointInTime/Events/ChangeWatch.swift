@@ -30,7 +30,9 @@ final class CountWatch: ChangeWatch {
                 ["FLUSHALL", "FLUSHDB"].contains($0)
             }
         }
-        self.falls = FallWatch(threshold: max(Self.threshold / 10, Self.threshold / shards)) { $0.isSharp || shards > 1 }
+        self.falls = FallWatch(threshold: max(Self.threshold / 10, Self.threshold / shards)) {
+            $0.isSharp || shards > 1
+        }
     }
 
     init(_ bucket: FilesMachine) {

@@ -31,7 +31,9 @@ package struct EventID: Equatable, Sendable, CustomStringConvertible {
         else { return nil }
         let rest = fields.dropFirst().compactMap { UInt64($0, radix: Self.radix) }
         self.microseconds = number
-        self.place = rest.count < 2 ? nil : Place(chain: UInt32(clamping: rest[0]), index: rest[1] >> 1, isGuess: rest[1] & 1 == 1)
+        self.place =
+            rest.count < 2
+            ? nil : Place(chain: UInt32(clamping: rest[0]), index: rest[1] >> 1, isGuess: rest[1] & 1 == 1)
         guard self.description == text else { return nil }
     }
 
@@ -61,11 +63,16 @@ package struct EventID: Equatable, Sendable, CustomStringConvertible {
     /// - Parameter plan: for `momentBefore`.
     package func refine(_ plan: inout ReplayPlan) throws {
         plan.isBeforeEvent = true
-        guard let place, let at = plan.parts.firstIndex(where: { Self.tag(of: $0.chain, in: plan.archive.name) == place.chain }) else {
-            return plan.caveats.append("this goes by the event's time and may not be exact, because its ID names no position in these spaces")
+        guard let place,
+            let at = plan.parts.firstIndex(where: { Self.tag(of: $0.chain, in: plan.archive.name) == place.chain })
+        else {
+            return plan.caveats.append(
+                "this goes by the event's time and may not be exact, because its ID names no position in these spaces")
         }
         if place.index > 0 { try plan.stop(at, before: place.index) }
         guard place.isGuess else { return }
-        plan.caveats.append("the event's beginning is a guess, because it is one of several deletions: check the result, and use --at for another moment")
+        plan.caveats.append(
+            "the event's beginning is a guess, because it is one of several deletions: check the result, and use --at for another moment"
+        )
     }
 }

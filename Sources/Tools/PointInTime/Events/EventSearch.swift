@@ -58,7 +58,8 @@ package struct EventSearch {
     /// Lets each shard of a cache run up to its own part of the event. Their clocks differ, so one time for all could leave
     /// out a write that another shard had acknowledged before the mistake was sent.
     package static func aligningShards(
-        of plan: ReplayPlan, in repository: Repository, scratch: @autoclosure () throws -> Scratch, progress: @escaping BackupProgress
+        of plan: ReplayPlan, in repository: Repository, scratch: @autoclosure () throws -> Scratch,
+        progress: @escaping BackupProgress
     ) throws -> ReplayPlan {
         let shards = plan.parts.indices.filter { plan.parts[$0].chain.source.slots != nil }
         guard plan.isBeforeEvent, let moment = shards.first.flatMap({ plan.parts[$0].limit }) else { return plan }
@@ -79,7 +80,9 @@ package struct EventSearch {
             if let index = own.map(\.mark.index).min() { try aligned.stop(at, before: index) }
             if own.count != 1, first.contains(where: { $0.space == source.space }) { isUnsure = true }
         }
-        if isUnsure, plan.caveats.isEmpty { aligned.caveats.append("the event's beginning is a guess in some shards: check the result") }
+        if isUnsure, plan.caveats.isEmpty {
+            aligned.caveats.append("the event's beginning is a guess in some shards: check the result")
+        }
         return aligned
     }
 
@@ -96,7 +99,8 @@ package struct EventSearch {
     private static func drop(of space: SpacePeriods, in history: HistoryName) -> ArchiveEvent? {
         guard space.isDropped, let end = space.periods.last?.upperBound else { return nil }
         let chain = space.chains.last { $0.since <= end } ?? space.chains[0]
-        return ArchiveEvent(.droppedSpace, at: ChangeMark(time: end), "the space was dropped or replaced").placed(in: chain, of: history)
+        return ArchiveEvent(.droppedSpace, at: ChangeMark(time: end), "the space was dropped or replaced").placed(
+            in: chain, of: history)
     }
 
     private func replay(_ parts: [ReplayPlan.Part], of archive: StoredArchive) throws -> (
@@ -118,7 +122,9 @@ package struct EventSearch {
             for var event in found ?? [] {
                 // The run may have begun before the base.
                 let age = event.mark.time(since: ChangeMark(time: run.part.base.base.time))
-                if event.kind != .flush, event.kind != .update, event.count != nil, age <= FallWatch.pause { event.isGuess = true }
+                if event.kind != .flush, event.kind != .update, event.count != nil, age <= FallWatch.pause {
+                    event.isGuess = true
+                }
                 events[source.stream, default: []].append(event.placed(in: run.part.chain, of: archive.name))
             }
         }

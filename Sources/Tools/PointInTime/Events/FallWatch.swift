@@ -7,7 +7,9 @@ struct ChangeMark: Equatable, Sendable {
     var index: UInt64 = 0
 
     /// 0 if the clock has gone back.
-    func time(since earlier: ChangeMark) -> Nanoseconds { self.time.nanoseconds - min(self.time, earlier.time).nanoseconds }
+    func time(since earlier: ChangeMark) -> Nanoseconds {
+        self.time.nanoseconds - min(self.time, earlier.time).nanoseconds
+    }
 }
 
 /// Finds the falls of a count. A run of deletions is one fall, from its first deletion on. A surge within it is another, so that a
@@ -100,7 +102,9 @@ struct FallWatch {
     }
 
     /// Nil if the deletion is a usual one of its run. Otherwise where a new surge would begin, and what it adds to a surge.
-    private mutating func startOfSurge(by amount: Int, from before: Int, at mark: ChangeMark) -> (mark: ChangeMark, amount: Int)? {
+    private mutating func startOfSurge(by amount: Int, from before: Int, at mark: ChangeMark) -> (
+        mark: ChangeMark, amount: Int
+    )? {
         if let run, self.isSharp(amount, from: before), amount >= Self.surgeFactor.step * run.amount / run.steps {
             return (mark, amount)
         }

@@ -18,7 +18,9 @@ struct RowCounter {
         if self.known[page] == nil, depth < Self.maxDepth {
             let node = read(page)
             rows = node.rows
-            for child in node.children { rows += self.rows(under: child, parent: page, depth: depth + 1, reading: read) }
+            for child in node.children {
+                rows += self.rows(under: child, parent: page, depth: depth + 1, reading: read)
+            }
         }
         self.known[page] = (UInt32(clamping: rows), parent)
         return rows

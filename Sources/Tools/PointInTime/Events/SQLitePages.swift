@@ -2,6 +2,20 @@ import Pages
 
 /// Reads as much of SQLite's file format as the events need. A page that cannot be read counts as having nothing.
 struct SQLitePages {
+    struct Table {
+        var root: UInt32
+        /// Nil if it does not fit into one page.
+        fileprivate var definition: [UInt8]?
+
+        /// A renamed column is not dropped.
+        func droppedColumns(since earlier: Table) -> [String] {
+            guard self.definition != earlier.definition, let before = earlier.definition.map(SQLitePages.columns),
+                let after = self.definition.map(SQLitePages.columns), after.count < before.count
+            else { return [] }
+            return before.filter { !after.contains($0) }
+        }
+    }
+
     private enum PageKind: UInt8 {
         case indexInterior = 2
         case tableInterior = 5
@@ -10,6 +24,7 @@ struct SQLitePages {
     }
 
     private static let fileHeaderBytes = 100
+    private static let maxLocalBytes = Page.size - 35
     private static let ownPrefixes = ["sqlite_", "kintsugi", "_kintsugi"]
 
     private let pages: PageTable
@@ -19,8 +34,8 @@ struct SQLitePages {
     /// Changes with the schema.
     var schemaCookie: Int { self.read(1) { Self.number(in: $0, at: 40, bytes: 4) } ?? 0 }
 
-    var tables: [String: UInt32] {
-        var tables: [String: UInt32] = [:]
+    var tables: [String: Table] {
+        var tables: [String: Table] = [:]
         var seen: Set<UInt32> = []
         var pending: [UInt32] = [1]
         while let number = pending.popLast() {
@@ -31,7 +46,9 @@ struct SQLitePages {
                 Self.number(in: page, at: start + (isLeaf ? 8 : 12) + 2 * $0, bytes: 2)
             }
             if isLeaf {
-                for case let (name, root)? in cells.map({ Self.table(in: page.dropFirst($0)) }) { tables[name] = root }
+                for case let (name, table)? in cells.map({ Self.table(in: page.dropFirst($0)) }) {
+                    tables[name] = table
+                }
             } else {
                 pending += (cells + [start + 8]).map { UInt32(Self.number(in: page, at: $0, bytes: 4)) }
             }
@@ -56,22 +73,36 @@ struct SQLitePages {
         return withExtendedLifetime(page) { body(page.buffer) }
     }
 
-    /// A row of `sqlite_schema` has a type, a name, a table's name and a root page.
-    private static func table(in cell: ArraySlice<UInt8>) -> (name: String, root: UInt32)? {
+    /// A row of `sqlite_schema` has a type, a name, a table's name, a root page and a definition.
+    private static func table(in cell: ArraySlice<UInt8>) -> (name: String, table: Table)? {
         var rest = cell
-        for _ in ["size", "row ID"] { _ = Self.varint(&rest) }
+        let (size, _) = (Self.varint(&rest), Self.varint(&rest))
         var header = rest
         var values = rest.dropFirst(Self.varint(&header))
-        let fields = (0..<4).map { _ -> ArraySlice<UInt8> in
+        let fields = (0..<5).map { _ -> ArraySlice<UInt8> in
             let type = Self.varint(&header)
             let length = type >= 12 ? (type - 12) / 2 : type <= 4 ? type : 0
             defer { values = values.dropFirst(length) }
             return values.prefix(length)
         }
         guard fields[0].elementsEqual("table".utf8), !fields[3].isEmpty else { return nil }
-        return (
-            String(decoding: fields[1], as: UTF8.self), UInt32(clamping: Self.number(in: fields[3], at: 0, bytes: 4))
-        )
+        let root = UInt32(clamping: Self.number(in: fields[3], at: 0, bytes: 4))
+        let definition = size <= Self.maxLocalBytes ? Array(fields[4]) : nil
+        return (String(decoding: fields[1], as: UTF8.self), Table(root: root, definition: definition))
+    }
+
+    /// The first word of each item in the list of a `CREATE TABLE`, but for constraints.
+    private static func columns(in definition: [UInt8]) -> [String] {
+        let token = #/"(?:[^"]|"")*"|'[^']*'|/\*(?s:.*?)\*/|--.*|\w+|[(),]/#
+        let constraints = ["CONSTRAINT", "PRIMARY", "UNIQUE", "CHECK", "FOREIGN"]
+        var (names, depth, isFirst) = ([String](), 0, false)
+        for word in String(decoding: definition, as: UTF8.self).matches(of: token).map({ String($0.output) })
+        where !word.hasPrefix("/*") && !word.hasPrefix("--") {
+            if isFirst, !constraints.contains(word.uppercased()) { names.append(word.filter { $0 != "\"" }) }
+            depth += word == "(" ? 1 : word == ")" ? -1 : 0
+            isFirst = depth == 1 && (word == "(" || word == ",")
+        }
+        return names
     }
 
     private static func varint(_ bytes: inout ArraySlice<UInt8>) -> Int {

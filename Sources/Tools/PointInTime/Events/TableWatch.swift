@@ -16,8 +16,7 @@ final class TableWatch: ChangeWatch {
     private var version: UInt64
     private var hasCommitted = false
     private var schemaCookie: Int?
-    /// The root page of each.
-    private var tables: [String: UInt32] = [:]
+    private var tables: [String: SQLitePages.Table] = [:]
     private var rows: [String: Int] = [:]
     private var usedPages = 0
 
@@ -30,7 +29,8 @@ final class TableWatch: ChangeWatch {
     func begin(_ entry: Entry) { self.mark = ChangeMark(time: entry.time, index: entry.index) }
 
     func applied(_ bytes: UnsafeRawBufferPointer) {
-        guard let command = try? DatabaseCommand(bytes), [.part, .commit, .commitAndRelease].contains(command.action) else { return }
+        guard let command = try? DatabaseCommand(bytes), [.part, .commit, .commitAndRelease].contains(command.action)
+        else { return }
         PageChanges.forEachPage(in: command.changes) { self.counter.forget($0) }
         guard self.machine.state.version != self.version else { return }
         // Its first parts may have come with the base.
@@ -51,19 +51,25 @@ final class TableWatch: ChangeWatch {
         }
         self.schemaCookie = pages.schemaCookie
         self.usedPages = usedPages
-        for (name, root) in self.tables {
-            let after = self.counter.rows(under: root, reading: pages.node)
+        for (name, table) in self.tables {
+            let after = self.counter.rows(under: table.root, reading: pages.node)
             guard let before = self.rows.updateValue(after, forKey: name), before != after else { continue }
             self.rowFalls[name, default: FallWatch(threshold: Self.threshold.rows) { $0.isSharp || $0.leavesNothing }]
                 .note(from: before, to: after, at: self.mark)
         }
     }
 
-    private func follow(_ tables: [String: UInt32]) {
-        for (name, root) in self.tables where tables[name] == nil {
+    private func follow(_ tables: [String: SQLitePages.Table]) {
+        for (name, table) in self.tables where tables[name] == nil {
             self.rows[name] = nil
-            let isRenamed = tables.contains { $0.value == root && self.tables[$0.key] == nil }
+            let isRenamed = tables.contains { $0.value.root == table.root && self.tables[$0.key] == nil }
             if !isRenamed { self.drops.append(ArchiveEvent(.droppedTable, at: self.mark, "DROP TABLE \(name)")) }
+        }
+        for (name, table) in tables {
+            for column in self.tables[name].map(table.droppedColumns) ?? [] {
+                self.drops.append(
+                    ArchiveEvent(.droppedColumn, at: self.mark, "ALTER TABLE \(name) DROP COLUMN \(column)"))
+            }
         }
         self.tables = tables
     }
@@ -78,8 +84,11 @@ final class TableWatch: ChangeWatch {
             events.append(event)
         }
         for fall in self.pageFalls.finish()
-        where !falls.contains(where: { $0.fall.began.index <= fall.last.index && fall.began.index <= $0.fall.last.index }) {
-            var event = ArchiveEvent(.deletion, at: fall.began, "", count: fall.amount * PageName.pageBytes / 1024, "KiB of rows deleted")
+        where !falls.contains(where: {
+            $0.fall.began.index <= fall.last.index && fall.began.index <= $0.fall.last.index
+        }) {
+            var event = ArchiveEvent(
+                .deletion, at: fall.began, "", count: fall.amount * PageName.pageBytes / 1024, "KiB of rows deleted")
             // Earlier deletions may have freed no page.
             event.isGuess = true
             events.append(event)

@@ -47,7 +47,8 @@ final class TransactionWatch {
                 self.open = self.open.filter { transaction &- $0.key < Self.maxTransactions / 2 }
             }
         case .abort(let ending): for transaction in ending.transactions { self.open[transaction] = nil }
-        case .commit(let ending): self.commit(ending, at: ChangeMark(time: ending.time, index: index), tablesAfterwards: tables)
+        case .commit(let ending):
+            self.commit(ending, at: ChangeMark(time: ending.time, index: index), tablesAfterwards: tables)
         case .change, .other: break
         }
     }
@@ -62,10 +63,13 @@ final class TransactionWatch {
             }
         }
         if ending.changesSchema { self.learn(tables ?? []) }
-        if ending.removedFiles.allSatisfy({ self.tables[$0] == nil }), !self.unnamed.isDisjoint(with: ending.removedFiles) {
+        if ending.removedFiles.allSatisfy({ self.tables[$0] == nil }),
+            !self.unnamed.isDisjoint(with: ending.removedFiles)
+        {
             self.events.append(ArchiveEvent(.droppedTable, at: mark, "a new table was dropped, truncated or rewritten"))
         }
-        self.unnamed.formUnion(files.filter { $0.key >= Self.firstUserFile && $0.value.inserted > 0 && self.tables[$0.key] == nil }.keys)
+        self.unnamed.formUnion(
+            files.filter { $0.key >= Self.firstUserFile && $0.value.inserted > 0 && self.tables[$0.key] == nil }.keys)
         self.unnamed.subtract(ending.removedFiles)
         for file in ending.removedFiles {
             guard let name = self.tables.removeValue(forKey: file) else { continue }

@@ -29,7 +29,8 @@ struct BatchWalk {
         /// False if the archive is damaged on the way.
         var isComplete: Bool {
             guard self.part.stop == nil else { return self.hasStopped }
-            return self.part.limit.map { self.reached >= $0 } ?? (self.replay.position.index >= self.part.chain.tip.index)
+            return self.part.limit.map { self.reached >= $0 }
+                ?? (self.replay.position.index >= self.part.chain.tip.index)
         }
 
         /// The moment that its state is of.
@@ -48,7 +49,9 @@ struct BatchWalk {
     }
 
     mutating func walk(_ archive: StoredArchive, in repository: Repository, progress: (Int) throws -> Void) throws {
-        guard let first = self.runs.map(\.part.backup.bases.firstBatch).min(), first <= archive.lastBatch else { return }
+        guard let first = self.runs.map(\.part.backup.bases.firstBatch).min(), first <= archive.lastBatch else {
+            return
+        }
         var expected = first
         try repository.forEachBatch(of: archive.name, in: first...archive.lastBatch) { name, read in
             if name.number > expected, self.damage == nil { self.damage = BackupError("batch \(expected) is missing") }
@@ -96,6 +99,8 @@ struct BatchWalk {
         let reached = max(run.reached, time, hasEnded ? chain.until : time)
         self.runs[at].reached = reached
         self.runs[at].isOver =
-            hasEnded || run.part.stop == nil && run.part.limit.map { reached.nanoseconds >= $0.nanoseconds + Self.margin } == true
+            hasEnded
+            || run.part.stop == nil
+                && run.part.limit.map { reached.nanoseconds >= $0.nanoseconds + Self.margin } == true
     }
 }

@@ -1,0 +1,92 @@
+"""`--before` has every earlier write, or says that it is a guess."""
+
+import os
+import random
+from contextlib import closing
+
+import pytest
+from archiving import Rows, StockRows, archived, every_kind, write
+
+from harness.testing import PORT, one_node
+
+REDIS = PORT + 1
+VICTIMS, OLD = range(240), range(500, 505)
+
+
+def test_an_emptied_table_comes_back_from_its_first_deleted_row(tmp_path, key):
+    target = (tmp_path / "vault", *key)
+    with one_node(tmp_path / "k", PORT) as kintsugi, Rows.create(kintsugi, "shop").connect(REDIS) as session:
+        session.execute("insert into items select generate_series(0, 3999)")
+        session.execute("create table settings (name text primary key, price numeric(9, 2), note text default 'a, (')")
+        session.execute("insert into settings values ('only')")
+        kintsugi("backup", "schedule", *target, "--continuous")
+        archived(kintsugi, "shop")
+        for customer in range(20):
+            session.execute(f"delete from items where id % 20 = {customer}")
+        session.execute("alter table settings rename column note to remark")
+        session.execute("alter table settings add constraint cheap check (price < 5)")
+        session.execute("alter table settings drop constraint cheap")
+        session.execute("alter table settings drop column price")
+        session.execute("delete from settings")
+        archived(kintsugi, "shop")
+        *deletions, column, emptied = kintsugi("backup", "events", *target)["events"]
+        assert sum(event["count"] for event in deletions) == 4000
+        assert column["description"] == "ALTER TABLE settings DROP COLUMN price"
+        assert emptied["description"].startswith("TRUNCATE settings")
+        kintsugi("backup", "restore", *target, "--space", "shop", "--before", deletions[0]["id"], "--as", "old")
+        assert Rows(kintsugi, "old").read(REDIS) == set(range(4000))
+
+
+def test_a_table_that_is_dropped_at_once_is_listed_and_unlogged_ones_are_named(tmp_path, key):
+    target = (tmp_path / "vault", *key)
+    with one_node(tmp_path / "k", PORT) as kintsugi, StockRows.create(kintsugi, "shop").connect(REDIS) as session:
+        session.execute("create unlogged table scratch (id int)")
+        kintsugi("backup", "schedule", *target, "--continuous")
+        archived(kintsugi, "shop")
+        session.execute("create table brief (id int); insert into brief values (1); insert into items values (1)")
+        session.execute("drop table brief")
+        archived(kintsugi, "shop")
+        [event] = kintsugi("backup", "events", *target)["events"]
+        restored = kintsugi("backup", "restore", *target, "--space", "shop", "--before", event["id"], "--as", "old")
+        assert restored["warnings"] == ["the unlogged tables of 'shop' come back empty: scratch"]
+        with StockRows(kintsugi, "old").connect(REDIS) as old:
+            assert old.execute("select id from brief").fetchall() == [(1,)]
+
+
+def make_mistake(items, chance):
+    """Deletes the victims among other writes. Returns the items that the space had just before."""
+    present, fresh = {*VICTIMS, *OLD}, iter(range(1000, 2000))
+    with closing(items.connect(REDIS)) as client:
+        for old in OLD[: chance.choice([0, len(OLD)])]:
+            items.delete(client, [old])
+            items.write(client, new := next(fresh))
+            present ^= {old, new}
+        steps = chance.choice([1, 2, 8])
+        for step in range(steps):
+            items.delete(client, VICTIMS[step::steps])
+            for _ in range(chance.randrange(4)):
+                items.write(client, next(fresh))
+    return present
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seed", os.environ.get("SEED", "1 2").split())
+def test_mistakes_among_other_writes_in_each_kind(tmp_path, key, seed):
+    target, chance = (tmp_path / "vault", *key), random.Random(seed)
+    with one_node(tmp_path / "k", PORT) as kintsugi:
+        spaces = every_kind(kintsugi)
+        names = [items.name for items in spaces]
+        for items in spaces:
+            write(items, [*VICTIMS, *OLD])
+        kintsugi("backup", "schedule", *target, "--continuous")
+        archived(kintsugi, *names)
+        expected = [make_mistake(items, chance) for items in spaces]
+        archived(kintsugi, *names)
+        events = kintsugi("backup", "events", *target)["events"]
+        for items, present in zip(spaces, expected, strict=True):
+            event = next(event for event in events if event["space"] == items.name)
+            done = kintsugi("backup", "restore", *target, "--space", items.name, "--before", event["id"], "--replace")
+            assert any("a guess" in warning for warning in done["warnings"]) != event["exact"]
+            restored = items.read(REDIS)
+            assert set(VICTIMS) <= restored, event
+            assert restored == present or (not event["exact"] and not set(OLD) <= present), event
