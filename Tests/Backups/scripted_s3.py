@@ -45,7 +45,7 @@ class Handler(BaseHTTPRequestHandler):
             if self.headers["Content-MD5"] != base64.b64encode(hashlib.md5(self.body).digest()).decode():
                 return error(400, "InvalidRequest")
             objects[key] = self.body
-            return 200, b"", {}
+            return 200, b"", {"ETag": '"no MD5"'}
         if self.command == "DELETE":
             objects.pop(key, None)
             return 204, b"", {}
@@ -66,6 +66,7 @@ def scripted_s3(monkeypatch):
     """Its `script` gets each request, and returns a response, or None for the usual one."""
     with ThreadingHTTPServer((HOST, 0), Handler) as server:
         server.objects = {}
+        server.socket.listen(64)
         server.script = lambda _: None
         # It sends `100 Continue` unasked, and ends each body by closing the connection.
         server.is_terse = False

@@ -21,6 +21,19 @@ extension BackupStatus {
         return status
     }
 
+    /// For a cluster that is made of this one's data, and does not fence it. It keeps the schedule, and none of the backups.
+    ///
+    /// - Parameter lineage: random.
+    package func branching(as lineage: UInt32, at now: UInt32) -> BackupStatus {
+        var status = BackupStatus()
+        status.version = self.version
+        status.schedule = self.schedule
+        status.schedule?.since = now
+        status.fenced = self.fenced
+        status.lineage = lineage
+        return status
+    }
+
     /// The status with which an idle node claims the next backup, or nil if none is due.
     ///
     /// - Parameters:
@@ -50,6 +63,17 @@ extension BackupStatus {
         }
         return abs(Int(now) - Int(last.started)) >= (last.error == nil ? day : 3600)
     }
+
+    /// The status with a test's outcome. When an archive's test begins to fail, a base is due at once.
+    package func verified(by test: Attempt) -> BackupStatus {
+        var status = self
+        status.last_verified = test
+        if self.isContinuous, test.error != nil, self.last_verified?.error == nil { status.next_due = nil }
+        return status
+    }
+
+    /// The last test has failed, so the next base must rely on nothing that it has not read back.
+    package var needsRepair: Bool { self.last_verified?.error != nil }
 
     /// The status with an uploader's progress or outcome, or nil if it has lost its claim.
     package func reporting(_ attempt: Attempt) -> BackupStatus? {

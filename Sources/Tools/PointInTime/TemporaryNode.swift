@@ -40,9 +40,7 @@ package final class TemporaryNode {
             try progress(activity, bytes)
         }
         try scratch.checkRoom(for: plan.parts.reduce(Self.journalBytes) { $0 + $1.base.space.bytes })
-        let search = try EventSearch(
-            of: [], since: WallTime(nanoseconds: 0), in: repository, scratch: scratch, progress: progress)
-        let plan = try search.aligningShards(of: plan)
+        let plan = try EventSearch.aligningShards(of: plan, in: repository, scratch: scratch, progress: progress)
         self.past = try PastCluster(plan, for: purpose, at: self.directory, from: repository, progress: self.progress)
 
         let passwordFile = scratch.path + "/password"
@@ -69,6 +67,18 @@ package final class TemporaryNode {
             throw self.failure("has no Redis port")
         }
         return try ClusterClient(ClusterView(addresses: [(0, redis)], access: Access(password: self.password)))
+    }
+
+    /// Why its spaces may not be exactly what was asked for, as phrases.
+    package func caveats() -> [String] {
+        self.past.caveats
+            + self.definitions.filter { $0.kind == "postgres" }.compactMap { space in
+                let names = (try? self.connect().unloggedTables(in: space.name)) ?? ["any that it has"]
+                return names.isEmpty
+                    ? nil
+                    : "the unlogged tables of '\(space.name)' come back empty: \(names.joined(separator: ", "))"
+                        .escapedForTerminal()
+            }
     }
 
     package func checkIsRunning() throws(BackupError) {

@@ -37,7 +37,8 @@ struct ArchiveKeeper: Sendable {
                 continue
             }
             do {
-                if archiver?.context.schedule != schedule {
+                let history = HistoryName(ofCluster: snapshot.report.cluster, status)
+                if archiver?.context.schedule != schedule || archiver?.context.name != history {
                     let context = try ArchiveContext(snapshot, schedule, self.monitor, view: self.view)
                     // Without the authority, so that a missing file is reported as the reason.
                     archiver = Archiver(context, reportingTo: try ClusterClient(self.view(nil)), logger: self.logger)
@@ -63,7 +64,7 @@ struct ArchiveKeeper: Sendable {
         thread.start(name: "archive test") {
             var attempt = BackupStatus.Attempt(
                 node: context.node, target: context.schedule.target, started: secondsSince1970())
-            let failure = self.verify(secrets, context.name.cluster) { context.isCancelled }
+            let failure = self.verify(secrets, "\(context.name)") { context.isCancelled }
             attempt.error = failure.map { String(decoding: $0.utf8.prefix(500), as: UTF8.self) }
             attempt.ended = secondsSince1970()
             if !context.isCancelled { self.record(attempt, of: context.schedule) }
@@ -79,9 +80,7 @@ struct ArchiveKeeper: Sendable {
             self.logger.error("the test of the archive failed", metadata: ["reason": "\(error)"])
         }
         _ = try? ClusterClient(self.view(nil)).changeStatus { stored in
-            var changed = stored
-            changed.last_verified = attempt
-            return stored.schedule == schedule ? .report(changed) : nil
+            stored.schedule == schedule ? .report(stored.verified(by: attempt)) : nil
         }
     }
 }

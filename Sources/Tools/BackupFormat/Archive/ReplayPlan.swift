@@ -6,16 +6,23 @@ package import Replication
 package struct ReplayPlan {
     package struct Part {
         package let chain: Chain
-        package let backup: BaseBackup
-        package let base: BaseBackup.Part
+        package fileprivate(set) var backup: BaseBackup
+        package fileprivate(set) var base: BaseBackup.Part
         /// Changes of a later time are left out. Nil takes all that the archive has.
         package var limit: WallTime?
+        /// Overrules the limit: the change at this position is the first that is left out.
+        package var stop: UInt64?
 
         package init(_ chain: Chain, from start: (backup: BaseBackup, part: BaseBackup.Part), until limit: WallTime?) {
             self.chain = chain
             self.backup = start.backup
             self.base = start.part
             self.limit = limit
+        }
+
+        /// Whether a replay applies this change, if it has applied all before it.
+        package func includes(_ index: UInt64, at time: WallTime) -> Bool {
+            self.stop.map { index < $0 } ?? (time <= self.limit ?? time)
         }
     }
 
@@ -25,12 +32,14 @@ package struct ReplayPlan {
     package let archive: StoredArchive
     /// The catalog's comes first.
     package var parts: [Part] = []
-    package let spaces: [SpacePeriods]
+    package private(set) var spaces: [SpacePeriods]
     /// The spaces were not chosen by name.
     package let isWhole: Bool
 
     /// The moment is the last before an event, which may reach the shards of a cache at different times.
     package var isBeforeEvent = false
+    /// Why the result may not be exactly what was asked for, as phrases.
+    package var caveats: [String] = []
 
     /// Those that the restore reads.
     package var backups: [BackupName] { Array(Set(self.parts.map(\.backup.name))) }
@@ -38,22 +47,34 @@ package struct ReplayPlan {
     /// - Parameters:
     ///   - names: if empty, the spaces that existed at that moment.
     ///   - moment: nil for the end of each space.
-    ///   - archives: the first that can give all of it is taken.
-    package init(_ names: [String], at moment: WallTime?, from archives: [StoredArchive]) throws(BackupError) {
+    ///   - archives: of one series, the first that can give all of it is taken.
+    ///   - own: of the cluster that is restored to. If it has an archive, no other is taken.
+    package init(_ names: [String], at moment: WallTime?, from archives: [StoredArchive], for own: HistoryName? = nil)
+        throws
+    {
         guard !archives.isEmpty else { throw Self.noArchive }
-        guard !names.isEmpty || Set(archives.map(\.name.cluster)).count == 1 else {
-            let choices = archives.compactMap(\.backups.last).map { "\($0.name.id)" }.joined(separator: ", ")
-            throw BackupError(
-                "the target holds the archives of several clusters: choose one with --id, from \(choices)")
-        }
-        for archive in archives {
+        let plans = archives.compactMap { archive -> ReplayPlan? in
             guard let spaces = Self.choose(names, at: moment, in: archive), let catalog = archive.catalog else {
-                continue
+                return nil
             }
-            self.init(spaces, catalog, isWhole: names.isEmpty, at: moment, in: archive, skippingBases: 0)
+            return ReplayPlan(spaces, catalog, isWhole: names.isEmpty, at: moment, in: archive, skippingBases: 0)
+        }
+        if let plan = plans.first(where: { own?.includes($0.archive.name) == true }) {
+            self = plan
             return
         }
-        throw Self.refusal(of: names, at: moment, in: archives)
+        let owned = archives.filter { own?.includes($0.name) == true }
+        let refusal = Self.refusal(of: names, at: moment, in: owned.isEmpty ? archives : owned)
+        guard let plan = plans.first else { throw refusal }
+        guard owned.isEmpty else {
+            throw HistoryDoubt("\(refusal). Another history has it", plans.map(\.archive.choice))
+        }
+        // One that cannot give the moment may still be the one that is meant.
+        let rivals = archives.filter { names.isEmpty || $0.namedSpaces.contains { names.contains($0.name) } }
+        guard Set(rivals.map(\.name.series)).count == 1 else {
+            throw HistoryDoubt("the target holds the archives of several clusters", rivals.map(\.choice))
+        }
+        self = plan
     }
 
     /// For a test of the archive. It starts one base earlier, so that a whole interval of changes is replayed.
@@ -85,6 +106,52 @@ package struct ReplayPlan {
             else { continue }
             self.parts.append(Part(chain, from: start, until: limit))
         }
+    }
+
+    package mutating func stop(_ at: Int, before index: UInt64) throws {
+        self.parts[at].stop = index
+        guard self.restart(at, fromLastBaseThat: { $0.base.position.index < index }) else {
+            throw BackupError("'\(self.parts[at].chain.source.space)' has no base from before that event")
+        }
+    }
+
+    /// Reads the bases. An earlier one takes the place of a damaged one, and a space that has none is left out.
+    ///
+    /// - Returns: why, for each such space.
+    package mutating func avoidDamagedBases(in repository: Repository, progress: @escaping (Int) throws -> Void) throws
+        -> [String]
+    {
+        var lost: [GroupID: String] = [:]
+        for (at, source) in self.parts.map(\.chain.source).enumerated() where lost[source.parent] == nil {
+            var cause = ""
+            let hasBase = try self.restart(at) { base in
+                do { try repository.verify(base.space, progress: progress) } catch let error as BackupError
+                    where error.isDamage
+                {
+                    cause = error.description
+                    return false
+                }
+                return true
+            }
+            if !hasBase { lost[source.parent] = "\(cause), so '\(source.space)' has no sound base" }
+            if let reason = lost[.system] { throw BackupError(reason) }
+        }
+        self.parts.removeAll { lost[$0.chain.source.parent] != nil }
+        self.spaces.removeAll { lost[$0.parent] != nil }
+        return lost.values.sorted()
+    }
+
+    /// Considers a part's base and the earlier ones. Returns false if none suits.
+    private mutating func restart(_ at: Int, fromLastBaseThat suits: (BaseBackup.Part) throws -> Bool) rethrows -> Bool
+    {
+        let part = self.parts[at]
+        let earlier = self.archive.bases(of: part.chain).filter {
+            $0.part.base.time <= part.base.base.time && $0.part.base.position.index <= part.base.base.position.index
+        }
+        guard let start = try earlier.last(where: { try suits($0.part) }) else { return false }
+        self.parts[at].backup = start.backup
+        self.parts[at].base = start.part
+        return true
     }
 
     /// Of spaces that have had the same name, the last that has the moment.

@@ -5,23 +5,62 @@ import Replication
 /// The objects of continuous archives (docs/internals/backup-format.md).
 extension Repository {
     private static let maxObjectBytes = 512 << 20
+    private static let maxMarkerBytes = 1024
 
     // MARK: Batches
 
-    package func store(_ batch: Batch, in archive: ArchiveName, nonce: UInt32) throws {
+    package func store(_ batch: Batch, in archive: HistoryName, nonce: UInt32) throws {
         try self.put(batch.encoded, as: "\(BatchName(batch.number, in: archive, nonce: nonce))", in: .log)
     }
 
     /// In order.
-    package func batches(of archive: ArchiveName, from first: UInt64 = 0) throws -> [BatchName] {
-        try self.store.list(.log, after: BatchName.start(of: first, in: archive)).keys
-            .compactMap { BatchName($0, in: archive) }.sorted()
+    package func batches(of archive: HistoryName, from first: UInt64 = 0) throws -> [BatchName] {
+        var names: [BatchName] = []
+        try self.forEachPage(of: archive, in: first ... .max) {
+            names += $0
+            return true
+        }
+        return names
+    }
+
+    /// Lists batches in order, until `body` returns false. A year has too many to hold their names at once.
+    func forEachPage(of archive: HistoryName, in numbers: ClosedRange<UInt64>, _ body: ([BatchName]) throws -> Bool)
+        throws
+    {
+        var range = NameRange(
+            prefix: "\(archive).", after: BatchName.start(of: numbers.lowerBound, in: archive), limit: self.namesPerPage
+        )
+        while case let page = try self.store.list(.log, range), let last = page.keys.max() {
+            let names = page.compactMap { BatchName($0.key, in: archive, bytes: $0.value) }.sorted()
+            let wanted = names.filter { numbers.contains($0.number) }
+            guard try body(wanted), wanted.count == names.count, page.count == range.limit else { return }
+            range.after = last
+        }
     }
 
     package func batch(_ name: BatchName) throws -> Batch { try Batch(encoded: self.get("\(name)", in: .log)) }
 
+    /// Reads them in order, until `body` returns false. A failure is a batch that is corrupt, or gone since it was listed.
+    package func forEachBatch(
+        of archive: HistoryName, in numbers: ClosedRange<UInt64>,
+        _ body: (BatchName, Result<Batch, BackupError>) throws -> Bool
+    ) throws {
+        try self.forEachPage(of: archive, in: numbers) { names in
+            for wave in Wave.split(names, bytes: \.bytes) {
+                for (name, object) in zip(wave, try self.get(wave.map(\.description), in: .log)) {
+                    switch object {
+                    case .success(let bytes):
+                        guard try body(name, .success(Batch(encoded: bytes))) else { return false }
+                    case .failure(let damage): guard try body(name, .failure(damage)) else { return false }
+                    }
+                }
+            }
+            return true
+        }
+    }
+
     /// The index that has come furthest, and the number of the newest batch. Nil if there is no batch from `first` on.
-    package func end(of archive: ArchiveName, from first: UInt64, through last: UInt64 = .max) throws
+    package func end(of archive: HistoryName, from first: UInt64, through last: UInt64 = .max) throws
         -> (index: ArchiveIndex, batch: UInt64)?
     {
         let margin = 2 * Uploader.indexDistance
@@ -41,15 +80,19 @@ extension Repository {
 
     // MARK: Chunks
 
-    /// - Parameter batch: no later than the one that will have the entry which names the chunk.
-    package func store(chunk bytes: [UInt8], _ key: ChunkKey, in archive: ArchiveName, batch: UInt64) throws {
-        try self.put(bytes, as: "\(archive).\(key.text).\(batch)", in: .chunks)
+    /// - Parameter wave: each `batch` is no later than the one that will have the entry which names the chunk.
+    package func store(chunks wave: [(key: ChunkKey, batch: UInt64, bytes: [UInt8])], in archive: HistoryName) throws {
+        let objects = wave.map { chunk in
+            let name = "\(archive).\(chunk.key.text).\(chunk.batch)"
+            return (name: name, bytes: self.sealed(chunk.bytes, named: name))
+        }
+        try self.store.put(objects, in: .chunks)
     }
 
     /// For each chunk, the batch numbers under which it is stored.
-    package func chunks(of archive: ArchiveName) throws -> [ChunkKey: [UInt64]] {
+    package func chunks(of archive: HistoryName) throws -> [ChunkKey: [UInt64]] {
         var chunks: [ChunkKey: [UInt64]] = [:]
-        for name in try self.store.list(.chunks, after: "\(archive).").keys {
+        for name in try self.store.list(.chunks, NameRange(prefix: "\(archive).")).keys {
             guard let fields = name.removing(prefix: "\(archive).")?.fields("."), fields.count == 2,
                 let batch = UInt64(fields[1])
             else { continue }
@@ -58,89 +101,133 @@ extension Repository {
         return chunks
     }
 
-    package func chunk(_ key: ChunkKey, in archive: ArchiveName, batch: UInt64) throws -> [UInt8] {
-        try self.get("\(archive).\(key.text).\(batch)", in: .chunks)
+    /// The bytes of those that have a sound copy.
+    ///
+    /// - Parameter stored: as `chunks(of:)` gives them.
+    package func load(chunks wave: [ChunkKey], among stored: [ChunkKey: [UInt64]], in archive: HistoryName) throws
+        -> [ChunkKey: [UInt8]]
+    {
+        var found: [ChunkKey: [UInt8]] = [:]
+        for copy in 0..<(wave.compactMap { stored[$0]?.count }.max() ?? 0) {
+            let keys = wave.filter { found[$0] == nil && copy < stored[$0]?.count ?? 0 }
+            let objects = try self.get(keys.map { "\(archive).\($0.text).\(stored[$0]![copy])" }, in: .chunks)
+            for (key, object) in zip(keys, objects) { found[key] = try? object.get() }
+        }
+        return found
     }
 
     // MARK: Promotion
 
-    package func isPromoted(_ archive: ArchiveName) throws -> Bool {
-        try self.store.get(archive.marker, in: .backups, range: 0..<1) != nil
+    /// This stops a cluster, so it takes the seal's word, or for the empty marker of 0.8.0 that of a listing.
+    package func isPromoted(_ archive: HistoryName) throws -> Bool {
+        guard let bytes = try self.store.get(archive.marker, in: .backups, range: 0..<Self.maxMarkerBytes) else {
+            return false
+        }
+        if self.unsealed(bytes, named: archive.marker) != nil { return true }
+        guard let size = try self.store.list(.backups)[archive.marker] else { return false }
+        guard size == 0 else { throw BackupError("backups/\(archive.marker) is corrupt", isDamage: true) }
+        return true
     }
 
-    package func markPromoted(_ archive: ArchiveName) throws {
-        if try !self.isPromoted(archive) { try self.store.put([], as: archive.marker, in: .backups) }
+    package func markPromoted(_ archive: HistoryName) throws {
+        if (try? self.isPromoted(archive)) != true { try self.put([], as: archive.marker, in: .backups) }
     }
 
     /// Includes one that a recovery has claimed, and whose cluster has stored nothing yet.
     package func lastHistory(of cluster: String) throws -> Int {
         let claims = try self.store.list(.backups).keys.compactMap {
-            $0.removing(prefix: ArchiveName.claim(of: cluster))
+            $0.removing(prefix: HistoryName.claim(of: cluster))
         }
         return claims.compactMap { UInt16($0) }.max().map { Int($0) } ?? 0
     }
 
-    package func claim(_ archive: ArchiveName) throws {
-        try self.store.put([], as: ArchiveName.claim(of: archive.cluster) + "\(archive.history)", in: .backups)
+    package func claim(_ archive: HistoryName) throws {
+        try self.store.put([], as: HistoryName.claim(of: archive.series) + "\(archive.recoveries)", in: .backups)
     }
 
     /// What later batches hold, the recovered cluster lacks.
-    package func noteRecovery(of archive: ArchiveName, through batch: UInt64) throws {
+    package func noteRecovery(of archive: HistoryName, through batch: UInt64) throws {
         guard try self.lastRecoveredBatch(of: archive) != batch else { return }
         try self.store.put([], as: archive.receipt + "\(batch)", in: .backups)
     }
 
-    package func lastRecoveredBatch(of archive: ArchiveName) throws -> UInt64? {
+    package func lastRecoveredBatch(of archive: HistoryName) throws -> UInt64? {
         try self.store.list(.backups).keys.compactMap { $0.removing(prefix: archive.receipt).flatMap { UInt64($0) } }
             .max()
     }
 
     // MARK: Sealing
 
-    /// The sealed text begins with the name, so that nobody can pass one object off as another.
     private func put(_ bytes: [UInt8], as name: String, in folder: Folder) throws {
-        let plain = SpaceWriter.framed(Array(name.utf8)) + bytes
-        let tag = self.seal.tag(of: plain)
-        try self.store.put([Manifest.archiveFormat] + tag + self.seal.crypt(plain, tag: tag), as: name, in: folder)
+        try self.store.put(self.sealed(bytes, named: name), as: name, in: folder)
     }
 
     private func get(_ name: String, in folder: Folder) throws -> [UInt8] {
-        guard let bytes = try self.store.get(name, in: folder, range: 0..<Self.maxObjectBytes) else {
-            throw BackupError("\(folder)/\(name) is missing", isDamage: true)
+        try self.contents(of: self.store.get(name, in: folder, range: 0..<Self.maxObjectBytes), name, in: folder).get()
+    }
+
+    private func get(_ wave: [String], in folder: Folder) throws -> [Result<[UInt8], BackupError>] {
+        zip(wave, try self.store.get(wave, in: folder, range: 0..<Self.maxObjectBytes)).map {
+            self.contents(of: $1, $0, in: folder)
         }
+    }
+
+    private func contents(of object: [UInt8]?, _ name: String, in folder: Folder) -> Result<[UInt8], BackupError> {
+        if let contents = object.flatMap({ self.unsealed($0, named: name) }) { return .success(contents) }
+        return .failure(BackupError("\(folder)/\(name) is \(object == nil ? "missing" : "corrupt")", isDamage: true))
+    }
+
+    /// The sealed text begins with the name, so that nobody can pass one object off as another.
+    private func sealed(_ bytes: [UInt8], named name: String) -> [UInt8] {
+        let plain = SpaceWriter.framed(Array(name.utf8)) + bytes
+        let tag = self.seal.tag(of: plain)
+        return [Manifest.archiveFormat] + tag + self.seal.crypt(plain, tag: tag)
+    }
+
+    private func unsealed(_ bytes: [UInt8], named name: String) -> [UInt8]? {
         let tag = Array(bytes.dropFirst().prefix(Seal.tagBytes))
         let head = SpaceWriter.framed(Array(name.utf8))
         guard bytes.first == Manifest.archiveFormat, tag.count == Seal.tagBytes,
             let plain = self.seal.open(Array(bytes.dropFirst(1 + tag.count)), tag: tag), plain.starts(with: head)
-        else { throw BackupError("\(folder)/\(name) is corrupt", isDamage: true) }
+        else { return nil }
         return Array(plain.dropFirst(head.count))
     }
 
     // MARK: Retention
 
     /// Deletes the batches and chunks that no remaining base leads to. In doubt it leaves them to the next sweep.
-    func sweepArchives(of cluster: String, at now: UInt32) throws {
+    func sweepArchives(in series: String, of owner: HistoryName?, at now: UInt32) throws {
         let listing = try self.listing()
-        let names = listing.backups.filter { $0.isBase && $0.series.hasPrefix(cluster) }
+        let names = listing.backups.filter { $0.isBase && BackupName.stem(of: $0.series) == series }
         let backups = try names.filter(\.isFinished).compactMap { try BaseBackup($0, in: self) }
         guard backups.count == names.count(where: \.isFinished), try listing == self.listing(),
-            listing.beingRead(at: now).isSubset(of: listing.backups.map(\.id)),
-            let latest = backups.map(\.archive.history).max()
+            listing.beingRead(at: now).isSubset(of: listing.backups.map(\.id))
         else { return }
-        for history in 0...latest {
-            let archive = ArchiveName(cluster: cluster, history: history)
-            let kept = backups.filter { $0.archive == archive }
-            let first = kept.map(\.bases.firstBatch).min() ?? .max
+        let archives = Dictionary(grouping: backups, by: \.archive).sorted { $0.key.recoveries < $1.key.recoveries }
+        for (archive, kept) in archives where archive == owner ?? archive {
+            let first = kept.map(\.bases.firstBatch).min() ?? 0
             // The last index before them stays too.
-            for name in try self.batches(of: archive) where name.number + 2 * Uploader.indexDistance < first {
-                try self.store.delete("\(name)", in: .log)
-            }
+            let margin = 2 * Uploader.indexDistance
+            if first > margin { try self.deleteBatches(of: archive, through: first - margin - 1) }
             // A base that is being written counts on the chunks that it has found there.
             if names.allSatisfy(\.isFinished) { try self.sweepChunks(of: archive, before: first, keptBy: kept) }
         }
     }
 
-    private func sweepChunks(of archive: ArchiveName, before first: UInt64, keptBy backups: [BaseBackup]) throws {
+    package func hasArchiveObjects(of archive: HistoryName) throws -> Bool {
+        try [Folder.log, .chunks].contains {
+            try !self.store.list($0, NameRange(prefix: "\(archive).", limit: 1)).isEmpty
+        }
+    }
+
+    func deleteBatches(of archive: HistoryName, through last: UInt64) throws {
+        try self.forEachPage(of: archive, in: 0...last) { names in
+            for name in names { try self.store.delete("\(name)", in: .log) }
+            return true
+        }
+    }
+
+    func sweepChunks(of archive: HistoryName, before first: UInt64, keptBy backups: [BaseBackup]) throws {
         var unused = try self.chunks(of: archive).filter { $0.value.contains { $0 < first } }
         for part in backups.reversed().flatMap(\.parts) where !unused.isEmpty && !part.base.stream.isWAL {
             let reader = try SpaceReader(part.space, in: self) { _ in }

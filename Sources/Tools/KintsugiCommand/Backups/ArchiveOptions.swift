@@ -31,7 +31,7 @@ struct ArchiveMoment: ParsableArguments {
     }
 
     /// Nil for the end of the archive.
-    private func time() throws -> WallTime? {
+    func time() throws -> WallTime? {
         if let before {
             guard let event = EventID(before) else {
                 throw ValidationError(
@@ -47,7 +47,7 @@ struct ArchiveMoment: ParsableArguments {
     }
 
     /// - Parameter id: of a backup. Only its archive is used, and without a moment, that of the backup itself.
-    func plan(of spaces: [String], id: String?, in repository: Repository) throws -> ReplayPlan {
+    func plan(of spaces: [String], id: String?, for own: HistoryName?, in repository: Repository) throws -> ReplayPlan {
         // A time such as '10m ago' must not move while the target is read.
         var moment = try self.time()
         var archives = try StoredArchive.all(in: repository, upTo: id)
@@ -58,8 +58,13 @@ struct ArchiveMoment: ParsableArguments {
                 \.periods.last?.upperBound)
             moment = min(WallTime(nanoseconds: backup.bases.finished), ends.min() ?? WallTime(nanoseconds: .max))
         }
-        var plan = try ReplayPlan(spaces, at: moment, from: archives)
-        plan.isBeforeEvent = self.before != nil
+        let event = self.before.flatMap { EventID($0) }
+        let holder = archives.first { event?.isIn($0) == true }?.name
+        // The event tells which history is meant, unless the cluster has an archive and the event is a stranger's.
+        let owned = archives.map(\.name).filter { own?.includes($0) == true }
+        let meant = holder.flatMap { owned.isEmpty || owned.contains($0) ? $0 : nil } ?? own
+        var plan = try ReplayPlan(spaces, at: moment, from: archives, for: meant)
+        try event?.refine(&plan)
         return plan
     }
 

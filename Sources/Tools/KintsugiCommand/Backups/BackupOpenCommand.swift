@@ -46,7 +46,7 @@ extension BackupCommand {
         func perform() throws {
             let origin = try self.location.target()
             let repository = try origin.existingRepository()
-            let plan = try self.moment.plan(of: self.space, id: self.id, in: repository)
+            let plan = try self.moment.plan(of: self.space, id: self.id, for: self.target.ownHistory, in: repository)
             let node = try origin.whileReading(plan.backups) {
                 try withInterruptibleProgress {
                     try TemporaryNode(
@@ -54,7 +54,7 @@ extension BackupCommand {
                         port: self.port ?? 0, progress: $0)
                 }
             }
-            for warning in node.past.warnings { note("Warning: \(warning).") }
+            for warning in node.caveats() + node.past.warnings { note("Warning: \(warning).") }
             let opened = try Self.describe(node)
             print(self.target.json ? encoded(opened) : Self.text(opened))
             fflush(nil)

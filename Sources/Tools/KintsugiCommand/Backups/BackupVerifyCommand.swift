@@ -20,7 +20,7 @@ extension BackupCommand {
         @Option(help: "Only this backup.") var id: String?
         @Flag(help: "Replay the continuous archive to its end.") var replay = false
         @OptionGroup var scratch: ScratchOption
-        /// The cluster's series. The target and its secrets come on standard input.
+        /// The cluster's history, or from a node of 0.8.0 its series. The target and its secrets come on standard input.
         @Option(help: .private) var forSchedule: String?
         @OptionGroup var target: Target
 
@@ -39,7 +39,9 @@ extension BackupCommand {
             let started = secondsSince1970()
             let source = try self.forSchedule == nil ? self.location.target() : Self.scheduledTarget()
             let archives = try StoredArchive.all(in: source.open(), upTo: self.id)
-            guard let archive = archives.first(where: { $0.name.cluster == self.forSchedule ?? $0.name.cluster }) else {
+            let own = self.id == nil ? self.target.ownHistory : nil
+            let wanted = self.forSchedule ?? archives.first { $0.name == own }.map { "\($0.name)" }
+            guard let archive = archives.first(where: { [nil, "\($0.name)", $0.name.series].contains(wanted) }) else {
                 throw ReplayPlan.noArchive
             }
             let outcome = try withInterruptibleProgress {
@@ -59,7 +61,7 @@ extension BackupCommand {
                     : "\(replayed.checkpoints) checkpoints match the replicas', in \(replayed.seconds) s")
         }
 
-        /// Only a test of all that the schedule stores counts. The verdict on the backups does not depend on the
+        /// Only a failure, or a test of all that the schedule stores, counts. The verdict on the backups does not depend on the
         /// cluster.
         private func record(_ failures: [String], of source: BackupTarget, since started: UInt32) {
             guard self.target.dir != nil || self.target.connect != nil, self.id == nil else { return }
@@ -68,10 +70,9 @@ extension BackupCommand {
             attempt.error = failures.first.map { String(decoding: $0.utf8.prefix(500), as: UTF8.self) }
             do {
                 let stored = try self.target.backupClient().changeStatus { stored in
-                    var status = stored
-                    status.last_verified = attempt
-                    let isOfSchedule = stored.schedule?.target == source.location && stored.isContinuous == self.replay
-                    return isOfSchedule ? .report(status) : nil
+                    let counts = stored.isContinuous == self.replay || stored.isContinuous && !failures.isEmpty
+                    return counts && stored.schedule?.target == source.location
+                        ? .report(stored.verified(by: attempt)) : nil
                 }
                 guard stored == nil else { return }
                 note(
@@ -87,6 +88,21 @@ extension BackupCommand {
             _ = nice(10)
             exitWithParent()
             return try BackupTarget(secrets: Array((readLine() ?? "").utf8))
+        }
+
+        private static func damageOfArchives(in repository: Repository) throws -> [String] {
+            try StoredArchive.all(in: repository).flatMap { archive in
+                try withBackupProgress { progress -> [String] in
+                    let audit = ArchiveAudit(archive, in: repository)
+                    var failures = try audit.holes(readsAll: true) { try progress("checking batches", $0) }.map(
+                        \.description)
+                    let corrupt = try audit.corruptChunks { try progress("checking chunks", $0) }
+                    if corrupt > 0 {
+                        failures.append("\(corrupt) of the chunks \(corrupt == 1 ? "is" : "are") corrupt")
+                    }
+                    return failures.map { "in history \(archive.name), \($0)" }
+                }
+            }
         }
 
         private func readBackups() throws {
@@ -115,12 +131,11 @@ extension BackupCommand {
                     }
                 }
             }
+            let advice =
+                failures.isEmpty ? "" : ". `kintsugi backup create --full` makes one that shares nothing with it"
+            if self.id == nil { failures += try Self.damageOfArchives(in: repository) }
             self.record(failures, of: source, since: started)
-            guard failures.isEmpty else {
-                throw BackupError(
-                    "\(failures.joined(separator: "; ")). `kintsugi backup create --full` makes one that shares nothing with it"
-                )
-            }
+            guard failures.isEmpty else { throw BackupError(failures.joined(separator: "; ") + advice) }
             if self.target.json { print(encoded(["backups": rows])) }
         }
     }

@@ -40,6 +40,9 @@ struct RecoverCommand: ParsableCommand {
         guard self.survivors.isEmpty == (self.archive.from != nil) else {
             throw ValidationError("Give either --survivors or --from.")
         }
+        guard self.archive.from != nil || !self.archive.moment.isGiven && !self.archive.noFence else {
+            throw ValidationError("--at, --before and --no-fence need --from.")
+        }
     }
 
     func run() throws {
@@ -60,6 +63,8 @@ struct RecoverCommand: ParsableCommand {
             self.report(best, findings, address: settings[.redisListen])
         } catch let refused as DirectoryRefused {
             throw CommandFailure(code: 73, message: refused.description)
+        } catch let code as ExitCode {
+            throw code
         } catch let failure as CommandFailure {
             throw failure
         } catch {
@@ -82,8 +87,11 @@ struct RecoverCommand: ParsableCommand {
         let masterKey = ([best] + all).compactMap(\.clusterKey).first.map(S3Key.init(clusterKey:))
         for survivor in all { draft.offer(survivor.authority) }
         let catalog = try CatalogSalvage(draft, strategy: best.strategy, derivedMasterKey: masterKey)
+        let backups = SurvivorBackups(catalog.backups)
+        findings.warnings = backups.warnings(for: all, of: best.identity.cluster)
         catalog.complete(
-            &draft, loss: "recovered from the surviving disks: writes that only the lost nodes had are missing")
+            &draft, loss: "recovered from the surviving disks: writes that only the lost nodes had are missing",
+            then: [backups.command()])
         if !catalog.keepsMasterKey {
             findings.warnings.append(
                 "No survivor's seed can be read, so the S3 master key changes: see `kintsugi files env`.")

@@ -24,10 +24,13 @@ struct BatchWalk {
         /// The replay has every change up to this time.
         fileprivate(set) var reached: WallTime
         fileprivate var isOver = false
+        fileprivate var hasStopped = false
 
         /// False if the archive is damaged on the way.
         var isComplete: Bool {
-            self.part.limit.map { self.reached >= $0 } ?? (self.replay.position.index >= self.part.chain.tip.index)
+            guard self.part.stop == nil else { return self.hasStopped }
+            return self.part.limit.map { self.reached >= $0 }
+                ?? (self.replay.position.index >= self.part.chain.tip.index)
         }
 
         /// The moment that its state is of.
@@ -46,20 +49,21 @@ struct BatchWalk {
     }
 
     mutating func walk(_ archive: StoredArchive, in repository: Repository, progress: (Int) throws -> Void) throws {
-        guard let first = self.runs.map(\.part.backup.bases.firstBatch).min() else { return }
+        guard let first = self.runs.map(\.part.backup.bases.firstBatch).min(), first <= archive.lastBatch else {
+            return
+        }
         var expected = first
-        for name in try repository.batches(of: archive.name, from: first) where name.number <= archive.lastBatch {
-            if self.runs.allSatisfy(\.isOver) { break }
+        try repository.forEachBatch(of: archive.name, in: first...archive.lastBatch) { name, read in
             if name.number > expected, self.damage == nil { self.damage = BackupError("batch \(expected) is missing") }
             expected = name.number + 1
-            let batch: Batch
-            do { batch = try repository.batch(name) } catch let error as BackupError where error.isDamage {
-                self.damage = self.damage ?? error
-                continue
+            switch read {
+            case .failure(let damage): self.damage = self.damage ?? damage
+            case .success(let batch):
+                for stretch in batch.stretches { try self.take(stretch) }
+                for chain in batch.index?.chains ?? [] { self.follow(chain) }
+                try progress(batch.stretches.reduce(0) { $0 + $1.body.count })
             }
-            for stretch in batch.stretches { try self.take(stretch) }
-            for chain in batch.index?.chains ?? [] { self.follow(chain) }
-            try progress(batch.stretches.reduce(0) { $0 + $1.body.count })
+            return !self.runs.allSatisfy(\.isOver)
         }
     }
 
@@ -73,6 +77,7 @@ struct BatchWalk {
         if !isWithinLimit, let limit = run.part.limit {
             self.runs[at].reached = limit
             self.runs[at].isOver = true
+            self.runs[at].hasStopped = true
         } else {
             self.advance(at, to: run.replay.position == stretch.to ? stretch.until : run.replay.time)
         }
@@ -94,6 +99,8 @@ struct BatchWalk {
         let reached = max(run.reached, time, hasEnded ? chain.until : time)
         self.runs[at].reached = reached
         self.runs[at].isOver =
-            hasEnded || run.part.limit.map { reached.nanoseconds >= $0.nanoseconds + Self.margin } == true
+            hasEnded
+            || run.part.stop == nil
+                && run.part.limit.map { reached.nanoseconds >= $0.nanoseconds + Self.margin } == true
     }
 }
