@@ -8,9 +8,9 @@ import time
 import pytest
 from botocore.exceptions import ClientError
 
-from harness.nodes import NODES, eventually
+from harness.nodes import NODES, Cluster, eventually
 from harness.spaces import Bucket
-from harness.testing import BINARY, three_nodes
+from harness.testing import BINARY, PORT, three_nodes
 
 ENCRYPTED = ["--encrypted-volume", "on"]
 
@@ -102,3 +102,34 @@ def test_aes256_needs_the_setting_on_every_node(tmp_path):
         cluster.flags = []
         cluster.start(3)
         eventually("the claim to end", lambda: not any(reported(node) for node in NODES))
+
+
+@pytest.fixture
+def page(tmp_path):
+    with Cluster(BINARY, tmp_path, PORT, ENCRYPTED) as cluster:
+        cluster.start(*NODES)
+        cluster.ask("space", "create", "data", "--kind", "files")
+        s3, name = Bucket(cluster, "data").client(1), {"Bucket": "data", "Key": "page"}
+        s3.put_object(**name, Body=b"text", CacheControl="max-age=60")
+        yield s3, name
+
+
+def test_a_copy_onto_itself_needs_only_one_change(page):
+    s3, name = page
+    with pytest.raises(ClientError, match="InvalidRequest"):
+        s3.copy_object(**name, CopySource=name)
+    for change in [{"StorageClass": "STANDARD"}, {"ServerSideEncryption": "AES256"}, {"WebsiteRedirectLocation": "/a"}]:
+        s3.copy_object(**name, CopySource=name, **change)
+    found = s3.get_object(**name)
+    assert [found["Body"].read(), found["CacheControl"], found["WebsiteRedirectLocation"]] == [
+        b"text",
+        "max-age=60",
+        "/a",
+    ]
+
+
+def test_not_modified_says_how_long_to_cache(page):
+    s3, name = page
+    with pytest.raises(ClientError, match="304") as answer:
+        s3.get_object(**name, IfNoneMatch=s3.head_object(**name)["ETag"])
+    assert answer.value.response["ResponseMetadata"]["HTTPHeaders"]["cache-control"] == "max-age=60"

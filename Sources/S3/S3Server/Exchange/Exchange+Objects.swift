@@ -54,11 +54,14 @@ extension Exchange {
         }
         let found = try await self.lookAtTarget(range, limit: isHead ? 0 : S3Service.pieceBytes, in: bucket)
         guard ranged == nil || ranged == found.file.number else { throw FilesFailure.refused(.changed) }
+        let metadata = ObjectMetadata(found.file.metadata)
         do throws(S3Error) { try self.request.checkRead(of: found.file) } catch {
             guard error.status == .notModified else { throw error }
-            return try await self.answer(.notModified, Self.identity(of: found.file))
+            let caching = try self.overriding(metadata.headers(withChecksum: false)).filter {
+                ["cache-control", "expires"].contains($0.0)
+            }
+            return try await self.answer(.notModified, Self.identity(of: found.file) + caching)
         }
-        let metadata = ObjectMetadata(found.file.metadata)
         // The checksum is the whole object's: clients would compare it with the part that they get.
         let wantsChecksum = self.request.header("x-amz-checksum-mode")?.uppercased() == "ENABLED"
         let ofPart = wantsChecksum ? part.flatMap { metadata.checksumHeaders(ofPart: $0) } : nil
@@ -70,14 +73,7 @@ extension Exchange {
         headers += ofPart ?? []
         headers.append(("accept-ranges", "bytes"))
         if let partCount { headers.append(("x-amz-mp-parts-count", "\(partCount)")) }
-        for name in Route.overridableHeaders {
-            guard let value = self.request.value("response-\(name)") else { continue }
-            guard !value.hasControlCharacters else {
-                throw S3Error.invalidArgument("response-\(name) is not valid as a header.")
-            }
-            headers.removeAll { $0.0 == name }
-            headers.append((name, value))
-        }
+        headers = try self.overriding(headers)
         if range != .all {
             let last = found.offset + found.length - 1
             headers.append(("content-range", "bytes \(found.offset)-\(last)/\(found.file.size)"))
@@ -107,6 +103,19 @@ extension Exchange {
         }
         try await self.hold(found, in: bucket) { next in try await chunks.read(in: group, next, write) }
         try await self.end()
+    }
+
+    private func overriding(_ headers: [(String, String)]) throws(S3Error) -> [(String, String)] {
+        var headers = headers
+        for name in Route.overridableHeaders {
+            guard let value = self.request.value("response-\(name)") else { continue }
+            guard !value.hasControlCharacters else {
+                throw S3Error.invalidArgument("response-\(name) is not valid as a header.")
+            }
+            headers.removeAll { $0.0 == name }
+            headers.append((name, value))
+        }
+        return headers
     }
 
     /// GetObjectAttributes: as many of them as the client names.
@@ -235,12 +244,16 @@ extension Exchange {
         let new = try ObjectMetadata(self.request.headers, acl: try await self.initialACL())
         // A copy does not inherit the ACL.
         metadata.acl = new.acl
+        let redirect = "x-amz-website-redirect-location"
+        if let location = new[redirect] { metadata[redirect] = location }
         if replaces {
             let old = metadata
             metadata = new
             for (name, value) in old.lines where name.hasPrefix("x-amz-checksum-") { metadata[name] = value }
             metadata["x-amz-tagging"] = old["x-amz-tagging"]
-        } else if source.group == bucket.group, source.snapshot == 0, found.name == ObjectName(self.request.key) {
+        } else if source.group == bucket.group, source.snapshot == 0, found.name == ObjectName(self.request.key),
+            ["x-amz-storage-class", redirect, Self.encryptionHeader].allSatisfy({ self.request.header($0) == nil })
+        {
             throw S3Error.invalidRequest(
                 "This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata, storage class, website redirect location or encryption attributes."
             )
