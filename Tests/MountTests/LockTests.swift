@@ -52,7 +52,10 @@ struct LockTests {
         try self.a.write([1, 2])
         try self.a.lock(weaker)
         try self.b.lock(F_RDLCK)
-        #expect(self.b.kernel.notices.all.withLock { $0.last } == .contentsNow(node: self.b.node))
+        #expect(
+            self.b.kernel.notices.all.withLock { $0.suffix(2) } == [
+                .contents(node: self.b.node), .contents(node: self.b.node),
+            ])
         #expect(try self.b.read() == [1, 2])
     }
 

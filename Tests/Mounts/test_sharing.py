@@ -13,7 +13,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import redis
 
-from harness.nodes import ENVIRONMENT, HOST, NODES, Cluster, eventually
+from harness.mounts import mounted
+from harness.nodes import HOST, NODES, Cluster, eventually
 from harness.spaces import Bucket
 from harness.testing import BINARY, PORT
 
@@ -21,23 +22,6 @@ from harness.testing import BINARY, PORT
 A_SECOND = 1.2
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="mounts need root")
-
-
-@contextlib.contextmanager
-def mounted(cluster, name, order):
-    path = cluster.folder / name
-    path.mkdir()
-    key = cluster.ask("files", "env")
-    endpoints = ",".join(f"http://{cluster.address(node, 's3')}" for node in order)
-    subprocess.run(
-        [BINARY, "mount", "data", path, "--endpoint", endpoints, "--log", f"{path}.log", "--wait", "120"],
-        env=ENVIRONMENT | {"AWS_ACCESS_KEY_ID": key["access_key"], "AWS_SECRET_ACCESS_KEY": key["secret_key"]},
-        check=True,
-    )
-    try:
-        yield path
-    finally:
-        subprocess.run(["umount", "--lazy", path], check=True)
 
 
 @pytest.fixture(scope="module")
@@ -273,6 +257,75 @@ def test_an_open_misses_no_replacement_of_a_file_with_two_names(mounts):
         here.unlink()
         here.write_text(str(turn + 1))
     assert [there.with_name(f"link{turn}").read_text() for turn in range(5)] == list("01234")
+
+
+def test_extended_attributes_are_at_most_a_second_old(mounts):
+    here, there = (mount / "file" for mount in mounts)
+    here.touch()
+    assert os.listxattr(there) == []
+    os.setxattr(here, "user.state", b"done")
+    time.sleep(A_SECOND)
+    assert os.listxattr(there) == ["user.state"]
+
+
+def test_descriptors_from_before_and_after_a_rename_share_the_file(mounts):
+    one, other = mounts
+    (one / "old").write_text("one")
+    with (other / "old").open("rb", buffering=0) as reader:
+        assert reader.read() == b"one"
+        (one / "old").rename(one / "new")
+        with (other / "new").open("r+b", buffering=0) as writer:
+            assert os.path.sameopenfile(reader.fileno(), writer.fileno())
+            writer.write(b"two, three")
+            eventually("the write", lambda: os.pread(reader.fileno(), 99, 0) == b"two, three")
+        with open(f"/proc/self/fd/{reader.fileno()}") as again:
+            assert again.read() == "two, three"
+
+
+def test_without_the_name_cache_a_path_never_leads_to_a_renamed_directory(cluster, mounts):
+    here = mounts[0] / "work"
+    here.mkdir()
+    with mounted(cluster, "uncached", NODES, "--no-name-cache") as root:
+        there = root / mounts[0].name / "work"
+        assert there.is_dir()
+        here.rename(here.with_name("done"))
+        here.mkdir()
+        subprocess.run(["touch", "made"], cwd=there, check=True)
+    assert os.listdir(here) == ["made"]
+
+
+def test_a_mount_stays_with_its_bucket(cluster, s3, tmp_path):
+    s3.create_bucket(Bucket="books")
+    cluster.ask("backup", "create", str(tmp_path), "--space", "books")
+    with mounted(cluster, "books", NODES, space="books") as root:
+        log = os.open(root / "log", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+        number = os.fstat(log).st_ino
+        cluster.ask("backup", "restore", str(tmp_path), "--space", "books", "--replace")
+        with mounted(cluster, "restored", NODES, space="books") as restored:
+            (restored / "invoice").touch()
+            # This protects it from mounts of earlier releases.
+            assert (restored / "invoice").stat().st_ino > number + 1000
+        os.write(log, b"line")
+        with pytest.raises(OSError, match="No such device"):
+            os.close(log)
+        assert "mount again" in root.with_suffix(".log").read_text()
+
+
+def test_programs_wait_at_the_same_time(cluster, mounts):
+    (mounts[0] / "page").touch()
+    programs, seconds = 16, 3
+    with mounted(cluster, "impatient", [3], "--wait", str(seconds)) as root:
+        page = os.open(root / mounts[0].name / "page", os.O_PATH)
+
+        def read(_):
+            with pytest.raises(OSError, match="Input/output"):
+                os.open(f"/proc/self/fd/{page}", os.O_RDONLY)
+
+        with dead(cluster, 3), ThreadPoolExecutor(programs) as pool:
+            began = time.monotonic()
+            list(pool.map(read, range(programs)))
+            assert seconds <= time.monotonic() - began < programs * seconds / 2
+        os.close(page)
 
 
 def is_refused(file):

@@ -1,5 +1,6 @@
 import CFuse
 import Files
+import Glibc
 
 /// What a file system says of a file beside its contents. Kept among the object's metadata under the names that rclone and s3fs
 /// use too, so each shows what another has written.
@@ -114,6 +115,14 @@ package struct Attributes: Hashable, Sendable {
     static func pieces(in metadata: [UInt8]) -> Int {
         let line = Self.lines(metadata).first { $0.starts(with: Self.pieces.utf8) }
         return line.flatMap { Int(String(decoding: $0.dropFirst(Self.pieces.utf8.count), as: UTF8.self)) } ?? 1
+    }
+
+    func allowOpening(_ flags: Int32, by user: UInt32, in groups: [UInt32]) -> Bool {
+        let reads = flags & O_ACCMODE != O_WRONLY
+        let writes = flags & O_ACCMODE != O_RDONLY || flags & O_TRUNC != 0
+        let needed: UInt32 = (reads ? 4 : 0) | (writes ? 2 : 0)
+        let shift: UInt32 = user == self.user ? 6 : groups.contains(self.group) ? 3 : 0
+        return user == 0 || (self.mode >> shift) & needed == needed
     }
 
     /// As the kernel has them.

@@ -1,4 +1,5 @@
 import Glibc
+import Replication
 
 /// The program that waits for an answer. The kernel keeps it until there is one, also where it was killed:
 ///
@@ -9,16 +10,26 @@ import Glibc
 enum Caller {
     /// 0: none, as for what the mount does by itself.
     @TaskLocal static var thread: UInt32 = 0
+    /// When the kernel passed the call on, by `MountClock.system`.
+    @TaskLocal static var began: Nanoseconds?
 
     /// Every signal that ends a program comes to its threads as SIGKILL.
     static var isKilled: Bool {
-        guard Self.thread != 0, let file = fopen("/proc/\(Self.thread)/status", "r") else { return false }
+        (Self.status("SigPnd:").first.flatMap { UInt64($0, radix: 16) } ?? 0) & 1 << UInt64(SIGKILL - 1) != 0
+    }
+
+    /// The supplementary ones, if they can be read.
+    static var groups: [UInt32] { Self.status("Groups:").compactMap { UInt32($0) } }
+
+    private static func status(_ label: String) -> [Substring] {
+        guard Self.thread != 0, let file = fopen("/proc/\(Self.thread)/status", "r") else { return [] }
         defer { fclose(file) }
-        var line = [CChar](repeating: 0, count: 256)
-        while fgets(&line, Int32(line.count), file) != nil {
-            guard strncmp(line, "SigPnd:", 7) == 0 else { continue }
-            return strtoull(Array(line[7...]), nil, 16) & 1 << UInt64(SIGKILL - 1) != 0
+        var (line, room): (UnsafeMutablePointer<CChar>?, Int) = (nil, 0)
+        defer { free(line) }
+        while getline(&line, &room, file) > 0, let line {
+            let words = String(cString: line).split(whereSeparator: \.isWhitespace)
+            if words.first == label[...] { return Array(words.dropFirst()) }
         }
-        return false
+        return []
     }
 }

@@ -28,7 +28,7 @@ final class FeedFollower: MountStore {
     private let onChanges: @Sendable (NameCache.Staleness) -> Void
     private let state = Mutex(State())
 
-    /// - Parameter onChanges: is called once the cache has dropped what they concern.
+    /// - Parameter onChanges: is called before anybody sees the cache without what they concern.
     init(
         _ store: any MountStore, uptime: @escaping @Sendable () -> Nanoseconds,
         onChanges: @escaping @Sendable (NameCache.Staleness) -> Void
@@ -58,17 +58,19 @@ final class FeedFollower: MountStore {
         return self.inspect { cache in cache.expiry(at: now).flatMap { expiry in body(cache).map { ($0, expiry) } } }
     }
 
+    /// Whether the cache may answer.
+    var isTimely: Bool { self.recall { _ in true } != nil }
+
     private func inquiry(for wants: [FeedWant]) -> NameCache.Inquiry {
         let now = self.uptime()
         return self.inspect { $0.inquiry(for: wants, at: now) }
     }
 
     private func take(_ answer: FeedAnswer, to inquiry: NameCache.Inquiry) {
-        let staleness = self.state.withLock { state in
+        self.state.withLock { state in
             state.mark = answer.mark
-            return state.cache.take(answer, to: inquiry)
+            self.onChanges(state.cache.take(answer, to: inquiry))
         }
-        self.onChanges(staleness)
     }
 
     private func distrust() { self.state.withLock { $0.cache.distrust() } }
@@ -83,8 +85,8 @@ final class FeedFollower: MountStore {
         guard let (findings, place, isFirst) = self.join(wants) else { return try self.askNow(wants) }
         if isFirst { self.askForWaiting() }
         do throws(PosixError) { return Array(try findings.get()[place]) } catch {
-            // It may be another's program that was killed.
-            guard error.code == EINTR, !isFirst, !Caller.isKilled else { throw error }
+            // It may be another's program that was killed, or has waited for long enough.
+            guard error.isUncertain, !isFirst, !Caller.isKilled else { throw error }
             return try self.askNow(wants)
         }
     }

@@ -37,7 +37,7 @@ package final class FuseDevice: Sendable {
             notifier.start(name: "mount notices") {
                 while let (notice, told) = queue.next() {
                     self.tell(notice)
-                    told?.raise()
+                    told?()
                 }
             }
             return notifier
@@ -64,7 +64,10 @@ package final class FuseDevice: Sendable {
             }
             guard let request = FuseRequest(UnsafeRawBufferPointer(rebasing: room[..<count])) else { continue }
             if case .interrupt(let id) = request.operation { self.interrupt(id) }
-            self.send(Caller.$thread.withValue(request.thread) { answer(request) }, to: request.id, of: request.thread)
+            let reply = Caller.$began.withValue(MountClock.system.uptime()) {
+                Caller.$thread.withValue(request.thread) { answer(request) }
+            }
+            self.send(reply, to: request.id, of: request.thread)
         }
     }
 
@@ -73,6 +76,9 @@ package final class FuseDevice: Sendable {
         case .none: break
         case .failure(let code): self.write(id: id, error: -code, [])
         case .bytes(let bytes): self.write(id: id, error: 0, bytes)
+        case .after(let notice, let finish):
+            // Behind the earlier ones: the kernel ignores the answer to a getattr that a notice overtakes.
+            self.notices.add(notice) { self.send(finish(), to: id, of: thread) }
         case .later(let work):
             let isAdmitted = self.waiting.withLock { waiting in
                 guard waiting.isInterrupted.count < Self.maxWaiting else { return false }
@@ -119,32 +125,33 @@ package final class FuseDevice: Sendable {
     /// request that this comes from.
     package func notify(_ notice: FuseNotice) {
         switch notice {
-        case .attributes: self.tell(notice)
+        case .attributes, .end, .surplus: self.tell(notice)
         case .contents: self.notices.add(notice)
         case .names: self.nameNotices.add(notice)
-        case .contentsNow:
-            // Behind the earlier ones. The kernel ignores the answer to a getattr that a notice overtakes, and reads up to the old size.
-            let told = Signal()
-            self.notices.add(notice, told: told)
-            told.wait()
         }
     }
 
     private func tell(_ notice: FuseNotice) {
         switch notice {
         case .attributes(let node): self.invalidate(node, from: -1)
-        case .contents(let node), .contentsNow(let node): self.invalidate(node, from: 0)
-        case .names(let names): names.forEach(self.expire)
+        case .contents(let node): self.invalidate(node, from: 0)
+        case .names(let names): for name in names { self.invalidate(name, flags: Self.expireOnly) }
+        case .surplus(let names): for name in names { self.invalidate(name, flags: 0) }
+        case .end(let node, let offset, let byte):
+            let what = fuse_notify_store_out(nodeid: node, offset: offset, size: 1, padding: 0)
+            self.write(id: 0, error: Int32(FUSE_NOTIFY_STORE.rawValue), [UInt8](value: what) + [byte])
+            // Only the size is to stay.
+            self.invalidate(node, from: Int64(clamping: offset))
         }
     }
 
     /// `FUSE_EXPIRE_ONLY`: the name is looked up before its next use. Linux before 6.2 drops it instead.
     private static let expireOnly: UInt32 = 1
 
-    private func expire(_ name: FuseNotice.Name) {
+    private func invalidate(_ name: FuseNotice.Name, flags: UInt32) {
         var what = [UInt8](value: name.parent)
         what.append(value: UInt32(name.name.count))
-        what.append(value: Self.expireOnly)
+        what.append(value: flags)
         self.write(id: 0, error: Int32(FUSE_NOTIFY_INVAL_ENTRY.rawValue), what + name.name + [0])
     }
 
@@ -158,12 +165,17 @@ package final class FuseDevice: Sendable {
 private final class NoticeQueue: @unchecked Sendable {
     private let lock = Lock()
     private let signal = Signal()
-    private var notices: [(FuseNotice, told: Signal?)] = []
+    private var notices: [(FuseNotice, told: (@Sendable () -> Void)?)] = []
     private var isEnded = false
 
-    func add(_ notice: FuseNotice, told: Signal? = nil) {
-        self.lock.withLock { if self.isEnded { told?.raise() } else { self.notices.append((notice, told)) } }
-        self.signal.raise()
+    func add(_ notice: FuseNotice, told: (@Sendable () -> Void)? = nil) {
+        self.lock.withLock {
+            // A writer can outrun the kernel.
+            let isWaiting = told == nil && self.notices.suffix(8).contains { $0.0 == notice }
+            guard !self.isEnded, !isWaiting else { return }
+            self.notices.append((notice, told))
+            self.signal.raise()
+        }
     }
 
     func end() {
@@ -171,7 +183,7 @@ private final class NoticeQueue: @unchecked Sendable {
         self.signal.raise()
     }
 
-    func next() -> (FuseNotice, told: Signal?)? {
+    func next() -> (FuseNotice, told: (@Sendable () -> Void)?)? {
         while true {
             self.signal.wait()
             let (notice, isEnded) = self.lock.withLock {

@@ -8,6 +8,8 @@ package enum FuseReply: Sendable {
     case bytes([UInt8])
     /// A lock request, which needs a thread of its own: it may wait for other requests.
     case later(@Sendable (_ isInterrupted: () -> Bool) -> FuseReply)
+    /// Once the kernel has taken the notice, for which it may need the answers to other requests.
+    case after(FuseNotice, @Sendable () -> FuseReply)
 
     static let done = FuseReply.bytes([])
 

@@ -8,10 +8,12 @@ final class FileHandle: Sendable {
     /// The node's count when the file was opened.
     let losses: Int
     let isWriter: Bool
+    let writesPages: Bool
 
-    init(losses: Int, isWriter: Bool) {
+    init(losses: Int, isWriter: Bool, writesPages: Bool) {
         self.losses = losses
         self.isWriter = isWriter
+        self.writesPages = writesPages
     }
 }
 

@@ -16,21 +16,23 @@ final class KernelNames: Sendable {
 
     static let validity = Nanoseconds.seconds(24 * 3600)
 
-    private let tree: Tree
+    private let inodes = Mutex(KernelInodes())
     private let notify: @Sendable (FuseNotice) -> Void
     private let repeats = Mutex(Repeats())
 
-    init(_ tree: Tree, notify: @escaping @Sendable (FuseNotice) -> Void) {
-        self.tree = tree
-        self.notify = notify
+    init(notify: @escaping @Sendable (FuseNotice) -> Void) { self.notify = notify }
+
+    subscript(id: UInt64) -> KernelInodes.Inode? { self.with { $0[id] } }
+
+    func with<Value: Sendable>(_ body: (inout KernelInodes) -> Value) -> Value { self.inodes.withLock { body(&$0) } }
+
+    /// The kernel lets go of inodes by itself only when the machine is short of memory.
+    func trim(to limit: Int = 1 << 16) {
+        let names = self.with { $0.surplus(over: limit) }
+        if !names.isEmpty { self.notify(.surplus(names)) }
     }
 
-    func expire(after staleness: NameCache.Staleness) {
-        switch staleness {
-        case .changes(let changes): if !changes.isEmpty { self.expire(self.tree.namesOfFiles(outdatedBy: changes)) }
-        case .everything: self.expire(self.tree.namesOfFiles)
-        }
-    }
+    func expire(after staleness: NameCache.Staleness) { self.expire(self.with { $0.take(staleness) }) }
 
     func expire(_ names: [FuseNotice.Name]) {
         guard !names.isEmpty else { return }

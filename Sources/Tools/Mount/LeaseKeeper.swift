@@ -18,6 +18,8 @@ final class LeaseKeeper: Sendable {
         var leftovers: [Leftover] = []
         var ticks = 0
         var idleTicks = 0
+        /// Of the last ticks, oldest first.
+        var marks: [UInt64] = []
     }
 
     /// A change was refused because its lease has ended. Programs get `EIO`.
@@ -122,11 +124,7 @@ final class LeaseKeeper: Sendable {
         }
     }
 
-    func closed(_ inode: UInt64, lingers: Bool = false) {
-        self.state.withLock { $0.files.close(inode, lingers: lingers) }
-    }
-
-    func isOpen(_ inode: UInt64) -> Bool { self.state.withLock { $0.files.contains(inode) } }
+    func closed(_ inode: UInt64) { self.state.withLock { $0.files.close(inode) } }
 
     func hasLapsed(_ inode: UInt64) -> Bool {
         self.state.withLock { $0.files.hasLapsed(inode, lease: $0.lease.number) }
@@ -203,6 +201,7 @@ final class LeaseKeeper: Sendable {
 
     /// Once a second.
     func tick() {
+        let mark = self.store.mark.map(self.delay)
         let (lease, isDue, isIdle) = self.state.withLock { state in
             state.ticks += 1
             let lease = state.lease.number
@@ -213,12 +212,20 @@ final class LeaseKeeper: Sendable {
             }
             return (lease, state.ticks % Self.ticksPerRenewal == 0 && !state.lease.hasLostLocks, state.files.isEmpty)
         }
-        if let lease, let mark = self.store.mark {
+        if let lease, let mark {
             if !self.endIfIdle(lease), isDue { try? self.sendReports(seen: mark, under: lease) }
         } else if let lease, isDue, !isIdle {
             _ = try? self.send(.renewLease, under: lease)
         }
         try? self.clearLeftovers()
+    }
+
+    /// Reports lag by two ticks, so that a file outlasts the way from its lookup to the call that the lookup was for.
+    private func delay(_ mark: UInt64) -> UInt64 {
+        self.state.withLock { state in
+            state.marks = state.marks.suffix(2) + [mark]
+            return state.marks.min() ?? mark
+        }
     }
 
     private func sendReports(seen mark: UInt64, under lease: UInt64) throws(PosixError) {

@@ -5,19 +5,28 @@ import Replication
 
 /// Attributes, and what directories hold.
 extension MountedSpace {
-    func getattr(_ node: Node) throws(PosixError) -> fuse_attr_out {
+    func getattr(_ node: Node, _ id: UInt64) throws(PosixError) -> fuse_attr_out {
         try node.lock.withLock { () throws(PosixError) in
-            var expiry: Nanoseconds?
             // What is written here and nowhere else yet is known here alone.
-            do throws(PosixError) {
-                guard !node.isDirty else { return self.answer(node) }
-                if self.feed.isFollowing { expiry = try self.recall(node) } else { try self.refresh(node) }
-            } catch {
-                // The cluster does not keep a deleted directory or pipe for those who have it open.
-                guard error.code == ESTALE, node.file?.status?.links == 0, !self.tree.isNamed(node) else { throw error }
-            }
+            let expiry = node.isDirty ? nil : try self.update(node, id)
+            try self.recallPath(to: node, id)
             return self.answer(node, until: expiry)
         }
+    }
+
+    /// As `recall`, for any mount; with the node's lock.
+    @discardableResult
+    func update(_ node: Node, _ id: UInt64) throws(PosixError) -> Nanoseconds? {
+        do throws(PosixError) {
+            if self.feed.isFollowing { return try self.recall(node) }
+            try self.refresh(node)
+        } catch {
+            // The cluster does not keep a deleted directory or pipe for those who have it open.
+            let wasDeletedHere = node.file?.status?.links == 0 && !self.tree.isNamed(node)
+            let wasJustLookedUp = node.openCount == 0 && self.kernel[id]?.keptNames.isEmpty == true
+            guard error.code == ESTALE, wasDeletedHere || wasJustLookedUp else { throw error }
+        }
+        return nil
     }
 
     private func answer(_ node: Node, until expiry: Nanoseconds? = nil) -> fuse_attr_out {
@@ -25,10 +34,10 @@ extension MountedSpace {
         return fuse_attr_out(attr_valid: seconds, attr_valid_nsec: nanoseconds, dummy: 0, attr: self.attr(node))
     }
 
-    func setattr(_ node: Node, _ change: fuse_setattr_in) throws(PosixError) -> fuse_attr_out {
+    func setattr(_ node: Node, _ id: UInt64, _ change: fuse_setattr_in) throws(PosixError) -> fuse_attr_out {
         try node.lock.withLock { () throws(PosixError) in
             func has(_ flag: Int32) -> Bool { change.valid & UInt32(flag) != 0 }
-            if has(FATTR_SIZE) { try self.resize(node, to: change.size, isOpen: has(FATTR_FH)) }
+            if has(FATTR_SIZE) { try self.resize(node, id, to: change.size, isOpen: has(FATTR_FH)) }
             let old = node.attributes
             self.setAttributes(change, of: node)
             // With what was written, if somebody has yet to close the file.
@@ -71,22 +80,23 @@ extension MountedSpace {
     }
 
     /// The change is committed with the write that causes it.
-    func dropSetIDBits(of node: Node) {
+    func dropSetIDBits(of node: Node, _ id: UInt64) {
         node.lock.withLock {
             let mode = node.attributes.mode
             let bits = mode & (mode & S_IXGRP == 0 ? S_ISUID : S_ISUID | S_ISGID)
             guard bits != 0 else { return }
             node.attributes.mode &= ~bits
             node.newFields.insert(.mode)
-            self.notify(.attributes(node: node.id))
+            self.notify(.attributes(node: id))
         }
     }
 
-    private func resize(_ node: Node, to size: UInt64, isOpen: Bool) throws(PosixError) {
+    private func resize(_ node: Node, _ id: UInt64, to size: UInt64, isOpen: Bool) throws(PosixError) {
         guard !node.isDirectory else { throw PosixError(EISDIR) }
         guard size <= Self.maxSize else { throw PosixError(EFBIG) }
+        if !isOpen { try self.confirmPath(to: node, id) }
         if !isOpen || self.hasLease, !node.isDirty {
-            try self.refresh(node, byName: !isOpen && self.tree.isNamed(node))
+            try self.refresh(node, byName: !isOpen && !self.feed.isFollowing && self.tree.isNamed(node))
         }
         try self.prepareChange(of: node)
         if node.image == nil { node.image = FileImage(objectSize: node.file?.size ?? 0) }
@@ -96,6 +106,7 @@ extension MountedSpace {
                 node.image = nil
             }
         }
+        self.noteForeignChange(of: node, sizes: (node.size, size), origin: id)
         node.image?.resize(to: size)
         node.newFields.insert(.modified)
         // A truncation by name is a version of its own.

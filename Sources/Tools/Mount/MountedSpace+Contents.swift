@@ -10,54 +10,26 @@ extension MountedSpace {
 
     // MARK: Opening and closing
 
-    func open(_ node: Node, _ flags: UInt32) throws(PosixError) -> fuse_open_out {
+    func open(_ node: Node, _ id: UInt64, _ flags: UInt32) throws(PosixError) -> fuse_open_out {
         let isWriter = Int32(bitPattern: flags) & O_ACCMODE != O_RDONLY || Int32(bitPattern: flags) & O_TRUNC != 0
         if isWriter, self.options.isReadOnly { throw PosixError(EROFS) }
         return try node.lock.withLock { () throws(PosixError) in
             defer { if node.openCount == 0 { self.keeper.closed(node.number) } }
-            node.isBeingOpened = true
-            defer { node.isBeingOpened = false }
-            // The kernel may have found the node by a name that is another file's by now.
-            let byName = self.repeatedOpens.end() != node.id && self.tree.isNamed(node)
-            if byName { try self.confirmAllNames(of: node) }
             let truncates = Int32(bitPattern: flags) & O_TRUNC != 0
             let reads = Int32(bitPattern: flags) & O_ACCMODE != O_WRONLY && !truncates
-            do throws(PosixError) { try self.hold(node, byName: byName, reads: reads) } catch {
-                if error.code == ESTALE, self.hasLease { self.repeatedOpens.expect(self.tree.shownName(of: node)) }
-                throw error
-            }
+            try self.holdByPath(node, id, reads: reads)
             if truncates { try self.prepareChange(of: node) }
             if node.image == nil { node.image = FileImage(objectSize: node.file?.size ?? 0) }
             if isWriter { node.lastTag = nil }
-            if truncates { node.image?.empty() }
-            let opened = self.opened(node, flags, isWriter: isWriter)
+            if truncates {
+                self.noteForeignChange(of: node, sizes: (node.size, 0), origin: id)
+                node.image?.empty()
+            }
+            let opened = self.opened(node, id, flags, isWriter: isWriter)
             // Committed later, it would erase what other mounts write in between. `close` and `fsync` report a failure.
             if truncates, self.hasLease { try? self.commit(node) }
             return opened
         }
-    }
-
-    /// See `RepeatedOpens`.
-    func lookupAndHold(_ shownName: [UInt8], in parent: Node) throws(PosixError) -> fuse_entry_out {
-        self.repeatedOpens.end()
-        for _ in 0..<10 {
-            let entry = try self.lookup(shownName, in: parent)
-            let node = try self.node(entry.nodeid)
-            if node.isDirectory { return entry }
-            do throws(PosixError) {
-                try node.lock.withLock { () throws(PosixError) in
-                    defer { if node.openCount == 0 { self.keeper.closed(node.number, lingers: true) } }
-                    try self.hold(node, byName: false)
-                }
-                // The kernel may look the name up once more.
-                self.repeatedOpens.expect(shownName, held: node.id)
-                return entry
-            } catch {
-                self.tree.forget(node.id, lookups: 1)
-                guard error.code == ESTALE else { throw error }
-            }
-        }
-        throw PosixError(ESTALE)
     }
 
     /// Refreshes the node, and has the cluster keep the file; with the node's lock.
@@ -86,12 +58,12 @@ extension MountedSpace {
     }
 
     /// The kernel keeps what it has in memory only where that is what the file holds now.
-    private func opened(_ node: Node, _ flags: UInt32, isWriter: Bool) -> fuse_open_out {
+    private func opened(_ node: Node, _ id: UInt64, _ flags: UInt32, isWriter: Bool) -> fuse_open_out {
         let version = node.file?.number ?? 0
         let isKept = node.cachedVersion == version
         if !isKept {
             // Else new contents come cut to the old length.
-            self.notify(.attributes(node: node.id))
+            self.notify(.attributes(node: id))
             node.cachedVersion = version
         }
         node.openCount += 1
@@ -103,34 +75,84 @@ extension MountedSpace {
         let isDirect =
             appends && self.appendsDirectly.load(ordering: .relaxed)
             && ExtendedAttributes.value(of: Array("security.capability".utf8), in: node.file?.metadata ?? []) == nil
+        let writesPages = isWriter && !(isDirect && Int32(bitPattern: flags) & O_ACCMODE == O_WRONLY)
+        if writesPages, self.kernel[id]?.size.end == nil { self.prepareSize(of: node, id) }
+        self.kernel.with { inodes in
+            inodes[id]?.openCount += 1
+            if writesPages { inodes[id]?.pageWriters += 1 }
+        }
         return fuse_open_out(
-            fh: self.handles.add(FileHandle(losses: node.losses, isWriter: isWriter)),
+            fh: self.handles.add(FileHandle(losses: node.losses, isWriter: isWriter, writesPages: writesPages)),
             flags: (isKept ? UInt32(FOPEN_KEEP_CACHE) : 0) | (isDirect ? UInt32(FOPEN_DIRECT_IO) : 0))
     }
 
     func create(
         _ name: [UInt8], in parent: Node, mode: UInt32, _ flags: UInt32, _ owner: (user: UInt32, group: UInt32)
     ) throws(PosixError) -> (fuse_entry_out, fuse_open_out) {
-        do throws(PosixError) {
-            let (node, entry) = try self.make(name, in: parent, mode: mode, owner, opens: true)
-            return node.lock.withLock {
-                if node.image == nil { node.image = FileImage(objectSize: node.size) }
-                node.lastTag = node.file?.tag
-                return (entry, self.opened(node, flags, isWriter: true))
+        for _ in 0..<Self.maxCreations {
+            do throws(PosixError) {
+                let (node, entry) = try self.make(name, in: parent, mode: mode, owner, opens: true)
+                return node.lock.withLock {
+                    if node.image == nil { node.image = FileImage(objectSize: node.size) }
+                    node.lastTag = node.file?.tag
+                    return (entry, self.opened(node, entry.nodeid, flags, isWriter: true))
+                }
+            } catch {
+                guard error.code == EEXIST, Int32(bitPattern: flags) & O_EXCL == 0 else { throw error }
             }
-        } catch {
-            guard error.code == EEXIST, Int32(bitPattern: flags) & O_EXCL == 0 else { throw error }
-            // Somebody else made it since the kernel looked.
-            var entry = try self.lookup(name, in: parent)
-            let node = try self.node(entry.nodeid)
-            let opened = try self.open(node, flags)
+            if let opened = try self.openExisting(Name(name, in: parent), flags, owner) { return opened }
+        }
+        throw PosixError(EBUSY)
+    }
+
+    /// Others can make and remove the name as fast as they like.
+    private static let maxCreations = 100
+
+    /// Somebody else has made the file since the kernel looked. The kernel takes it for new, and checks no permission.
+    ///
+    /// - Returns: nil if it is gone again.
+    private func openExisting(_ name: Name, _ flags: UInt32, _ caller: (user: UInt32, group: UInt32))
+        throws(PosixError) -> (fuse_entry_out, fuse_open_out)?
+    {
+        var entry: fuse_entry_out
+        do throws(PosixError) { entry = try self.lookup(name.shownName, in: name.parent) } catch {
+            guard error.code == ENOENT else { throw error }
+            return nil
+        }
+        var isOpen = false
+        defer { if !isOpen { self.forget(entry.nodeid, lookups: 1) } }
+        let node = try self.node(entry.nodeid)
+        guard entry.attr.mode & Attributes.kind == Attributes.file else {
+            throw PosixError(node.isDirectory ? EISDIR : ESTALE)
+        }
+        let attributes = node.lock.withLock { node.attributes }
+        guard attributes.allowOpening(Int32(bitPattern: flags), by: caller.user, in: [caller.group] + Caller.groups)
+        else {
+            // The kernel knows more of the caller. It decides in a second attempt, unless this may be that one.
+            let now = self.clock.uptime()
+            throw PosixError(self.kernel.with { $0.isContested(name, at: now) } ? EACCES : ESTALE)
+        }
+        do throws(PosixError) {
+            let opened = try self.open(node, entry.nodeid, flags)
+            isOpen = true
             entry.attr = node.lock.withLock { self.attr(node) }
             return (entry, opened)
+        } catch {
+            guard error.code == ESTALE else { throw error }
+            return nil
         }
     }
 
+    /// A descriptor is closed. What others have written is no concern of a reader, unless it gives up a lock.
+    func flush(_ node: Node, _ handle: UInt64, by owner: FileLock.Owner) throws(PosixError) {
+        guard try self.handles.file(handle).isWriter || self.keeper.lease.owners(of: node.number).contains(owner) else {
+            return
+        }
+        try self.sync(node, handle, unlocking: [owner])
+    }
+
     /// Returns once the cluster has all that was written.
-    func flush(_ node: Node, _ handle: UInt64, unlocking owners: [FileLock.Owner]) throws(PosixError) {
+    func sync(_ node: Node, _ handle: UInt64, unlocking owners: [FileLock.Owner]) throws(PosixError) {
         try node.lock.withLock { () throws(PosixError) in try self.close(node, unlocking: owners) }
         try self.checkNothingLost(of: node, since: handle)
     }
@@ -140,11 +162,22 @@ extension MountedSpace {
     }
 
     /// The last who has it open has closed it, or what it had mapped is gone.
-    func release(_ node: Node, _ handle: UInt64) {
-        let isWriter = (try? self.handles.file(handle))?.isWriter ?? false
+    func release(_ node: Node, _ id: UInt64, _ handle: UInt64) {
+        let closed = try? self.handles.file(handle)
+        let isWriter = closed?.isWriter ?? false
         self.handles.remove(handle)
+        self.kernel.with { inodes in
+            inodes[id]?.openCount -= 1
+            if closed?.writesPages == true { inodes[id]?.pageWriters -= 1 }
+        }
         node.lock.withLock {
-            self.finish(node, unlocking: node.lockHandles.filter { $0.value == handle }.map(\.key))
+            let owners = node.lockHandles.filter { $0.value == handle }.map(\.key)
+            if node.openCount == 1 {
+                self.finish(node, unlocking: owners)
+            } else if isWriter || !owners.isEmpty {
+                // After a failure the data stays for those who still have the file open.
+                try? self.close(node, unlocking: owners)
+            }
             // What was closed is a version, also while others have the file open.
             if isWriter { node.lastTag = nil }
             node.openCount -= 1
@@ -259,15 +292,16 @@ extension MountedSpace {
     ///   - place: nil: the end.
     ///   - expected: where the kernel has it.
     func write(
-        _ node: Node, _ place: UInt64?, expected: UInt64, _ bytes: UnsafeRawBufferPointer
+        _ node: Node, _ id: UInt64, _ place: UInt64?, expected: UInt64, _ bytes: UnsafeRawBufferPointer
     ) throws(PosixError) -> fuse_write_out {
         try node.lock.withLock { () throws(PosixError) in
             guard node.image != nil else { throw PosixError(EBADF) }
             try self.prepareChange(of: node)
             let offset = place ?? node.size
             guard offset <= Self.maxSize - UInt64(bytes.count) else { throw PosixError(EFBIG) }
+            let old = node.size
             if place == nil { node.image?.append(bytes) } else { node.image?.write(bytes, at: offset) }
-            if offset != expected { self.noteForeignChange(of: node) }
+            self.noteForeignChange(of: node, sizes: (old, node.size), origin: offset == expected ? id : nil)
             if offset % 4096 != 0 { node.hasTornPages = true }
             try self.storeIfMuchIsWritten(of: node)
             return fuse_write_out(size: UInt32(bytes.count), padding: 0)
@@ -280,22 +314,24 @@ extension MountedSpace {
 
     static let maxSize = FilePatch.maxFileBytes
 
-    func allocate(_ node: Node, _ offset: UInt64, _ length: UInt64, _ mode: UInt32) throws(PosixError) {
+    func allocate(_ node: Node, _ id: UInt64, _ offset: UInt64, _ length: UInt64, _ mode: UInt32) throws(PosixError) {
         let (keepsSize, punches, zeros) = (UInt32(1), UInt32(2), UInt32(16))
         guard mode & ~(keepsSize | punches | zeros) == 0 else { throw PosixError(EOPNOTSUPP) }
         guard length <= Self.maxSize, offset <= Self.maxSize - length else { throw PosixError(EFBIG) }
         try node.lock.withLock { () throws(PosixError) in
             guard node.image != nil else { throw PosixError(EBADF) }
             try self.prepareChange(of: node)
+            let old = node.size
             if mode & (punches | zeros) != 0 { node.image?.erase(offset..<offset + length) }
             if mode & keepsSize == 0, offset + length > node.size { node.image?.resize(to: offset + length) }
+            self.noteForeignChange(of: node, sizes: (old, node.size), origin: id)
         }
     }
 
     /// Within the space nothing is read or written: the copy names what is there. `cp` asks for it. That takes an
     /// upload and three entries more, so a little is copied by value.
     func copy(
-        _ source: Node, _ offset: UInt64, to node: Node, _ newOffset: UInt64, _ length: UInt64
+        _ source: Node, _ offset: UInt64, to node: Node, _ id: UInt64, _ newOffset: UInt64, _ length: UInt64
     ) throws(PosixError) -> fuse_write_out {
         // The kernel copies by itself then.
         guard source !== node else { throw PosixError(EOPNOTSUPP) }
@@ -308,18 +344,29 @@ extension MountedSpace {
         let length = min(length, file.size - offset, 1 << 30)
         guard newOffset <= Self.maxSize - length else { throw PosixError(EFBIG) }
         try self.prepareChange(of: node)
+        let old = node.size
+        defer { self.noteForeignChange(of: node, sizes: (old, node.size), origin: id) }
         let piece = FileImage.Piece(source: .object, offset: offset, length: length, start: offset)
-        if length <= FeedWant.maxContentBytes {
+        do throws(PosixError) { try self.insert(piece, of: source, file, into: node, at: newOffset) } catch {
+            // The source was shortened elsewhere. The kernel's reads find its new end.
+            throw error.code == ESTALE ? PosixError(EOPNOTSUPP) : error
+        }
+        return fuse_write_out(size: UInt32(length), padding: 0)
+    }
+
+    private func insert(
+        _ piece: FileImage.Piece, of source: Node, _ file: FileDescription, into node: Node, at newOffset: UInt64
+    ) throws(PosixError) {
+        if piece.length <= FeedWant.maxContentBytes {
             let bytes =
                 if let here = self.bytes(of: piece, source) { here } else { try self.fetch(piece, file, of: source) }
             bytes.withUnsafeBytes { node.image?.write($0, at: newOffset) }
             try self.storeIfMuchIsWritten(of: node)
         } else {
-            let part = try self.nextPart(of: node, length: Int(length))
+            let part = try self.nextPart(of: node, length: Int(piece.length))
             try self.space.store(self.source(of: piece, at: self.address(of: source), file), as: part)
             node.image?.insert(part, at: newOffset)
         }
-        return fuse_write_out(size: UInt32(length), padding: 0)
     }
 
     /// Room for bytes that have no name yet.
@@ -374,7 +421,7 @@ extension MountedSpace {
             let reason = error == LeaseKeeper.ended ? "the lease has ended" : String(cString: strerror(error.code))
             self.report("what was written to \(name) since its last sync is lost: \(reason)")
             node.losses += 1
-            self.noteForeignChange(of: node)
+            self.noteForeignChange(of: node, sizes: (node.size, node.file?.size ?? 0))
         }
         if let tag = node.uncertainCommit { self.keeper.leave(.commit(tag)) }
         self.forgetChanges(of: node)

@@ -2,19 +2,27 @@ import CFuse
 import Files
 import Glibc
 
-/// Extended attributes are read from what the last lookup or open brought: the kernel asks for one before every write.
+/// Extended attributes are as current as the other attributes.
 extension MountedSpace {
     private static let (onlyCreates, onlyReplaces): (UInt32, UInt32) = (1, 2)
 
     /// - Parameters:
     ///   - name: nil for the list of names.
     ///   - room: 0 asks for the size.
-    func getxattr(_ name: [UInt8]?, of node: Node, room: Int) throws(PosixError) -> FuseReply {
+    func getxattr(_ name: [UInt8]?, of node: Node, _ id: UInt64, room: Int) throws(PosixError) -> FuseReply {
         guard self.hasInodes else { throw PosixError(ENOSYS) }
-        let metadata = node.lock.withLock { node.file?.metadata ?? [] }
+        if let name { try ExtendedAttributes.check(name) }
+        let metadata = try node.lock.withLock { () throws(PosixError) -> [UInt8] in
+            // The kernel asks for this one before every write, which must not wait for the cluster.
+            let mayPrecedeWrite = node.openCount > 0 && name == Array("security.capability".utf8)
+            if self.feed.isFollowing, !mayPrecedeWrite {
+                try self.update(node, id)
+                try self.recallPath(to: node, id)
+            }
+            return node.file?.metadata ?? []
+        }
         let bytes: [UInt8]
         if let name {
-            try ExtendedAttributes.check(name)
             guard let value = ExtendedAttributes.value(of: name, in: metadata) else { throw PosixError(ENODATA) }
             bytes = value
         } else {

@@ -11,18 +11,19 @@ extension MountedSpace {
     /// Twice in the time for which the cache may answer.
     func catchUp() {
         _ = try? self.feed.ask([])
-        self.kernelNames.repeatNotices()
+        self.kernel.repeatNotices()
     }
 
     /// The directories that a call by path works in. Empty for calls by descriptor, which the kernel does not repeat.
     func directories(of request: FuseRequest) -> [Node] {
-        guard let node = self.tree.node(request.node) else { return [] }
+        guard let node = try? self.node(request.node) else { return [] }
+        func parents(_ id: UInt64) -> [Node] { self.kernel[id]?.keptNames.map(\.parent) ?? [] }
         switch request.operation {
         case .lookup, .symlink, .mknod, .mkdir, .unlink, .rmdir, .create, .opendir: return [node]
         case .rename(_, let other, _, _): return [node, self.tree.node(other)].compactMap { $0 }
-        case .link(let file, _): return [node, self.tree.node(file).flatMap(self.tree.parent)].compactMap { $0 }
+        case .link(let file, _): return [node] + parents(file)
         case .open, .setattr, .setxattr, .readlink:
-            return node.isDirectory ? [node] : [self.tree.parent(of: node)].compactMap { $0 }
+            return node.isDirectory ? [node] : parents(request.node)
         default: return []
         }
     }
@@ -33,21 +34,6 @@ extension MountedSpace {
         let findings = try self.feed.ask(wants + [.status(address, byName: true)])
         _ = try Space.checked(findings[wants.count])
         return findings
-    }
-
-    /// Before a change of a file. One that is not open here was found by a name, which may be another file's by now.
-    /// `ESTALE` then makes the kernel look it up again.
-    func confirmName(of node: Node) throws(PosixError) {
-        guard self.feed.isFollowing, !node.isDirectory else { return }
-        try node.lock.withLock { () throws(PosixError) in
-            if node.openCount == 0, self.tree.isNamed(node) { try self.refresh(node, byName: true) }
-        }
-    }
-
-    /// Whether the feed will tell when this name no longer leads to the node.
-    func isWatched(_ node: Node, as shownName: [UInt8], in parent: Node) -> Bool {
-        !node.isDirectory
-            && self.feed.inspect { $0.file(named: shownName, in: parent.number)?.status?.inode } == node.number
     }
 
     // MARK: Attributes
@@ -70,7 +56,7 @@ extension MountedSpace {
 
     private func refresh(_ node: Node, named place: Tree.Name) throws(PosixError) {
         let directory = place.parent.number
-        let status = FeedWant.status(self.address(of: node), byName: node.openCount == 0)
+        let status = FeedWant.status(self.address(of: node), byName: false)
         var wants = [.name(directory: directory, place.name), status]
         if self.feed.inspect({ $0.lacksMuch(of: directory) }) {
             wants.append(.listing(directory: directory, after: []))
@@ -78,29 +64,43 @@ extension MountedSpace {
         let findings = try self.feed.ask(wants)
         let named = try Space.entries(in: findings[0]).entries.first { $0.file?.status?.inode == node.number }
         if let file = named?.file { return self.learn(file, node) }
-        self.kernelNames.expire([FuseNotice.Name(parent: place.parent.id, name: place.shownName)])
         self.learn(try Space.file(in: Space.checked(findings[1])), node)
     }
 
     // MARK: Opening
 
-    /// The kernel does not say by which of a file's names it opens it. So if one of them has gone to another file, it has
-    /// to look its path up again. With the node's lock.
-    func confirmAllNames(of node: Node) throws(PosixError) {
-        let aliases = self.tree.aliases(of: node)
-        guard self.feed.isFollowing, !aliases.isEmpty, let place = self.tree.place(of: node) else { return }
-        _ = try self.feed.ask([])
-        var lost: [Tree.Name] = []
-        for name in aliases + [place] where !self.isWatched(node, as: name.shownName, in: name.parent) {
-            let finding = try self.feed.ask([.name(directory: name.parent.number, name.name)])[0]
-            let entries = (try? Space.entries(in: finding).entries) ?? []
-            if !entries.contains(where: { $0.file?.status?.inode == node.number }) { lost.append(name) }
+    /// Holds the file for an open, unless the caller's path may lead elsewhere by now; with the node's lock.
+    func holdByPath(_ node: Node, _ id: UInt64, reads: Bool) throws(PosixError) {
+        let kept = try self.keptNames(of: id)
+        guard self.feed.isFollowing else { return try self.hold(node, byName: !kept.isEmpty) }
+        if kept.count == 1, let place = self.tree.place(of: node),
+            kept[0].isSame(as: Name(place.shownName, in: place.parent))
+        {
+            try self.hold(node, byName: true, reads: reads)
+            // A lookup can have given the node another name to ask by.
+            if try self.keptNames(of: id).contains(where: \.isInDoubt) { try self.confirmPath(to: node, id) }
+        } else {
+            try self.confirmPath(to: node, id)
+            try self.holdWhereverItIs(node, reads: reads)
         }
-        guard let first = lost.first else { return }
-        for name in lost { self.tree.remove(name.shownName, in: name.parent) }
-        self.kernelNames.expire(lost.map { FuseNotice.Name(parent: $0.parent.id, name: $0.shownName) })
-        self.repeatedOpens.expect(first.shownName)
-        throw PosixError(ESTALE)
+        guard reads else { return }
+        self.prepareSize(of: node, id)
+        let now = self.clock.uptime()
+        if !kept.isEmpty, self.kernel.with({ $0.refuseForSize(id, at: now) }) { throw PosixError(ESTALE) }
+    }
+
+    private func holdWhereverItIs(_ node: Node, reads: Bool) throws(PosixError) {
+        do throws(PosixError) { try self.hold(node, byName: node.openCount == 0, reads: reads) } catch {
+            guard error.code == ESTALE else { throw error }
+            guard self.hasLease else { return try self.hold(node, byName: false, reads: reads) }
+            // It has lost its name since the lookup. A report that lets it go may be on its way, so this takes an entry.
+            let file = try self.keeper.withLease { lease throws(PosixError) in
+                try self.keeper.hold(node.number, under: lease) {
+                    .open(self.address(of: node), serial: $0, byName: false)
+                }
+            }
+            self.learn(file, node)
+        }
     }
 
     /// One question, and no entry. With the node's lock.

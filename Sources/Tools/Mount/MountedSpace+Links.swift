@@ -31,6 +31,8 @@ extension MountedSpace {
         let key = self.key(shownName, in: parent, isDirectory: node.isDirectory).whole
         try self.keeper.send(.unlink(key: key, directory: self.number(ofParent: parent)))
         self.lostLink(shownName, in: parent, to: node)
+        let now = self.clock.uptime()
+        self.kernel.with { $0.move(Name(shownName, in: parent), to: nil, at: now) }
     }
 
     /// With the locks of both nodes.
@@ -51,15 +53,20 @@ extension MountedSpace {
         self.tree.remove(from.shownName, in: from.parent)
         self.tree.add(node, to: to.parent, to.shownName, newName)
         node.changed = self.tree.tick()
-        // The kernel keeps the new name for as long as it would have kept the old one.
-        if self.feed.isFollowing, !node.isDirectory, !self.isWatched(node, as: to.shownName, in: to.parent) {
-            self.kernelNames.expire([FuseNotice.Name(parent: to.parent.id, name: to.shownName)])
+        node.lostName = node.changed
+        let (new, now) = (Name(to.shownName, in: to.parent), self.clock.uptime())
+        self.kernel.with { inodes in
+            inodes.move(new, to: nil, at: now)
+            inodes.move(Name(from.shownName, in: from.parent), to: new, at: now)
         }
+        // The kernel keeps the new name for as long as it would have kept the old one.
+        if self.feed.isFollowing, !node.isDirectory, !self.watch(new, of: node) { self.kernel.expire([new.notice]) }
     }
 
     private func lostLink(_ shownName: [UInt8], in parent: Node, to node: Node) {
         self.tree.remove(shownName, in: parent)
         node.changed = self.tree.tick()
+        node.lostName = node.changed
         let links = node.isDirectory ? 0 : max(1, node.file?.status?.links ?? 1) - 1
         node.file?.status?.links = links
     }

@@ -30,8 +30,10 @@ extension MountedSpace {
         return other
     }
 
-    /// Runs on a thread of its own and holds no mutex while it waits, for a lock or for the kernel.
-    func acquire(_ lock: FileLock, on node: Node, by handle: UInt64, waits: Bool, isInterrupted: () -> Bool)
+    /// Runs on a thread of its own and holds no mutex while it waits.
+    func acquire(
+        _ lock: FileLock, on node: Node, _ id: UInt64, by handle: UInt64, waits: Bool, isInterrupted: () -> Bool
+    )
         throws(PosixError)
     {
         var pause = Self.pauses.lowerBound
@@ -43,14 +45,7 @@ extension MountedSpace {
                 pause = min(2 * pause, Self.pauses.upperBound)
             } while try self.conflict(with: lock, on: node) != nil
         }
-        let (seen, dropped) = node.lock.withLock { (node.foreignChanges, node.droppedChanges) }
-        guard seen != dropped else { return }
-        self.notify(.contentsNow(node: node.id))
-        node.lock.withLock {
-            node.droppedChanges = max(node.droppedChanges, seen)
-            // So that the next open sends no notice while the holder reads.
-            if node.foreignChanges == seen { node.cachedVersion = node.file?.number ?? 0 }
-        }
+        try self.withLocked(node) { self.prepareSize(of: node, id) }
     }
 
     private func attempt(_ lock: FileLock, on node: Node, by handle: UInt64) throws(PosixError) -> Bool {

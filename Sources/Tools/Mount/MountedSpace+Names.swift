@@ -41,13 +41,17 @@ extension MountedSpace {
 
     private func entry(_ node: Node, _ listed: DirectoryHandle.Listed, in parent: Node) -> fuse_entry_out {
         let validity = self.validity(of: node, until: listed.expiry)
-        let isKept = self.validity(of: node) > 0 && self.isWatched(node, as: listed.shownName, in: parent)
-        if node.isDirectory {
-            self.tree.noteName(of: node, keptUntil: self.clock.uptime() + validity + Self.kernelDelay)
-        }
+        var nameValidity = self.options.cachesNames ? validity : 0
         var out = fuse_entry_out()
-        out.nodeid = node.id
-        (out.entry_valid, out.entry_valid_nsec) = (isKept ? KernelNames.validity : validity).split
+        if node.isDirectory {
+            out.nodeid = node.id
+            self.tree.noteName(of: node, keptUntil: self.clock.uptime() + nameValidity + Self.kernelDelay)
+        } else {
+            let (id, isKept) = self.give(node, as: Name(listed.shownName, in: parent), asked: listed.asked)
+            out.nodeid = id
+            nameValidity = !isKept ? 0 : self.feed.isFollowing ? KernelNames.validity : validity
+        }
+        (out.entry_valid, out.entry_valid_nsec) = nameValidity.split
         (out.attr_valid, out.attr_valid_nsec) = validity.split
         out.attr = self.attr(node)
         return out
@@ -126,28 +130,32 @@ extension MountedSpace {
         }
     }
 
-    func readlink(_ node: Node) throws(PosixError) -> [UInt8] {
+    func readlink(_ node: Node, _ id: UInt64) throws(PosixError) -> [UInt8] {
         try node.lock.withLock { () throws(PosixError) in
+            try self.confirmPath(to: node, id)
             guard let file = node.file else { throw PosixError(EINVAL) }
             // S3 can give an object of any size the mode of a link.
             guard file.size < PATH_MAX else { throw PosixError(ENAMETOOLONG) }
-            return try self.fetch(
+            if self.feed.isFollowing, let known = node.prefetched, known.version == file.number { return known.bytes }
+            let target = try self.fetch(
                 FileImage.Piece(source: .object, offset: 0, length: file.size, start: 0), file, of: node)
+            node.prefetched = (file.number, target)
+            return target
         }
     }
 
     // MARK: Taking away
 
     /// The node that has the name; the kernel has nearly always just looked it up.
-    private func child(_ shownName: [UInt8], of parent: Node) throws(PosixError) -> (node: Node, isLent: Bool) {
-        if let known = self.tree.child(parent, shownName) { return (known, false) }
+    private func child(_ shownName: [UInt8], of parent: Node) throws(PosixError) -> (node: Node, lent: UInt64?) {
+        if let known = self.tree.child(parent, shownName) { return (known, nil) }
         let found = try self.lookup(shownName, in: parent)
-        return (try self.node(found.nodeid), true)
+        return (try self.node(found.nodeid), found.nodeid)
     }
 
     func unlink(_ shownName: [UInt8], in parent: Node) throws(PosixError) {
-        let (node, isLent) = try self.child(shownName, of: parent)
-        defer { if isLent { self.tree.forget(node.id, lookups: 1) } }
+        let (node, lent) = try self.child(shownName, of: parent)
+        defer { if let lent { self.forget(lent, lookups: 1) } }
         try node.lock.withLock { () throws(PosixError) in
             if self.hasLease { return try self.removeLink(shownName, in: parent, to: node) }
             try self.keepContents(of: node)
@@ -194,8 +202,8 @@ extension MountedSpace {
     func rename(
         _ shownName: [UInt8], in parent: Node, to newShownName: [UInt8], in newParent: Node, mayReplace: Bool
     ) throws(PosixError) {
-        let (node, isLent) = try self.child(shownName, of: parent)
-        defer { if isLent { self.tree.forget(node.id, lookups: 1) } }
+        let (node, lent) = try self.child(shownName, of: parent)
+        defer { if let lent { self.forget(lent, lookups: 1) } }
         var old = self.tree.child(newParent, newShownName)
         // With inodes, the new name may be one that the file had before another mount renamed it.
         if old === node {

@@ -31,7 +31,7 @@ extension MountedSpace {
             throw error
         }
         guard case .inode(.patched(let file, let previous, let crowded)) = reply else { throw PosixError(EIO) }
-        if previous != node.file?.tag { self.noteForeignChange(of: node) }
+        if previous != node.file?.tag { self.noteForeignChange(of: node, sizes: (node.size, file.size)) }
         self.changed(node, to: file)
         if node.hasTornPages { node.cachedVersion = 0 }
         node.hasTornPages = false

@@ -7,6 +7,8 @@ import Synchronization
 /// How a space is shown.
 package struct MountOptions: Sendable {
     package var isReadOnly = false
+    /// If not, the kernel looks up every part of every path.
+    package var cachesNames = true
     /// For what has no attributes of its own, as objects that came by S3.
     package var user: UInt32
     package var group: UInt32
@@ -31,10 +33,12 @@ package enum FuseNotice: Hashable, Sendable {
     case attributes(node: UInt64)
     /// These, and the contents that it has in memory.
     case contents(node: UInt64)
-    /// The same, before the call returns. The caller must not hold up other requests.
-    case contentsNow(node: UInt64)
+    /// That the file was shorter: this is its last byte. It waits for requests, so none may send it.
+    case end(node: UInt64, offset: UInt64, byte: UInt8)
     /// Which nodes these lead to.
     case names([Name])
+    /// These names and their inodes, to free memory. It waits for requests, so none may send it.
+    case surplus([Name])
 }
 
 /// A space of files as the kernel's FUSE protocol wants a file system: one call a request, by any number of threads. It knows
@@ -49,10 +53,10 @@ package final class MountedSpace: Sendable {
     let handles = Handles()
     let keeper: LeaseKeeper
     let feed: FeedFollower
-    let kernelNames: KernelNames
+    let kernel: KernelNames
     private let movedDirectories: MovedDirectories
     let clock: MountClock
-    let repeatedOpens = RepeatedOpens()
+    let repeatedCalls = RepeatedCalls()
     /// All that names something at the cluster holds it, and a directory's rename has it alone: else a file would be written under
     /// the directory's old name, and make that again.
     let names = SharedLock()
@@ -100,9 +104,9 @@ package final class MountedSpace: Sendable {
         self.tree = Tree(
             Attributes(
                 mode: Attributes.directory | 0o755, user: options.user, group: options.group, modified: self.started))
-        let kernelNames = KernelNames(self.tree, notify: notify)
-        self.kernelNames = kernelNames
-        self.feed = FeedFollower(store, uptime: clock.uptime) { kernelNames.expire(after: $0) }
+        let kernel = KernelNames(notify: notify)
+        self.kernel = kernel
+        self.feed = FeedFollower(store, uptime: clock.uptime) { kernel.expire(after: $0) }
         self.space = Space(store: self.feed, uploadKey: MountRequest.uploadPrefix + options.name.utf8)
         self.keeper = LeaseKeeper(self.feed, report: report)
         self.movedDirectories = MovedDirectories(self.tree, self.feed, clock: clock)
@@ -143,7 +147,18 @@ package final class MountedSpace: Sendable {
     }
 
     package func answer(_ request: FuseRequest) -> FuseReply {
-        do throws(PosixError) { return try self.carryOutFollowingMoves(request) } catch { return Self.failure(error) }
+        do throws(PosixError) {
+            defer {
+                switch request.operation {
+                case .getattr, .getxattr: break
+                default: self.repeatedCalls.end()
+                }
+            }
+            return try self.carryOutFollowingMoves(request)
+        } catch {
+            if error.code == ESTALE { self.expectRepeat(of: request) }
+            return Self.failure(error)
+        }
     }
 
     private func carryOutFollowingMoves(_ request: FuseRequest) throws(PosixError) -> FuseReply {
@@ -169,10 +184,10 @@ package final class MountedSpace: Sendable {
     private func carryOut(_ request: FuseRequest) throws(PosixError) -> FuseReply {
         switch request.operation {
         case .forget(let lookups):
-            self.tree.forget(request.node, lookups: lookups)
+            self.forget(request.node, lookups: lookups)
             return .none
         case .batchForget(let all):
-            for (node, lookups) in all { self.tree.forget(node, lookups: lookups) }
+            for (node, lookups) in all { self.forget(node, lookups: lookups) }
             return .none
         case .interrupt: return .none
         case .initialise(let kernel): return try self.initialise(kernel)
@@ -196,29 +211,27 @@ package final class MountedSpace: Sendable {
     }
 
     private func carryOut(_ request: FuseRequest, on node: Node) throws(PosixError) -> FuseReply {
-        let owner = (request.user, request.group)
+        let (id, owner) = (request.node, (request.user, request.group))
         switch request.operation {
-        case .lookup(let name) where self.repeatedOpens.expects(name):
-            return .value(try self.lookupAndHold(name, in: node))
         case .lookup(let name): return .value(try self.lookup(name, in: node))
-        case .getattr: return .value(try self.getattr(node))
+        case .getattr: return .value(try self.getattr(node, id))
         case .setattr(let change):
             try self.checkWritable()
-            try self.confirmName(of: node)
-            return .value(try self.setattr(node, change))
-        case .readlink: return .bytes(try self.readlink(node))
+            if change.valid & UInt32(FATTR_SIZE) == 0 { try self.confirmPathUnlessOpen(to: node, id) }
+            return .value(try self.setattr(node, id, change))
+        case .readlink: return .bytes(try self.readlink(node, id))
         case .symlink(let name, let target):
             try self.checkWritable()
             return .value(try self.make(name, in: node, mode: Attributes.link | 0o777, owner, target).entry)
         case .link(let target, let name):
             try self.checkWritable()
             let file = try self.node(target)
-            try self.confirmName(of: file)
+            try file.lock.withLock { () throws(PosixError) in try self.confirmPath(to: file, target) }
             return .value(try self.link(file, as: name, in: node))
-        case .getxattr(let name, let room): return try self.getxattr(name, of: node, room: room)
+        case .getxattr(let name, let room): return try self.getxattr(name, of: node, id, room: room)
         case .setxattr(let name, let value, let flags):
             try self.checkWritable()
-            try self.confirmName(of: node)
+            try self.confirmPathUnlessOpen(to: node, id)
             try self.setxattr(name, to: value, of: node, flags: flags)
             return .done
         case .testLock(let lock): return .value(try self.testLock(lock, on: node))
@@ -228,9 +241,9 @@ package final class MountedSpace: Sendable {
         case .lock(let lock, let handle, let waits):
             return .later { isInterrupted in
                 do throws(PosixError) {
-                    try self.acquire(lock, on: node, by: handle, waits: waits, isInterrupted: isInterrupted)
+                    try self.acquire(lock, on: node, id, by: handle, waits: waits, isInterrupted: isInterrupted)
                 } catch { return Self.failure(error) }
-                return .done
+                return self.refreshingPages(of: node, id, then: .done)
             }
         case .mknod(let name, let mode, let device):
             try self.checkWritable()
@@ -242,18 +255,19 @@ package final class MountedSpace: Sendable {
             try self.checkWritable()
             try self.unlink(name, in: node)
             return .done
-        case .open(let flags): return .value(try self.open(node, flags))
+        case .open(let flags): return self.refreshingPages(of: node, id, then: .value(try self.open(node, id, flags)))
         case .create(let name, let mode, let flags):
             try self.checkWritable()
             let (entry, opened) = try self.create(name, in: node, mode: mode, flags, owner)
-            return .bytes([UInt8](value: entry) + [UInt8](value: opened))
+            let reply = FuseReply.bytes([UInt8](value: entry) + [UInt8](value: opened))
+            return self.refreshingPages(of: try self.node(entry.nodeid), entry.nodeid, then: reply)
         case .read(let handle, let offset, let size):
             return .bytes(try self.read(node, try self.handles.file(handle), offset, min(size, Self.maxWrite)))
         case .write(let handle, let offset, let appends, let dropsPrivileges, let bytes):
             do throws(PosixError) {
                 try self.checkNothingLost(of: node, since: handle)
-                if dropsPrivileges { self.dropSetIDBits(of: node) }
-                return .value(try self.write(node, appends ? nil : offset, expected: offset, bytes))
+                if dropsPrivileges { self.dropSetIDBits(of: node, id) }
+                return .value(try self.write(node, id, appends ? nil : offset, expected: offset, bytes))
             } catch {
                 // The kernel has put the refused bytes into its cache already.
                 node.lock.withLock { self.noteForeignChange(of: node) }
@@ -261,13 +275,13 @@ package final class MountedSpace: Sendable {
             }
         case .statfs: return .value(try self.statfs())
         case .flush(let handle, let owner):
-            try self.flush(node, handle, unlocking: [FileLock.Owner(owner, isFlock: false)])
+            try self.flush(node, handle, by: FileLock.Owner(owner, isFlock: false))
             return .done
         case .fsync(let handle):
-            try self.flush(node, handle, unlocking: [])
+            try self.sync(node, handle, unlocking: [])
             return .done
         case .release(let handle):
-            self.release(node, handle)
+            self.release(node, id, handle)
             return .done
         case .opendir: return .value(try self.opendir(node))
         case .readdir(let handle, let offset, let size, let withAttributes):
@@ -278,18 +292,24 @@ package final class MountedSpace: Sendable {
             return .done
         case .fsyncdir: return .done
         case .fallocate(_, let offset, let length, let mode):
-            try self.allocate(node, offset, length, mode)
+            try self.allocate(node, id, offset, length, mode)
             return .done
         case .copy(let offset, let target, let newOffset, let length):
-            return .value(try self.copy(node, offset, to: try self.node(target), newOffset, length))
+            return .value(try self.copy(node, offset, to: try self.node(target), target, newOffset, length))
         case .forget, .batchForget, .interrupt, .initialise, .destroy, .malformed, .other, .rename:
             throw PosixError(ENOSYS)
         }
     }
 
     func node(_ id: UInt64) throws(PosixError) -> Node {
-        guard let node = self.tree.node(id) else { throw PosixError(ESTALE) }
+        guard let node = self.kernel[id]?.node ?? self.tree.node(id) else { throw PosixError(ESTALE) }
         return node
+    }
+
+    func forget(_ id: UInt64, lookups: UInt64) {
+        guard let node = try? self.node(id) else { return }
+        self.kernel.with { $0.forget(id, lookups: lookups) }
+        self.tree.forget(node.id, lookups: lookups)
     }
 
     private func checkWritable() throws(PosixError) {
@@ -356,10 +376,10 @@ package final class MountedSpace: Sendable {
         return attributes
     }
 
-    /// An open file is found wherever it is. Any other must still be where the program has named it.
+    /// A file is found wherever it is: see `confirmPath`. A directory must still be where the program has named it.
     func address(of node: Node) -> InodeAddress {
         var address = self.tree.address(of: node)
-        if !self.feed.isFollowing || !self.keeper.isOpen(node.number) { address.route = nil }
+        if !self.feed.isFollowing || node.isDirectory { address.route = nil }
         return address
     }
 
@@ -373,7 +393,11 @@ package final class MountedSpace: Sendable {
     /// Takes over what the cluster said when it was asked at `asked`; with the node's lock.
     func learn(_ entry: FilesReply.Entry, asked: UInt64, _ node: Node) {
         guard node.changed < asked else { return }
-        if let file = entry.file, file.status != nil { return self.learn(file, node, asked: asked) }
+        if let file = entry.file, file.status != nil {
+            // Of two lookups, the later one can have read the earlier state.
+            if let known = node.file, !node.isDirectory, known.tag != file.tag, known.number > file.number { return }
+            return self.learn(file, node, asked: asked)
+        }
         guard !node.isUnlinked, !node.isDirty else { return }
         let isNew = node.file?.number != entry.file?.number
         node.file = entry.file
@@ -405,16 +429,10 @@ package final class MountedSpace: Sendable {
             } else {
                 node.image?.revert(to: file.size)
             }
-            self.noteForeignChange(of: node)
+            self.noteForeignChange(of: node, sizes: (old.size, file.size))
         }
         self.changed(node, to: file)
         if let asked { node.changed = asked }
-    }
-
-    func noteForeignChange(of node: Node) {
-        node.cachedVersion = 0
-        node.foreignChanges += 1
-        if node.image != nil, !node.isBeingOpened { self.notify(.contents(node: node.id)) }
     }
 
     /// Takes over what came of a change that was made here; with the node's lock.

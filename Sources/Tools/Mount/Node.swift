@@ -1,7 +1,7 @@
 import Files
 import Replication
 
-/// A file or directory that the kernel knows, by the number that it has been given for it.
+/// A file or directory that the kernel knows. It can have several inodes for a file: see `KernelInodes`.
 final class Node: @unchecked Sendable {
     let id: UInt64
     let isDirectory: Bool
@@ -45,11 +45,8 @@ final class Node: @unchecked Sendable {
     var dirtyRounds = 0
     /// The descriptor through which each owner last asked for a lock.
     var lockHandles: [FileLock.Owner: UInt64] = [:]
-    /// How often the kernel's pages became stale, and that count when they were last dropped for a lock.
+    /// How often the kernel's pages became stale.
     var foreignChanges = 0
-    var droppedChanges = 0
-    /// An open drops stale pages by itself. A notice could overtake its question for the size.
-    var isBeingOpened = false
     var openCount = 0
     /// Without a lease: it has lost its name while somebody had it open, and goes with the last who has.
     var isUnlinked = false
@@ -60,6 +57,8 @@ final class Node: @unchecked Sendable {
     var transfers: [(part: FileImage.Part, bytes: [UInt8], outcome: Pending<Void>)] = []
     /// When this mount last changed it: what was asked before that is old.
     var changed: UInt64 = 0
+    /// When this mount last took a name from it.
+    var lostName: UInt64 = 0
     /// Writes that begin within a page leave holes in what the kernel has, each of which it would read by itself.
     var hasTornPages = false
     /// The version whose contents the kernel has, as far as it has any.
@@ -102,8 +101,6 @@ final class Tree: @unchecked Sendable {
     private var children: [Place: Node] = [:]
     /// By inode, if the cluster has inodes.
     private var files: [UInt64: Node] = [:]
-    /// By number. A directory that was renamed elsewhere has a node for each name.
-    private var directories: [UInt64: [Node]] = [:]
     private var open: [UInt64: Node] = [:]
     private var lastID: UInt64 = 1
     private var ticks: UInt64 = 0
@@ -117,7 +114,6 @@ final class Tree: @unchecked Sendable {
         self.root = Node(
             id: 1, number: 1, isDirectory: true, parent: nil, name: [], shownName: [], attributes)
         self.nodes[1] = self.root
-        self.directories[1] = [self.root]
     }
 
     /// Grows with each call.
@@ -128,9 +124,12 @@ final class Tree: @unchecked Sendable {
         }
     }
 
-    func shownName(of node: Node) -> [UInt8] { self.lock.withLock { node.shownName } }
-
-    func parent(of node: Node) -> Node? { self.lock.withLock { node.parent } }
+    func newID() -> UInt64 {
+        self.lock.withLock {
+            self.lastID += 1
+            return self.lastID
+        }
+    }
 
     /// The name by which it was seen last; nil if it has none.
     func place(of node: Node) -> Name? {
@@ -139,11 +138,6 @@ final class Tree: @unchecked Sendable {
             else { return nil }
             return Name(parent: parent, name: node.name, shownName: node.shownName)
         }
-    }
-
-    /// Its other names that the kernel may know.
-    func aliases(of node: Node) -> [Name] {
-        self.lock.withLock { node.aliases.map { Name(parent: $0.parent, name: $0.name, shownName: $0.shownName) } }
     }
 
     func node(_ id: UInt64) -> Node? { self.lock.withLock { self.nodes[id] } }
@@ -172,7 +166,6 @@ final class Tree: @unchecked Sendable {
                     id: self.lastID, number: number, isDirectory: name.last == UInt8(ascii: "/"), parent: parent,
                     name: name, shownName: shownName, attributes())
                 self.nodes[node.id] = node
-                if node.isDirectory { self.directories[number, default: []].append(node) }
                 if byInode { self.files[number] = node }
             }
             self.name(node, parent, shownName, name)
@@ -189,8 +182,6 @@ final class Tree: @unchecked Sendable {
             self.nodes[id] = nil
             self.removals[id] = nil
             if self.files[node.number] === node { self.files[node.number] = nil }
-            self.directories[node.number]?.removeAll { $0 === node }
-            if self.directories[node.number]?.isEmpty == true { self.directories[node.number] = nil }
             for alias in node.aliases { self.vacate(Place(parent: alias.parent.id, shownName: alias.shownName)) }
             self.unplace(node)
         }
@@ -298,31 +289,6 @@ final class Tree: @unchecked Sendable {
     /// From then on the kernel looks up every part of the directory's path, as it is known now.
     func pathExpiry(of directory: Node) -> Nanoseconds {
         self.lock.withLock { sequence(first: directory) { $0.parent }.map(\.nameExpiry).max() ?? 0 }
-    }
-
-    var namesOfFiles: [FuseNotice.Name] {
-        self.lock.withLock {
-            self.children.filter { !$0.value.isDirectory }.map {
-                FuseNotice.Name(parent: $0.key.parent, name: $0.key.shownName)
-            }
-        }
-    }
-
-    func namesOfFiles(outdatedBy changes: [FeedChange]) -> [FuseNotice.Name] {
-        self.lock.withLock {
-            var names: [FuseNotice.Name] = []
-            for change in changes where !change.name.isEmpty {
-                for parent in self.directories[change.directory] ?? [] {
-                    // A new directory takes the name from an object.
-                    let name = ShownName.shown(change.name, hasTwin: false)
-                    guard let node = self.children[Place(parent: parent.id, shownName: name)], !node.isDirectory,
-                        node.number != change.inode
-                    else { continue }
-                    names.append(FuseNotice.Name(parent: parent.id, name: name))
-                }
-            }
-            return names
-        }
     }
 
     // MARK: Paths

@@ -23,6 +23,8 @@ package struct NodeStoreOptions: Sendable {
     package var tls: ClientTLS?
     /// How long a request is tried before the program that made it hears of an error.
     package var patienceSeconds: Double = 30
+    /// Requests are for the bucket that answered first, and fail once another has its name.
+    package var staysWithBucket = false
 
     package init(space: String, nodes: [Address], accessKey: String, secretKey: String, tls: ClientTLS?) {
         self.space = space
@@ -51,6 +53,11 @@ package final class NodeStore: MountStore {
         /// Conditional writes whose outcome is unknown, oldest first.
         var unresolved: [(tag: EntityTag, ticket: MountTicket)] = []
         var timeout = AnswerTimeout()
+        var lastAnswer = 0.0
+        /// Whether a request was given up since then.
+        var hasGivenUp = false
+        /// See `MountRequest.bucketHeader`.
+        var bucket: String?
     }
 
     private let options: NodeStoreOptions
@@ -177,7 +184,11 @@ package final class NodeStore: MountStore {
     private func send(
         _ request: MountRequest, _ contents: [UInt8]
     ) throws(PosixError) -> (reply: FilesReply, isRepeated: Bool) {
-        let deadline = Self.now + self.options.patienceSeconds
+        // A call can have waited behind others. That time counts, as far as the cluster was silent.
+        let called = Caller.began.map { Double($0) / 1e9 } ?? Self.now
+        let (lastAnswer, hasGivenUp) = self.state.withLock { ($0.lastAnswer, $0.hasGivenUp) }
+        let deadline = max(called, lastAnswer) + self.options.patienceSeconds
+        if hasGivenUp, Caller.began != nil, Self.now >= deadline { throw PosixError(EIO) }
         var isRepeated = false
         var timeouts = 0
         var pause: UInt32 = 10_000
@@ -189,7 +200,11 @@ package final class NodeStore: MountStore {
             let reason: String
             switch self.ask(node, request, contents, timeout: timeout) {
             case .reply(let reply):
-                self.state.withLock { $0.timeout.answered(after: Self.now - began) }
+                self.state.withLock { state in
+                    state.timeout.answered(after: Self.now - began)
+                    state.lastAnswer = Self.now
+                    state.hasGivenUp = false
+                }
                 return (reply, isRepeated)
             case .refused(let error, let text):
                 self.complain(text)
@@ -208,6 +223,7 @@ package final class NodeStore: MountStore {
                 throw PosixError(EIO)
             }
             guard Self.now < deadline else {
+                self.state.withLock { $0.hasGivenUp = true }
                 self.complain("given up after \(Int(self.options.patienceSeconds)) s: \(reason)")
                 throw PosixError(EIO)
             }
@@ -240,7 +256,9 @@ package final class NodeStore: MountStore {
             // A send that has written some bytes waits for the limit twice.
             socket.limit(Int(timeout * 500))
             let bytes = request.encoded
-            try socket.send(Array("\(self.head(for: node))\(bytes.count + contents.count)\r\n\r\n".utf8) + bytes)
+            let bucket = self.state.withLock { $0.bucket }.map { "\(MountRequest.bucketHeader): \($0)\r\n" } ?? ""
+            try socket.send(
+                Array("\(self.head(for: node))\(bytes.count + contents.count)\r\n\(bucket)\r\n".utf8) + bytes)
             if !contents.isEmpty { try socket.send(contents) }
             socket.limit(Int(timeout * 1000))
             guard let response = try HTTPResponse.read(from: socket, maxBytes: Self.maxAnswer) else {
@@ -253,6 +271,9 @@ package final class NodeStore: MountStore {
                 let second = response.serverTime, self.setClock(of: node, to: second)
             {
                 return .notTaken("\(name): its clock is not this machine's")
+            }
+            if self.options.staysWithBucket {
+                self.state.withLock { $0.bucket = $0.bucket ?? response.fields[MountRequest.bucketHeader] }
             }
             if code == 400, request.isUnknownToOlderNodes { return .reply(.refused(.malformed)) }
             return Self.outcome(code, body, name)
@@ -295,7 +316,7 @@ package final class NodeStore: MountStore {
         case 503: return .notTaken("\(node): \(message)")
         case 507: return .refused(PosixError(ENOSPC), message)
         case 403: return .refused(PosixError(EACCES), message)
-        case 404: return .refused(PosixError(ENODEV), message)
+        case 404, 410: return .refused(PosixError(ENODEV), message)
         case 400..<500, 501: return .refused(PosixError(EIO), "\(node): \(message)")
         default: return .unknown("\(node): \(message)")
         }

@@ -120,6 +120,7 @@ package final class FilesMachine: StateMachine {
         if let command = try? FilesCommand(command), command.version <= call.version {
             self.inodeTime = call.version >= Feature.inodes.version ? call.time : nil
             self.sharesFiles = call.version >= Feature.agreeingFiles.version
+            if call.version >= Feature.boundMounts.version { self.beginNumbers(at: call.time) }
             reply = self.outcome(of: command, at: call.time, version: call.version)
             self.noteVersionForSweeps()
             switch (command, reply) {
@@ -132,6 +133,12 @@ package final class FilesMachine: StateMachine {
         }
         reply.encode(into: &call.reply)
         return .done
+    }
+
+    /// A bucket counts from the microsecond of its first command. So it gives out no number that a mount still has from
+    /// an earlier bucket of the same name.
+    private func beginNumbers(at time: WallTime) {
+        if self.lastNumber == NameTree.root { self.lastNumber += time.nanoseconds / 1000 }
     }
 
     private func outcome(of command: FilesCommand, at time: WallTime, version: UInt16, isFromMount: Bool = false)
@@ -180,6 +187,9 @@ package final class FilesMachine: StateMachine {
             return self.once(ticket, at: time) {
                 self.outcome(of: change, at: time, version: version, isFromMount: true)
             }
+        case .leased(let lease, .patch(var patch)) where patch.tag != nil && version >= Feature.boundMounts.version:
+            patch.lines += MetadataLine.withoutClientChecksums
+            return try self.carryOut(.patch(patch), lease: lease, at: time)
         case .leased(let lease, let command): return try self.carryOut(command, lease: lease, at: time)
         case .discard(let handle):
             if let file = self.map[Key.handle(handle)]?.word(at: 0) {

@@ -82,6 +82,8 @@ package struct MetadataLine: Hashable, Sendable {
     /// Of lines that only mounts see.
     package static let mountPrefix = "x-mount-"
     package static let modificationTime = "x-amz-meta-mtime"
+    /// Removes the checksums that rclone and s3cmd keep among the user's metadata.
+    static let withoutClientChecksums = ["md5chksum", "s3cmd-attrs"].map { MetadataLine("x-amz-meta-" + $0, nil) }
     static let colon = UInt8(ascii: ":")
     static let end = UInt8(ascii: "\n")
 

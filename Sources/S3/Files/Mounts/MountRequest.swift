@@ -29,6 +29,8 @@ package enum MountRequest: Hashable, Sendable {
     private static let changeKinds: [UInt8] = [2, 4, 6]
     /// Of the keys of uploads in which mounts keep the contents of open files.
     package static let uploadPrefix = Array(".kintsugi-mount/".utf8)
+    /// In an answer: which of the buckets that have had this name it comes from. In a request: the one that it is for.
+    package static let bucketHeader = "x-kintsugi-bucket"
 
     package var encoded: [UInt8] {
         var fields: [UInt8] = []

@@ -67,9 +67,8 @@ package struct OpenFiles: Sendable {
         return true
     }
 
-    /// - Parameter lingers: it counts as open for another tick or two.
-    package mutating func close(_ inode: UInt64, lingers: Bool = false) {
-        if !lingers, case .local? = self.uses[inode]?.standing {
+    package mutating func close(_ inode: UInt64) {
+        if case .local? = self.uses[inode]?.standing {
             self.uses[inode] = nil
         } else {
             self.uses[inode]?.closedAtTick = self.ticks

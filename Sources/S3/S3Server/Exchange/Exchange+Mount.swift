@@ -9,6 +9,8 @@ extension Exchange {
     var isMount: Bool { self.request.method == .POST && self.request.key.isEmpty && self.request.has("mount") }
 
     func serveMount(in bucket: Bucket) async throws {
+        try await self.checkIsMeant(bucket)
+        self.successHeaders.append((MountRequest.bucketHeader, bucket.identity))
         let payload = self.payload!
         var bytes: [UInt8] = []
         guard try await payload.fill(&bytes, to: MountRequest.prefixBytes) else { throw S3Error(.malformed) }
@@ -36,6 +38,15 @@ extension Exchange {
         var out: [UInt8] = []
         reply.withoutNotes.encode(into: &out)
         try await self.answer(.ok, [("content-type", "application/octet-stream")], out)
+    }
+
+    private func checkIsMeant(_ bucket: Bucket) async throws {
+        guard let meant = self.request.header(MountRequest.bucketHeader), meant != bucket.identity else { return }
+        if try await self.bucket(self.request.bucket, of: self.server.buckets.current())?.identity == meant {
+            throw S3Error(.serviceUnavailable, "ServiceUnavailable", "This node has only just learned of the bucket.")
+        }
+        throw S3Error(
+            .gone, "BucketReplaced", "The bucket was replaced since it was mounted: unmount it, and mount again.")
     }
 
     private func carryOut(
@@ -130,4 +141,8 @@ extension Exchange {
             try await name($0)
         }
     }
+}
+
+extension Bucket {
+    fileprivate var identity: String { "\(self.group.rawValue).\(self.snapshot)" }
 }

@@ -40,6 +40,8 @@ struct MountCommand: ParsableCommand {
     var endpoint: String?
     @Flag(help: "Mount read-only.") var readOnly = false
     @Flag(help: "Allow access by other users, subject to file permissions.") var allowOther = false
+    @Flag(help: "Ask the cluster for each part of each path, so that no name is ever out of date. Slower.")
+    var noNameCache = false
     @Flag(name: [.customShort("f"), .long], help: "Stay in the foreground, and log to standard error.") var foreground =
         false
     @Option(
@@ -99,9 +101,11 @@ struct MountCommand: ParsableCommand {
     private func serve(at point: MountPoint) throws {
         var (options, view) = try self.access()
         options.patienceSeconds = self.wait
+        options.staysWithBucket = true
         let store = NodeStore(options, report: Self.report)
         var shown = MountOptions(user: getuid(), group: getgid(), name: point.identity)
         shown.isReadOnly = self.readOnly || self.space.contains("_")
+        shown.cachesNames = !self.noNameCache
         let device = DeviceSlot()
         let files = MountedSpace(
             store, shown,

@@ -1,0 +1,244 @@
+import Files
+import Replication
+
+/// The kernel's inodes for files, and the names that it has for each (decision 0067).
+///
+/// A request names an inode, and does not say by which name the program came. So a call by path is good only if all
+/// names that the kernel *keeps* for that inode still lead to the file. Once one does not, lookups give the kernel
+/// another inode for the same file, and the old one is left to its descriptors.
+struct KernelInodes {
+    struct Name {
+        let parent: Node
+        let shownName: [UInt8]
+        /// The kernel uses it without a lookup.
+        fileprivate(set) var isKept = false
+        /// It led to the file at some position of the feed.
+        fileprivate var wasWatched = false
+        /// How often the feed has taken it from the file since.
+        fileprivate var losses = 0
+
+        init(_ shownName: [UInt8], in parent: Node) {
+            self.parent = parent
+            self.shownName = shownName
+        }
+
+        var isInDoubt: Bool { !self.wasWatched || self.losses > 0 }
+        var notice: FuseNotice.Name { FuseNotice.Name(parent: self.parent.id, name: self.shownName) }
+        fileprivate var place: Place { Place(directory: self.parent.number, shownName: self.shownName) }
+
+        func isSame(as other: Name) -> Bool { self.parent === other.parent && self.shownName == other.shownName }
+    }
+
+    /// What the kernel may take the file's size for.
+    enum Size {
+        case right
+        /// Giving it the last byte corrects that.
+        case short(end: (offset: UInt64, byte: UInt8)?)
+        /// Only another inode can correct that.
+        case wrong(firstRefusal: Nanoseconds?)
+
+        var end: (offset: UInt64, byte: UInt8)? { if case .short(let end) = self { end } else { nil } }
+    }
+
+    struct Inode {
+        let node: Node
+        fileprivate(set) var names: [Name] = []
+        fileprivate var lookups: UInt64 = 0
+        /// No lookup gives it again.
+        fileprivate var isRetired = false
+        /// Until then the kernel gets no name of it to keep.
+        fileprivate var contestedUntil: Nanoseconds = 0
+        /// The kernel kept a name for it that was another file's, and that is no longer among `names`.
+        fileprivate(set) var wasMisnamed = false
+        var size = Size.right
+        var openCount = 0
+        /// Descriptors that can write through its pages.
+        var pageWriters = 0
+        /// The node's `foreignChanges` that its pages include.
+        var includedChanges: Int
+
+        var keptNames: [Name] { self.names.filter(\.isKept) }
+    }
+
+    fileprivate struct Place: Hashable {
+        var directory: UInt64
+        var shownName: [UInt8]
+    }
+
+    /// Ample for the kernel to repeat a call. One that takes longer is merely checked again.
+    static let contestLength = Nanoseconds.seconds(5)
+    private static let maxContests = 4096
+
+    private var inodes: [UInt64: Inode] = [:]
+    /// By node, oldest first.
+    private var ids: [UInt64: [UInt64]] = [:]
+    private var bearers: [Place: [UInt64]] = [:]
+    /// When each ends.
+    private var contests: [Place: Nanoseconds] = [:]
+
+    subscript(id: UInt64) -> Inode? {
+        get { self.inodes[id] }
+        set { self.inodes[id] = newValue }
+    }
+
+    func ids(of node: Node) -> [UInt64] { self.ids[node.id] ?? [] }
+
+    /// The one that a lookup would give.
+    func current(of node: Node) -> UInt64? {
+        self.ids(of: node).last.flatMap { self.inodes[$0]?.isRetired == false ? $0 : nil }
+    }
+
+    // MARK: Lookups
+
+    /// Counts a reply that gives the kernel the file; with the node's lock.
+    ///
+    /// - Parameter name: nil if this mount has taken it from the file meanwhile.
+    mutating func give(_ node: Node, as name: Name?, mayKeep: Bool, at now: Nanoseconds, newID: () -> UInt64) -> (
+        id: UInt64, isKept: Bool
+    ) {
+        let contest = name.flatMap { self.contests[$0.place] } ?? 0
+        if now < contest, let id = self.current(of: node), self.inodes[id]?.keptNames.isEmpty == false {
+            self.retire(id)
+        }
+        let id = self.current(of: node) ?? (self.ids[node.id] == nil ? node.id : newID())
+        if self.inodes[id] == nil { self.ids[node.id, default: []].append(id) }
+        var inode = self.inodes[id] ?? Inode(node: node, includedChanges: node.foreignChanges)
+        inode.lookups += 1
+        inode.contestedUntil = max(inode.contestedUntil, contest)
+        self.inodes[id] = inode
+        guard var name else { return (id, false) }
+        name.isKept = mayKeep && now >= inode.contestedUntil
+        self.add(name, to: id)
+        return (id, name.isKept)
+    }
+
+    /// The name leads to the file at the feed's present position.
+    mutating func watch(_ name: Name, of id: UInt64) {
+        guard let at = self.inodes[id]?.names.firstIndex(where: name.isSame) else { return }
+        self.inodes[id]?.names[at].wasWatched = true
+        self.inodes[id]?.names[at].losses = 0
+    }
+
+    mutating func forget(_ id: UInt64, lookups: UInt64) {
+        guard let inode = self.inodes[id] else { return }
+        self.inodes[id]?.lookups -= min(lookups, inode.lookups)
+        guard lookups >= inode.lookups else { return }
+        for name in inode.names { self.remove(name, from: id) }
+        self.inodes[id] = nil
+        self.ids.remove(id, at: inode.node.id)
+    }
+
+    private mutating func add(_ name: Name, to id: UInt64) {
+        if let at = self.inodes[id]?.names.firstIndex(where: name.isSame) {
+            if name.isKept { self.inodes[id]?.names[at].isKept = true }
+        } else {
+            self.inodes[id]?.names.append(name)
+            self.bearers[name.place, default: []].append(id)
+        }
+    }
+
+    @discardableResult
+    private mutating func remove(_ name: Name, from id: UInt64) -> Name? {
+        guard let at = self.inodes[id]?.names.firstIndex(where: name.isSame) else { return nil }
+        self.bearers.remove(id, at: name.place)
+        return self.inodes[id]?.names.remove(at: at)
+    }
+
+    // MARK: Changes
+
+    mutating func retire(_ id: UInt64) { self.inodes[id]?.isRetired = true }
+
+    /// This mount has removed or renamed the name, and the kernel does the same. The feed has counted that as one loss.
+    /// With more, the name was another file's by then, and calls that the kernel has misled can still be on their way.
+    mutating func move(_ name: Name, to new: Name?, at now: Nanoseconds) {
+        for id in self.bearers[name.place] ?? [] {
+            guard let old = self.remove(name, from: id) else { continue }
+            if old.losses > 1 { self.retire(id) }
+            if old.losses > 1, old.isKept {
+                self.inodes[id]?.wasMisnamed = true
+                self.contest(name, at: now)
+            }
+            guard var new else { continue }
+            new.isKept = old.isKept
+            self.add(new, to: id)
+        }
+    }
+
+    /// - Returns: the names that the kernel must no longer keep.
+    mutating func take(_ staleness: NameCache.Staleness) -> [FuseNotice.Name] {
+        guard case .changes(let changes) = staleness else {
+            return Array(self.bearers.keys).flatMap { self.noteLoss(of: $0, to: 0) }
+        }
+        return changes.filter { !$0.name.isEmpty }.flatMap { change in
+            // A new directory takes the name from an object.
+            let place = Place(directory: change.directory, shownName: ShownName.shown(change.name, hasTwin: false))
+            return self.noteLoss(of: place, to: change.inode)
+        }
+    }
+
+    private mutating func noteLoss(of place: Place, to number: UInt64) -> [FuseNotice.Name] {
+        var kept: Set<FuseNotice.Name> = []
+        for id in self.bearers[place] ?? [] {
+            guard let inode = self.inodes[id], inode.node.number != number else { continue }
+            for (at, name) in inode.names.enumerated() where name.place == place {
+                self.inodes[id]?.names[at].losses += 1
+                if name.isKept { kept.insert(name.notice) }
+            }
+        }
+        return Array(kept)
+    }
+
+    // MARK: Sizes
+
+    /// The kernel gets no last byte while a program could be writing that very byte.
+    mutating func noteWrongSize(of id: UInt64, isShort: Bool) {
+        guard let inode = self.inodes[id] else { return }
+        if case .wrong = inode.size { return }
+        let canGrow = isShort && inode.pageWriters == 0
+        self.inodes[id]?.size = canGrow ? .short(end: inode.size.end) : .wrong(firstRefusal: nil)
+        if !canGrow { self.retire(id) }
+    }
+
+    /// - Parameter size: the file's, which may have changed meanwhile.
+    mutating func noteExtended(_ id: UInt64, to length: UInt64, of size: UInt64) {
+        guard self.inodes[id]?.size.end?.offset == length - 1 else { return }
+        self.inodes[id]?.size = .right
+        if length != size { self.noteWrongSize(of: id, isShort: length < size) }
+    }
+
+    /// Whether an open has to come again by a lookup. The first refusal expires the names, so those who still come long
+    /// after it have no name to look up.
+    mutating func refuseForSize(_ id: UInt64, at now: Nanoseconds) -> Bool {
+        guard case .wrong(let first)? = self.inodes[id]?.size else { return false }
+        self.inodes[id]?.size = .wrong(firstRefusal: first ?? now)
+        return now < (first ?? now) + Self.contestLength
+    }
+
+    // MARK: Repeated calls
+
+    /// The kernel repeats a call that fails with `ESTALE`, but only once. So for a while the name leads to an inode
+    /// without kept names. Every call on that has made a lookup of its own, and need not be refused.
+    mutating func contest(_ name: Name, at now: Nanoseconds) {
+        if self.contests.count >= Self.maxContests { self.contests = self.contests.filter { now < $0.value } }
+        if self.contests.count >= Self.maxContests { self.contests = [:] }
+        self.contests[name.place] = now + Self.contestLength
+    }
+
+    func isContested(_ name: Name, at now: Nanoseconds) -> Bool { now < self.contests[name.place] ?? 0 }
+
+    // MARK: Memory
+
+    /// The names of the oldest files that are not open, if there are too many. Three quarters of the limit stay.
+    func surplus(over limit: Int) -> [FuseNotice.Name] {
+        guard self.inodes.count > limit else { return [] }
+        let idle = self.inodes.compactMap { $0.value.openCount == 0 ? $0.key : nil }.sorted()
+        return idle.dropLast(limit / 4 * 3).flatMap { self.inodes[$0]?.names.map(\.notice) ?? [] }
+    }
+}
+
+extension Dictionary where Value == [UInt64] {
+    fileprivate mutating func remove(_ id: UInt64, at key: Key) {
+        if let at = self[key]?.firstIndex(of: id) { self[key]?.remove(at: at) }
+        if self[key]?.isEmpty == true { self[key] = nil }
+    }
+}

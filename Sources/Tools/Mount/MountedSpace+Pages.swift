@@ -1,0 +1,59 @@
+import Files
+
+/// Keeps the kernel's pages and sizes up with changes that did not pass through them. `copy_file_range`, `sendfile`
+/// and mappings go by the size that the kernel has, even if it was told to forget that.
+extension MountedSpace {
+    /// With the node's lock.
+    ///
+    /// - Parameters:
+    ///   - sizes: before and after the change.
+    ///   - origin: the inode through which the change came, if any.
+    func noteForeignChange(of node: Node, sizes: (old: UInt64, new: UInt64) = (0, 0), origin: UInt64? = nil) {
+        let ids = self.kernel.with { $0.ids(of: node) }.filter { $0 != origin }
+        guard origin == nil || !ids.isEmpty else { return }
+        node.cachedVersion = 0
+        node.foreignChanges += 1
+        for id in ids {
+            if sizes.old != sizes.new, self.feed.isFollowing {
+                self.kernel.with { $0.noteWrongSize(of: id, isShort: sizes.old < sizes.new) }
+            }
+            if origin != nil { self.notify(.attributes(node: id)) }
+            if self.kernel[id]?.openCount != 0 { self.notify(.contents(node: id)) }
+        }
+    }
+
+    /// Fetches what `refreshingPages` extends a short inode with; with the node's lock.
+    func prepareSize(of node: Node, _ id: UInt64) {
+        guard case .short? = self.kernel[id]?.size else { return }
+        guard node.size > 0 else { return self.kernel.with { $0[id]?.size = .right } }
+        let offset = node.size - 1
+        let piece = (node.image ?? FileImage(objectSize: node.size)).pieces(in: offset..<node.size)[0]
+        let byte = (self.bytes(of: piece, node) ?? (try? self.fetch(piece, node.file, of: node)))?.first
+        self.kernel.with { inodes in
+            guard let byte else { return inodes.noteWrongSize(of: id, isShort: false) }
+            inodes[id]?.size = .short(end: (offset, byte))
+        }
+    }
+
+    /// Gives the reply to an open or a lock, once the kernel has the file as the node has it now. The pages go before
+    /// the size grows, or those who are reading would find zeros at the end of the last one.
+    func refreshingPages(of node: Node, _ id: UInt64, then reply: FuseReply) -> FuseReply {
+        let changes = node.lock.withLock { node.foreignChanges }
+        guard let inode = self.kernel[id], inode.includedChanges != changes || inode.size.end != nil else {
+            return reply
+        }
+        return .after(.contents(node: id)) {
+            let end = self.kernel[id]?.size.end
+            if let end { self.notify(.end(node: id, offset: end.offset, byte: end.byte)) }
+            node.lock.withLock {
+                self.kernel.with { inodes in
+                    inodes[id]?.includedChanges = changes
+                    if let end { inodes.noteExtended(id, to: end.offset + 1, of: node.size) }
+                }
+                // So that the next open sends no notice while the holder of a lock reads.
+                if node.foreignChanges == changes { node.cachedVersion = node.file?.number ?? 0 }
+            }
+            return reply
+        }
+    }
+}

@@ -1,0 +1,125 @@
+import Files
+import Glibc
+import Replication
+
+/// Keeps calls by path from reaching a file that has lost that path (see `KernelInodes`). An `id` is that of one of the
+/// kernel's inodes.
+extension MountedSpace {
+    typealias Name = KernelInodes.Name
+
+    /// Chooses the inode for a reply that names a file; with the node's lock. Never one that has lost a name:
+    ///
+    /// 1. Another mount renames `new/job` to `taken/job`.
+    /// 2. A program here tries the same. The kernel knows the first name, and looks up the second.
+    /// 3. It finds one inode under both, and reports success without a request.
+    func give(_ node: Node, as name: Name, asked: UInt64) -> (id: UInt64, isKept: Bool) {
+        let isFollowing = self.feed.isFollowing
+        if isFollowing, let id = self.kernel.with({ $0.current(of: node) }) {
+            let others = self.inDoubt(self.kernel[id]?.names ?? []).filter { !$0.isSame(as: name) }
+            do throws(PosixError) { try self.confirm(others, of: node) } catch {
+                self.kernel.with { $0.retire(id) }
+            }
+        }
+        let (mayKeep, now) = (self.options.cachesNames && self.validity(of: node) > 0, self.clock.uptime())
+        if !isFollowing, self.hasLease, node.openCount == 0, self.kernel.with({ $0.isContested(name, at: now) }) {
+            // Without reports, only a hold keeps the file for the repeated call. It outlasts the close by a tick.
+            try? self.hold(node, byName: false)
+            self.keeper.closed(node.number)
+        }
+        // No answer of the feed may come in between.
+        return self.feed.inspect { cache in
+            let isWatched = cache.leads(name, to: node)
+            return self.kernel.with { inodes in
+                let given = inodes.give(
+                    node, as: isWatched || node.lostName < asked ? name : nil,
+                    mayKeep: mayKeep && (isWatched || !isFollowing), at: now, newID: self.tree.newID)
+                if isWatched { inodes.watch(name, of: given.id) }
+                return given
+            }
+        }
+    }
+
+    /// - Returns: whether the feed will tell when this name no longer leads to the node.
+    @discardableResult
+    func watch(_ name: Name, of node: Node) -> Bool {
+        self.feed.inspect { cache in
+            guard cache.leads(name, to: node) else { return false }
+            self.kernel.with { inodes in for id in inodes.ids(of: node) { inodes.watch(name, of: id) } }
+            return true
+        }
+    }
+
+    // MARK: Checking
+
+    /// Those by which the caller may have come without a lookup.
+    func keptNames(of id: UInt64) throws(PosixError) -> [Name] {
+        guard let inode = self.kernel[id], !self.repeatedCalls.isRepeated(on: id) else { return [] }
+        if inode.wasMisnamed { throw PosixError(ESTALE) }
+        return inode.keptNames
+    }
+
+    /// Fails with `ESTALE` if the caller's path may not lead to the file now; with the node's lock.
+    func confirmPath(to node: Node, _ id: UInt64) throws(PosixError) {
+        guard self.feed.isFollowing else { return }
+        // One name shows that its directory is in its place, and the answer brings the changes of all others.
+        var directories: Set<UInt64> = []
+        let asked = try self.keptNames(of: id).filter { directories.insert($0.parent.id).inserted }
+        try self.confirm(asked, of: node)
+        let rest = try self.keptNames(of: id).filter { !asked.contains(where: $0.isSame) }
+        try self.confirm(self.inDoubt(rest), of: node)
+    }
+
+    /// For calls that look the same by path and by descriptor. The kernel does not repeat the latter.
+    func confirmPathUnlessOpen(to node: Node, _ id: UInt64) throws(PosixError) {
+        try node.lock.withLock { () throws(PosixError) in
+            if self.kernel[id]?.openCount == 0 { try self.confirmPath(to: node, id) }
+        }
+    }
+
+    /// The same, as far as the feed has told; with the node's lock.
+    func recallPath(to node: Node, _ id: UInt64) throws(PosixError) {
+        guard self.feed.isFollowing, self.kernel[id]?.openCount == 0 else { return }
+        try self.confirm(self.inDoubt(self.keptNames(of: id)), of: node)
+    }
+
+    private func inDoubt(_ names: [Name]) -> [Name] { self.feed.isTimely ? names.filter(\.isInDoubt) : names }
+
+    private func confirm(_ names: [Name], of node: Node) throws(PosixError) {
+        for name in names {
+            let stored = ShownName.stored(name.shownName).name
+            let address = InodeAddress(node.number, key: self.tree.key(of: name.parent) + stored)
+            let wants: [FeedWant] = [.status(address, byName: true), .name(directory: name.parent.number, stored)]
+            self.learn(try Space.file(in: Space.checked(self.feed.ask(wants)[0])), node)
+            self.tree.add(node, to: name.parent, name.shownName, stored)
+            self.watch(name, of: node)
+        }
+    }
+
+    // MARK: Repeating
+
+    /// Prepares for the second attempt at a call that has failed with `ESTALE`.
+    func expectRepeat(of request: FuseRequest) {
+        var id = request.node
+        switch request.operation {
+        case .link(let file, _):
+            id = file
+            self.repeatedCalls.expect(on: id)
+        case .open, .getattr, .setattr, .setxattr, .readlink: self.repeatedCalls.expect(on: id)
+        // The kernel asks for these within other calls too, and then ignores the error.
+        case .getxattr: break
+        default: return
+        }
+        guard self.hasInodes, let inode = self.kernel[id] else { return }
+        // The cluster then keeps what the lookup finds, even if that is replaced at once.
+        if self.hasLease { _ = try? self.keeper.withLease { $0 } }
+        let now = self.clock.uptime()
+        self.kernel.with { inodes in for name in inode.names { inodes.contest(name, at: now) } }
+        self.kernel.expire(inode.keptNames.map(\.notice))
+    }
+}
+
+extension NameCache {
+    fileprivate func leads(_ name: KernelInodes.Name, to node: Node) -> Bool {
+        self.file(named: name.shownName, in: name.parent.number)?.status?.inode == node.number
+    }
+}
