@@ -172,7 +172,8 @@ def test_a_note_says_what_the_node_did_and_has_no_data(cluster):
     frames = re.findall(r"\(\+(0x\w+)\)", note)
     assert "trap_on_purpose" in subprocess.check_output(["addr2line", "-fe", BINARY, *frames], text=True)
     cluster.until("both crashes", lambda: cluster.deaths[1] == 2 and space.read(1))
-    doctor = subprocess.run([BINARY, "doctor", "--connect", cluster.address(1, "redis")], capture_output=True)
+    command = [BINARY, "doctor", "--connect", cluster.address(1, "redis")]
+    doctor = subprocess.run(command, capture_output=True, check=False)
     assert b"send the note" in doctor.stdout
 
 

@@ -11,10 +11,24 @@ struct TrapTests {
     @Test(arguments: Strategy.allCases, [Workload.writes, .database, .files])
     func oneTrappingCommandNeedsNoOperator(strategy: Strategy, workload: Workload) throws {
         let options = "strategy=\(strategy.name)+workload=\(workload.rawValue)+faults=trap,every=500+keep=3+ticks=200"
-        let reports = try Self.run(options, seeds: 0..<8)
+        let reports = try Self.run(options, seeds: 0..<(workload == .writes ? 16 : 8))
         #expect(reports.contains { $0.skips == 1 }, "it trapped on all replicas")
         #expect(reports.contains { $0.halts > 0 && $0.skips == 0 }, "it trapped on some")
         #expect(reports.allSatisfy { $0.lossesAccepted + $0.upgrades == 0 })
+    }
+
+    @Test(arguments: Strategy.allCases) func theArchiveReplaysASkip(strategy: Strategy) throws {
+        let options = "strategy=\(strategy.name)+workload=quiet+archive=healthy+faults=trap,every=500+keep=3+ticks=200"
+        #expect(try Self.run(options, seeds: 0..<8).contains { $0.skips == 1 })
+    }
+
+    /// Only a learner got past the command; the logs were full; the replicas halted before different commands.
+    @Test(arguments: [
+        "6+strategy=in-sync+workload=files+faults=traps", "110+workload=quiet+faults=full-logs,trap",
+        "20+workload=files+faults=traps",
+    ])
+    func runsThatOnceStayedHalted(token: String) throws {
+        #expect(try World.run(SimulationOptions(token: token)).traps.halts > 0)
     }
 
     @Test(arguments: Strategy.allCases) func anAnsweredCommandIsSkippedOnlyByAnOperator(strategy: Strategy) throws {
@@ -25,7 +39,7 @@ struct TrapTests {
         #expect(reports.contains { $0.upgrades > 0 && $0.skips == 0 }, "another release ran it")
     }
 
-    @Test(arguments: Strategy.allCases, ["mixed", "database", "files", "placed+nodes=4", "quiet+archive=healthy"])
+    @Test(arguments: Strategy.allCases, ["mixed", "database", "files", "placed+nodes=4"])
     func trapsAreContainedAmongOtherFaults(strategy: Strategy, workload: String) throws {
         let reports = try Self.run("strategy=\(strategy.name)+workload=\(workload)+faults=traps", seeds: Sweep(0..<21))
         #expect(reports.contains { $0.halts > 0 })

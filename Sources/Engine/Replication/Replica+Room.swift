@@ -23,6 +23,7 @@ extension Replica {
     private var logLimit: Int {
         let (bytes, limit) = (self.log.memoryBytes, self.configuration.maxLogBytes)
         guard bytes >= (self.logShare.isUsedUp ? min(limit, self.logShare.bytes) : limit) else { return limit }
+        if self.isHalted { return 2 * limit }
         let open = self.log.memoryBytes(after: self.commitIndex)
         if bytes < limit { return open > bytes / 2 ? limit : bytes }
         return open > limit / 2 ? 2 * limit : limit

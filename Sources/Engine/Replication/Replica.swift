@@ -124,6 +124,8 @@ public struct Replica: ~Copyable {
     /// Has nothing to serve from: others are to stand first. Stands all the same where nobody else came to lead within an
     /// election timeout, as its log may be the best there is.
     public var isReluctant = false
+    /// Its state waits for a later entry, so no snapshot will make room for that one.
+    package var isHalted = false
     var hasHeldBack = false
     /// Memberships by the index they came with, oldest first; the last one counts.
     var memberships: [(index: LogIndex, membership: Membership)]

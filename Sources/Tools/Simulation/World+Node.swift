@@ -155,7 +155,9 @@ extension World {
         guard self.schedule.model[.audited] == 0, self.placed == nil, self.founders.contains(node.member) else {
             return false
         }
-        guard self.access == nil, self.archive == nil, self.options.reads == .quorum else { return false }
+        guard self.access == nil, self.archive == nil, self.traps == nil, self.options.reads == .quorum else {
+            return false
+        }
         // It has no primary-backup for databases.
         if self.database != nil, self.mayLoseTails { return false }
         if self.evicting != nil || self.files != nil, self.options.seed % 5 != 0 { return false }

@@ -1,13 +1,13 @@
 package import Catalog
 import Formats
 import PageStore
-package import Replication
+import Replication
 
 /// Keeps a request that crashes its node from stopping the cluster (docs/decisions/0065-contained-crashes.md).
 ///
 /// | A halted replica finds | and then |
 /// |---|---|
-/// | a leader that has got past the command | takes its snapshot |
+/// | a replica that has got past the command | takes its snapshot |
 /// | the catalog's permission to skip | proposes the skip entry, if it leads |
 /// | that entry agreed | leaves the command out, and goes on |
 /// | that its program is another one | withdraws its testimony, and tries the command again |
@@ -41,7 +41,7 @@ package final class Containment {
     /// The commands that replicas wait before, in the order of their logs.
     package var openCases: [CrashLedger.Case] {
         let open = self.ledger.cases.filter { subject in
-            !self.core.hasDropped(subject.command.group)
+            !subject.isSkipped && !self.core.hasDropped(subject.command.group)
                 && self.holders(of: subject.command.group).contains { subject.testimony(of: $0) != nil }
         }
         return open.sorted { $0.command.point < $1.command.point }
@@ -155,12 +155,24 @@ package final class Containment {
             }
             if group.isLeader { self.lead(group, haltedBefore: command) }
         }
-        guard let leader = group.replica.leader?.node, leader != self.me,
-            halt.askedForStateAt.map({ self.core.now - $0 >= Self.pauseBeforeAsking }) ?? true,
-            let index = group.indexPastHalt
+        guard halt.askedForStateAt.map({ self.core.now - $0 >= Self.pauseBeforeAsking }) ?? true,
+            let index = group.indexPastHalt, let source = self.source(for: group)
         else { return }
         group.halt?.askedForStateAt = self.core.now
-        self.core.effects.messages.append((leader, .snapshotWanted(group: group.id, atLeast: index)))
+        self.core.effects.messages.append((source, .snapshotWanted(group: group.id, atLeast: index)))
+    }
+
+    /// The leader, unless it has halted at the same command. Then any replica that has not, such as one without a vote.
+    private func source(for group: Group) -> NodeID? {
+        guard let leader = group.replica.leader?.node else { return nil }
+        guard let subject = group.halt?.command.flatMap({ self.ledger[$0] }), subject.testimony(of: leader) != nil
+        else {
+            return leader == self.me ? nil : leader
+        }
+        let others = self.holders(of: group.id).filter {
+            $0 != self.me && self.core.isUp($0) && subject.testimony(of: $0) == nil
+        }
+        return others.isEmpty ? nil : others[Int(self.core.random.below(UInt64(others.count)))]
     }
 
     /// Only a replica that has not run a command may have it skipped, because the others will need its state.
@@ -181,14 +193,20 @@ package final class Containment {
             into: &group.effects)
     }
 
+    /// A voter comes to lead, and is asked for a checkpoint. A replica without a vote takes a snapshot by itself.
     private func offerState(of group: Group) {
-        guard let pending = group.checkpoint.pending.last, group.hasState,
-            self.core.now - group.checkpoint.waitsSince >= Self.patienceForConfirmation
+        guard !self.ledger.cases.isEmpty, group.hasState, !group.isMidEntry,
+            let subject = self.cases(holdingUp: group.id).last(where: { $0.command.index <= group.appliedIndex }),
+            subject.command.index > group.checkpoint.durable?.index ?? 0
         else { return }
-        let isAwaited = self.openCases.map(\.command).contains {
-            $0.group == group.id && $0.index <= pending.mark.index && $0.index > group.checkpoint.durable?.index ?? 0
+        if let pending = group.checkpoint.pending.last, pending.mark.index >= subject.command.index {
+            guard self.core.now - group.checkpoint.waitsSince >= Self.patienceForConfirmation else { return }
+            self.core.adoptUnconfirmed(pending, of: group)
+        } else if group.replica.role == .learner, let leader = group.replica.leader,
+            subject.testimony(of: leader.node) != nil
+        {
+            self.core.snapshotApplied(of: group)
         }
-        if isAwaited { self.core.adoptUnconfirmed(pending, of: group) }
     }
 
     // MARK: Reports

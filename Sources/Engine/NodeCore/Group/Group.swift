@@ -82,7 +82,10 @@ final class Group: Entrance {
     /// Nil if crashes are not contained.
     var crashGuard: ReplicaGuard?
     var halt: Halt? {
-        didSet { self.replica.isReluctant = self.isRebuildingState }
+        didSet {
+            self.replica.isReluctant = self.isRebuildingState
+            self.replica.isHalted = self.halt != nil
+        }
     }
     /// As its leader in this term: who has committed entries that are not this log's.
     var contradicting: (term: Term, members: Set<MemberID>) = (0, [])

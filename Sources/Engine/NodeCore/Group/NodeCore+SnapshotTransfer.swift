@@ -232,8 +232,10 @@ extension NodeCore {
         group.incoming = nil
     }
 
-    /// Whether a snapshot that no leader sends is to be taken: it is of this very log, and covers holes of it.
+    /// Whether a snapshot that no leader sends is to be taken: it is of this very log, and covers holes of it, or the
+    /// command that this replica has halted before.
     private func borrows(_ mark: SnapshotMark, _ group: Group) -> Bool {
+        if group.halt != nil, mark.index <= group.replica.commitIndex, self.restores(mark, group) { return true }
         guard let hole = group.replica.log.holes.first, hole.index <= mark.index else { return false }
         return group.replica.holds(mark)
     }
