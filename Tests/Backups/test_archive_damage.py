@@ -3,6 +3,7 @@
 import os
 import threading
 
+import pytest
 from archiving import Keys, Objects, archived, serving, write
 from scripted_s3 import error, scripted_s3
 
@@ -72,6 +73,7 @@ def test_a_missing_batch_and_a_corrupt_chunk_are_found_and_the_present_is_stored
         assert hole in kintsugi.refusal("backup", "verify", *target, "--replay")
 
 
+@pytest.mark.long
 def test_chunks_travel_in_parallel_in_both_directions(tmp_path, key, monkeypatch):
     target = ("s3://vault", *key)
     # No request for a chunk is answered until there are three.

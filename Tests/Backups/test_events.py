@@ -46,6 +46,8 @@ def test_a_table_that_is_dropped_at_once_is_listed_and_unlogged_ones_are_named(t
         session.execute("create table brief (id int); insert into brief values (1); insert into items values (1)")
         session.execute("drop table brief")
         archived(kintsugi, "shop")
+        # The base has switched to the next segment of WAL, whose padding is not stored.
+        assert sum(path.stat().st_size for path in target[0].glob("log/*")) < 2 << 20
         [event] = kintsugi("backup", "events", *target)["events"]
         restored = kintsugi("backup", "restore", *target, "--space", "shop", "--before", event["id"], "--as", "old")
         assert restored["warnings"] == ["the unlogged tables of 'shop' come back empty: scratch"]

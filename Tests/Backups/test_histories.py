@@ -69,7 +69,9 @@ def test_a_rehearsal_leaves_the_archive_of_production_alone(tmp_path, key):
         assert "still running" in kintsugi.refusal("backup", "prune", *target, "--history", own)
 
 
-@pytest.mark.parametrize("mode", [[], ["--continuous"]], ids=["ordinary", "continuous"])
+@pytest.mark.parametrize(
+    "mode", [[], pytest.param(["--continuous"], marks=pytest.mark.long)], ids=["ordinary", "continuous"]
+)
 def test_an_empty_site_of_the_same_seed_keeps_the_backups_of_the_lost_one(tmp_path, key, mode):
     target = (tmp_path / "vault", *key)
     with site(tmp_path / "old") as (_, kintsugi):

@@ -171,12 +171,20 @@ struct BatchUploader {
 
     // MARK: Storing
 
+    private func compacted(_ batch: Batch) -> Batch {
+        guard let compact = batch.withoutPadding,
+            let nodes = try? self.links.cluster.askOnce(.node(.list), for: NodeList.self),
+            nodes.version ?? 0 >= Feature.histories.version
+        else { return batch }
+        return compact
+    }
+
     /// It looks for the marker after the batch is stored, and before that counts: see `Promotion`.
     private mutating func store(isAwaited: Bool) throws {
         guard !self.context.isCancelled, let batch = self.uploader.batch(at: self.now, isAwaited: isAwaited) else {
             return
         }
-        try self.repository.store(batch, in: self.context.name, nonce: .random(in: 0 ... .max))
+        try self.repository.store(self.compacted(batch), in: self.context.name, nonce: .random(in: 0 ... .max))
         let isFenced = try self.repository.isPromoted(self.context.name)
         self.uploader.stored(batch, at: self.now)
         let index = self.uploader.archived

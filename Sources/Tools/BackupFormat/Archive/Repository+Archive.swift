@@ -38,7 +38,7 @@ extension Repository {
         }
     }
 
-    package func batch(_ name: BatchName) throws -> Batch { try Batch(encoded: self.get("\(name)", in: .log)) }
+    package func batch(_ name: BatchName) throws -> Batch { try Batch(stored: self.get("\(name)", in: .log)) }
 
     /// Reads them in order, until `body` returns false. A failure is a batch that is corrupt, or gone since it was listed.
     package func forEachBatch(
@@ -50,7 +50,7 @@ extension Repository {
                 for (name, object) in zip(wave, try self.get(wave.map(\.description), in: .log)) {
                     switch object {
                     case .success(let bytes):
-                        guard try body(name, .success(Batch(encoded: bytes))) else { return false }
+                        guard try body(name, .success(Batch(stored: bytes))) else { return false }
                     case .failure(let damage): guard try body(name, .failure(damage)) else { return false }
                     }
                 }
