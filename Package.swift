@@ -286,7 +286,7 @@ let testTargets: [Target] = [
     tests(of: "KintsugiNode", ["Eventually", "Formats", "Replication", lifecycle, logging]),
     tests(of: "AdminAPI"),
     tests(of: "BackupFormat", ["AdminAPI", "Replication"]),
-    tests(of: "PointInTime", ["Replication"]),
+    tests(of: "PointInTime", ["AdminAPI", "Archiving", "BackupFormat", "Replication"]),
     tests(of: "Drill", ["Console"]),
     tests(of: "Console", ["AdminAPI", "Telemetry"] + nio + [.product(name: "NIOEmbedded", package: "swift-nio")]),
     tests(of: "Bench", ["Eventually"]),
