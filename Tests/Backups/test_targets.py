@@ -97,7 +97,7 @@ def test_a_proxys_page_is_not_taken_for_a_stored_object(kintsugi, s3):
 @pytest.mark.parametrize("status", [200, 206, 404])
 def test_a_proxys_page_is_not_taken_for_a_corrupt_backup(kintsugi, s3, status):
     kintsugi("backup", "create", VAULT, *SMALL)
-    s3.script = lambda request: (status, *PAGE[1:]) if request.path.endswith(".manifest") else None
+    s3.script = lambda request: (status, *PAGE[1:]) if request.headers["Range"] else None
     assert "does not agree with its listing" in kintsugi.refusal("backup", "list", VAULT)
 
 
