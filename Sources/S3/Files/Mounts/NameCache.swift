@@ -39,7 +39,7 @@ package struct NameCache: Sendable {
     package static let validity: UInt64 = 1_000_000_000
     /// Everything is dropped once so much has been stored.
     private static let maxBytes = 64 << 20
-    private static let bytesPerEntry = 256
+    private static let bytesPerEntry = 512
     /// Listing a directory costs about as much as asking for one name, for every so many names.
     private static let namesPerQuestion = 64
 
