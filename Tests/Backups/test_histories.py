@@ -4,10 +4,10 @@ import os
 import shutil
 import subprocess
 from contextlib import contextmanager
-from pathlib import Path
 
 import pytest
 from archiving import Keys, archived, moment, serving, write
+from upgrade.rolling import binary_of
 
 from harness.nodes import ENVIRONMENT, HOST, NODES, TIMEOUT, Cluster, eventually
 from harness.testing import BINARY, PORT, Command, run
@@ -121,10 +121,9 @@ def test_a_returning_machine_does_not_revive_the_old_cluster(tmp_path):
 
 
 @pytest.mark.long
-@pytest.mark.skipif("RELEASE_8" not in os.environ, reason="needs the program of release 0.8.0")
 def test_a_schedule_keeps_its_history_through_an_upgrade(tmp_path, key):
     target = (tmp_path / "vault", *key)
-    with Cluster(Path(os.environ["RELEASE_8"]), tmp_path, PORT) as cluster:
+    with Cluster(binary_of(os.environ.get("RELEASE_8", "52979747")), tmp_path, PORT) as cluster:
         cluster.start(*NODES)
         kintsugi = Command("--connect", cluster.address(1, "redis"))
         carts = Keys.create(kintsugi, "carts")
