@@ -3,7 +3,9 @@
 import contextlib
 import fcntl
 import json
+import mmap
 import os
+import shutil
 import signal
 import subprocess
 import time
@@ -326,6 +328,46 @@ def test_programs_wait_at_the_same_time(cluster, mounts):
             list(pool.map(read, range(programs)))
             assert seconds <= time.monotonic() - began < programs * seconds / 2
         os.close(page)
+
+
+@pytest.mark.parametrize("wait", [0, A_SECOND])
+@pytest.mark.parametrize("change", ["unlink", "remove_tree", "move_directory"])
+def test_a_mapped_file_stays_one_file_when_other_names_change(mounts, change, wait):
+    one, other = mounts
+    for name in ("live", "copy"):
+        (one / name).mkdir()
+    path = one / "live/f"
+    path.write_bytes(bytes(4096))
+    os.link(path, one / "copy/f")
+    with path.open("r+b") as first, mmap.mmap(first.fileno(), 0) as mapping:
+        if change == "unlink":
+            (other / "copy/f").unlink()
+        elif change == "remove_tree":
+            shutil.rmtree(other / "copy")
+        else:
+            (other / "live").rename(other / "moved")
+            path = one / "moved/f"
+        time.sleep(wait)
+        with path.open("r+b", buffering=0) as second:
+            mapping[0:1] = b"m"
+            assert second.read(1) == b"m"
+            second.write(b"w")
+            os.fsync(second)
+        os.link(path, one / "link")
+        mapping.flush()
+    assert (other / "link").read_bytes()[:2] == b"mw"
+
+
+def test_a_file_opens_after_the_directory_of_another_link_is_removed(mounts):
+    one, other = mounts
+    (one / "f").write_text("text")
+    (one / "copy").mkdir()
+    os.link(one / "f", one / "copy/f")
+    shutil.rmtree(other / "copy")
+    time.sleep(A_SECOND)
+    with (one / "f").open("a") as file:
+        file.write("!")
+    assert (one / "f").read_text() == "text!"
 
 
 def is_refused(file):

@@ -88,15 +88,23 @@ struct KernelInodes {
         self.ids(of: node).last.flatMap { self.inodes[$0]?.isRetired == false ? $0 : nil }
     }
 
+    /// Whether the file is open for writing, and this name has led to it all along.
+    func mayBeMapped(_ node: Node, as name: Name) -> Bool {
+        guard let id = self.current(of: node), let inode = self.inodes[id], inode.pageWriters > 0 else { return false }
+        return inode.keptNames.contains { $0.place == name.place && $0.losses == 0 }
+    }
+
     // MARK: Lookups
 
     /// Counts a reply that gives the kernel the file; with the node's lock.
     ///
     /// - Parameter name: nil if this mount has taken it from the file meanwhile.
-    mutating func give(_ node: Node, as name: Name?, mayKeep: Bool, at now: Nanoseconds, newID: () -> UInt64) -> (
+    mutating func give(
+        _ node: Node, as name: Name?, mayKeep: Bool, staysWhole: Bool, at now: Nanoseconds, newID: () -> UInt64
+    ) -> (
         id: UInt64, isKept: Bool
     ) {
-        let contest = name.flatMap { self.contests[$0.place] } ?? 0
+        let contest = staysWhole ? 0 : name.flatMap { self.contests[$0.place] } ?? 0
         if now < contest, let id = self.current(of: node), self.inodes[id]?.keptNames.isEmpty == false {
             self.retire(id)
         }

@@ -1,3 +1,4 @@
+import CFuse
 import Files
 import Glibc
 import Replication
@@ -12,9 +13,13 @@ extension MountedSpace {
     /// 1. Another mount renames `new/job` to `taken/job`.
     /// 2. A program here tries the same. The kernel knows the first name, and looks up the second.
     /// 3. It finds one inode under both, and reports success without a request.
+    ///
+    /// But two inodes share no memory. So a file that may be mapped keeps its inode under a name that it never lost, if
+    /// `RepeatedCalls` can recognize the caller.
     func give(_ node: Node, as name: Name, asked: UInt64) -> (id: UInt64, isKept: Bool) {
         let isFollowing = self.feed.isFollowing
-        if isFollowing, let id = self.kernel.with({ $0.current(of: node) }) {
+        let staysWhole = isFollowing && Caller.thread != 0 && self.kernel.with { $0.mayBeMapped(node, as: name) }
+        if isFollowing, !staysWhole, let id = self.kernel.with({ $0.current(of: node) }) {
             let others = self.inDoubt(self.kernel[id]?.names ?? []).filter { !$0.isSame(as: name) }
             do throws(PosixError) { try self.confirm(others, of: node) } catch {
                 self.kernel.with { $0.retire(id) }
@@ -32,7 +37,8 @@ extension MountedSpace {
             return self.kernel.with { inodes in
                 let given = inodes.give(
                     node, as: isWatched || node.lostName < asked ? name : nil,
-                    mayKeep: mayKeep && (isWatched || !isFollowing), at: now, newID: self.tree.newID)
+                    mayKeep: mayKeep && (isWatched || !isFollowing), staysWhole: staysWhole, at: now,
+                    newID: self.tree.newID)
                 if isWatched { inodes.watch(name, of: given.id) }
                 return given
             }
@@ -97,6 +103,29 @@ extension MountedSpace {
 
     // MARK: Repeating
 
+    func hasSeveralPaths(_ request: FuseRequest) -> Bool {
+        let id = if case .link(let file, _) = request.operation { file } else { request.node }
+        return (self.kernel[id]?.names.count ?? 0) > 1
+    }
+
+    func lookupNotingRepeat(_ name: [UInt8], in parent: Node) throws(PosixError) -> fuse_entry_out {
+        do throws(PosixError) {
+            let entry = try self.lookup(name, in: parent)
+            if let inode = self.kernel[entry.nodeid] {
+                // Any other file gets an inode that needs no check.
+                if inode.pageWriters > 0 {
+                    self.repeatedCalls.noteLookup(finding: entry.nodeid)
+                } else {
+                    self.repeatedCalls.end()
+                }
+            }
+            return entry
+        } catch {
+            self.repeatedCalls.noteLookup(finding: nil)
+            throw error
+        }
+    }
+
     /// Prepares for the second attempt at a call that has failed with `ESTALE`.
     func expectRepeat(of request: FuseRequest) {
         var id = request.node
@@ -104,7 +133,8 @@ extension MountedSpace {
         case .link(let file, _):
             id = file
             self.repeatedCalls.expect(on: id)
-        case .open, .getattr, .setattr, .setxattr, .readlink: self.repeatedCalls.expect(on: id)
+        case .getattr: self.repeatedCalls.expect(on: id, endsAtLookup: true)
+        case .open, .setattr, .setxattr, .readlink: self.repeatedCalls.expect(on: id)
         // The kernel asks for these within other calls too, and then ignores the error.
         case .getxattr: break
         default: return

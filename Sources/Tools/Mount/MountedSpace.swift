@@ -150,7 +150,7 @@ package final class MountedSpace: Sendable {
         do throws(PosixError) {
             defer {
                 switch request.operation {
-                case .getattr, .getxattr: break
+                case .getattr, .getxattr, .lookup: break
                 default: self.repeatedCalls.end()
                 }
             }
@@ -166,7 +166,12 @@ package final class MountedSpace: Sendable {
             do throws(PosixError) { return try self.carryOut(request) } catch {
                 guard error.code == ESTALE, self.feed.isFollowing else { throw error }
                 let name: [UInt8]? = if case .lookup(let name) = request.operation { name } else { nil }
-                try self.movedDirectories.follow(self.directories(of: request), lookingUp: name)
+                do throws(PosixError) {
+                    try self.movedDirectories.follow(self.directories(of: request), lookingUp: name)
+                } catch {
+                    // The caller may have come by a name in another directory than the one that is gone.
+                    throw error.code == ENOENT && self.hasSeveralPaths(request) ? PosixError(ESTALE) : error
+                }
             }
         }
         throw PosixError(ESTALE)
@@ -213,7 +218,7 @@ package final class MountedSpace: Sendable {
     private func carryOut(_ request: FuseRequest, on node: Node) throws(PosixError) -> FuseReply {
         let (id, owner) = (request.node, (request.user, request.group))
         switch request.operation {
-        case .lookup(let name): return .value(try self.lookup(name, in: node))
+        case .lookup(let name): return .value(try self.lookupNotingRepeat(name, in: node))
         case .getattr: return .value(try self.getattr(node, id))
         case .setattr(let change):
             try self.checkWritable()
