@@ -20,6 +20,7 @@ class Draw(random.Random):
         super().__init__(0)
         self._largest = self._room = largest
         self._is_wide = False
+        self.is_drawing = False
 
     def begin_request(self) -> None:
         self._is_wide = self.chance(WIDE_SHARE)

@@ -91,7 +91,9 @@ class Grammar:
         self._draw.begin_request()
         self._index = 0
         words: list[list[bytes]] = [[]]
+        self._draw.is_drawing = True
         self._expand([Name(rule, 0)], words, 0)
+        self._draw.is_drawing = False
         return [b"".join(word) for word in words if word]
 
     def text(self, rule: str) -> bytes:

@@ -161,6 +161,9 @@ class Run:
             if failures:
                 raise Failure(failures[0])
             for driver in threads:
+                # Drawing a million words takes minutes on a busy machine, and is not a node's silence.
+                if driver.draw.is_drawing:
+                    driver.heard()
                 if time.monotonic() - driver.heard_at > self._plan.silence:
                     raise Failure(f"the {driver.port} port has been silent for {self._plan.silence:.0f} s")
 
