@@ -358,16 +358,24 @@ def test_a_mapped_file_stays_one_file_when_other_names_change(mounts, change, wa
     assert (other / "link").read_bytes()[:2] == b"mw"
 
 
-def test_a_file_opens_after_the_directory_of_another_link_is_removed(mounts):
+@pytest.mark.parametrize("name", ["f", "renamed"])
+def test_an_older_mapping_does_not_undo_a_write(mounts, name):
     one, other = mounts
-    (one / "f").write_text("text")
-    (one / "copy").mkdir()
-    os.link(one / "f", one / "copy/f")
-    shutil.rmtree(other / "copy")
-    time.sleep(A_SECOND)
-    with (one / "f").open("a") as file:
-        file.write("!")
-    assert (one / "f").read_text() == "text!"
+    (one / "f").write_bytes(bytes(4096))
+    with (one / "f").open("r+b") as first, mmap.mmap(first.fileno(), 0) as mapping:
+        os.truncate(other / "f", 5000)
+        (other / "f").rename(other / name)
+        with (one / name).open("r+b") as second:
+            time.sleep(A_SECOND)
+            mapping[0:1] = b"m"
+            os.pwrite(second.fileno(), b"ww", 1)
+            os.fsync(second)
+        mapping.flush()
+        assert (other / name).read_bytes()[:3] == b"mww"
+        eventually("the mapping to show the write", lambda: mapping[:3] == b"mww")
+        mapping[2:3] = b"m"
+        mapping.flush()
+    assert (other / name).read_bytes()[:3] == b"mwm"
 
 
 def is_refused(file):

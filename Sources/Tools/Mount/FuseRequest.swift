@@ -31,6 +31,8 @@ package struct FuseRequest {
         /// - Parameter appends: at the end, wherever that is: the kernel goes by where it was.
         /// - Parameter dropsPrivileges: the kernel leaves the set-ID bits of a direct write to the file system.
         case write(handle: UInt64, offset: UInt64, appends: Bool, dropsPrivileges: Bool, UnsafeRawBufferPointer)
+        /// Whole pages of a mapping.
+        case writeBack(handle: UInt64, offset: UInt64, UnsafeRawBufferPointer)
         case statfs
         case flush(handle: UInt64, owner: UInt64)
         case fsync(handle: UInt64)
@@ -116,9 +118,10 @@ package struct FuseRequest {
             guard let write = fields.take(fuse_write_in.self), let bytes = fields.take(Int(write.size)) else {
                 return nil
             }
-            // What is written back from memory has its place.
-            let appends =
-                Int32(bitPattern: write.flags) & O_APPEND != 0 && write.write_flags & UInt32(FUSE_WRITE_CACHE) == 0
+            if write.write_flags & UInt32(FUSE_WRITE_CACHE) != 0 {
+                return .writeBack(handle: write.fh, offset: write.offset, bytes)
+            }
+            let appends = Int32(bitPattern: write.flags) & O_APPEND != 0
             let dropsPrivileges = write.write_flags & Self.writeDropsPrivileges != 0
             return .write(
                 handle: write.fh, offset: write.offset, appends: appends, dropsPrivileges: dropsPrivileges, bytes)

@@ -54,6 +54,7 @@ struct KernelInodes {
         var openCount = 0
         /// Descriptors that can write through its pages.
         var pageWriters = 0
+        var unseen = UnseenWrites()
         /// The node's `foreignChanges` that its pages include.
         var includedChanges: Int
 
@@ -194,6 +195,13 @@ struct KernelInodes {
             }
         }
         return Array(kept)
+    }
+
+    mutating func noteWritten(_ range: Range<UInt64>, of node: Node, through origin: UInt64) {
+        self.inodes[origin]?.unseen.see(range)
+        for id in self.ids(of: node) where id != origin && self.inodes[id]?.pageWriters != 0 {
+            self.inodes[id]?.unseen.add(range)
+        }
     }
 
     // MARK: Sizes

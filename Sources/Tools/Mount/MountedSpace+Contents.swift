@@ -199,7 +199,9 @@ extension MountedSpace {
 
     // MARK: Reading
 
-    func read(_ node: Node, _ handle: FileHandle, _ offset: UInt64, _ size: Int) throws(PosixError) -> [UInt8] {
+    func read(_ node: Node, _ id: UInt64, _ handle: FileHandle, _ offset: UInt64, _ size: Int) throws(PosixError)
+        -> [UInt8]
+    {
         guard offset <= UInt64(Int64.max) else { throw PosixError(EINVAL) }
         let lease = self.keeper.lease
         if lease.hasLostLocks, !lease.owners(of: node.number).isEmpty { throw LeaseKeeper.ended }
@@ -208,6 +210,7 @@ extension MountedSpace {
             let (file, isWhole, pieces, memory) = try node.lock.withLock { () throws(PosixError) in
                 guard let image = node.image else { throw PosixError(EBADF) }
                 let pieces = image.pieces(in: offset..<offset &+ UInt64(size))
+                self.kernel.with { $0[id]?.unseen.see(offset..<offset &+ UInt64(size)) }
                 return (node.file, !image.isChanged, pieces, pieces.map { self.bytes(of: $0, node) })
             }
             do throws(PosixError) {
@@ -293,7 +296,7 @@ extension MountedSpace {
     ///   - expected: where the kernel has it.
     func write(
         _ node: Node, _ id: UInt64, _ place: UInt64?, expected: UInt64, _ bytes: UnsafeRawBufferPointer
-    ) throws(PosixError) -> fuse_write_out {
+    ) throws(PosixError) {
         try node.lock.withLock { () throws(PosixError) in
             guard node.image != nil else { throw PosixError(EBADF) }
             try self.prepareChange(of: node)
@@ -302,13 +305,13 @@ extension MountedSpace {
             let old = node.size
             if place == nil { node.image?.append(bytes) } else { node.image?.write(bytes, at: offset) }
             self.noteForeignChange(of: node, sizes: (old, node.size), origin: offset == expected ? id : nil)
+            self.kernel.with { $0.noteWritten(offset..<offset + UInt64(bytes.count), of: node, through: id) }
             if offset % 4096 != 0 { node.hasTornPages = true }
             try self.storeIfMuchIsWritten(of: node)
-            return fuse_write_out(size: UInt32(bytes.count), padding: 0)
         }
     }
 
-    private func storeIfMuchIsWritten(of node: Node) throws(PosixError) {
+    func storeIfMuchIsWritten(of node: Node) throws(PosixError) {
         if let written = node.image?.written, written.count >= Self.partBytes { try self.store(written, of: node) }
     }
 

@@ -1,4 +1,6 @@
+import CFuse
 import Files
+import Glibc
 
 /// Keeps the kernel's pages and sizes up with changes that did not pass through them. `copy_file_range`, `sendfile`
 /// and mappings go by the size that the kernel has, even if it was told to forget that.
@@ -19,6 +21,36 @@ extension MountedSpace {
             }
             if origin != nil { self.notify(.attributes(node: id)) }
             if self.kernel[id]?.openCount != 0 { self.notify(.contents(node: id)) }
+        }
+    }
+
+    func answerWrite(of count: Int, to node: Node, by handle: UInt64, _ write: () throws(PosixError) -> Void)
+        throws(PosixError) -> FuseReply
+    {
+        do throws(PosixError) {
+            try self.checkNothingLost(of: node, since: handle)
+            try write()
+            return .value(fuse_write_out(size: UInt32(count), padding: 0))
+        } catch {
+            // The kernel has put the refused bytes into its cache already.
+            node.lock.withLock { self.noteForeignChange(of: node) }
+            throw error
+        }
+    }
+
+    /// Takes a mapping's pages, except for their `UnseenWrites`.
+    func writeBack(_ node: Node, _ id: UInt64, _ offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(PosixError) {
+        guard offset <= Self.maxSize - UInt64(bytes.count) else { throw PosixError(EFBIG) }
+        try node.lock.withLock { () throws(PosixError) in
+            guard node.image != nil, let unseen = self.kernel[id]?.unseen else { throw PosixError(EBADF) }
+            try self.prepareChange(of: node)
+            let old = node.size
+            for part in unseen.seenParts(of: offset..<offset + UInt64(bytes.count)) {
+                let slice = bytes[Int(part.lowerBound - offset)..<Int(part.upperBound - offset)]
+                node.image?.write(UnsafeRawBufferPointer(rebasing: slice), at: part.lowerBound)
+            }
+            self.noteForeignChange(of: node, sizes: (old, node.size), origin: id)
+            try self.storeIfMuchIsWritten(of: node)
         }
     }
 

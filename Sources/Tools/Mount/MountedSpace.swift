@@ -267,16 +267,15 @@ package final class MountedSpace: Sendable {
             let reply = FuseReply.bytes([UInt8](value: entry) + [UInt8](value: opened))
             return self.refreshingPages(of: try self.node(entry.nodeid), entry.nodeid, then: reply)
         case .read(let handle, let offset, let size):
-            return .bytes(try self.read(node, try self.handles.file(handle), offset, min(size, Self.maxWrite)))
+            return .bytes(try self.read(node, id, try self.handles.file(handle), offset, min(size, Self.maxWrite)))
         case .write(let handle, let offset, let appends, let dropsPrivileges, let bytes):
-            do throws(PosixError) {
-                try self.checkNothingLost(of: node, since: handle)
+            return try self.answerWrite(of: bytes.count, to: node, by: handle) { () throws(PosixError) in
                 if dropsPrivileges { self.dropSetIDBits(of: node, id) }
-                return .value(try self.write(node, id, appends ? nil : offset, expected: offset, bytes))
-            } catch {
-                // The kernel has put the refused bytes into its cache already.
-                node.lock.withLock { self.noteForeignChange(of: node) }
-                throw error
+                try self.write(node, id, appends ? nil : offset, expected: offset, bytes)
+            }
+        case .writeBack(let handle, let offset, let bytes):
+            return try self.answerWrite(of: bytes.count, to: node, by: handle) { () throws(PosixError) in
+                try self.writeBack(node, id, offset, bytes)
             }
         case .statfs: return .value(try self.statfs())
         case .flush(let handle, let owner):
