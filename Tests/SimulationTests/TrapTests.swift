@@ -22,7 +22,6 @@ struct TrapTests {
         #expect(try Self.run(options, seeds: 0..<8).contains { $0.skips == 1 })
     }
 
-    /// Only a learner got past the command; the logs were full; the replicas halted before different commands.
     @Test(arguments: [
         "6+strategy=in-sync+workload=files+faults=traps", "110+workload=quiet+faults=full-logs,trap",
         "20+workload=files+faults=traps",
@@ -35,8 +34,16 @@ struct TrapTests {
         let options = "strategy=\(strategy.name)+workload=quiet+faults=latent-trap,every=700+keep=1+ticks=350"
         let reports = try Self.run(options, seeds: 0..<16)
         #expect(reports.allSatisfy { $0.skips <= $0.lossesAccepted })
-        #expect(reports.contains { $0.missedSkips > 0 }, "a replica that had run it came back")
+        #expect(reports.contains { $0.skips == 1 }, "the loss was accepted")
         #expect(reports.contains { $0.upgrades > 0 && $0.skips == 0 }, "another release ran it")
+    }
+
+    /// It returns just after the operator's decision. Any later, the leader has trimmed its log and sends a snapshot.
+    @Test(arguments: ["48+strategy=consensus", "166+strategy=in-sync", "8+strategy=primary-backup"])
+    func aReplicaThatRanASkippedCommandRebuildsAtTheSkipEntry(token: String) throws {
+        let options = try SimulationOptions(
+            token: "\(token)+workload=quiet+faults=latent-trap,every=700+keep=1+ticks=181")
+        #expect(try World.run(options).traps.missedSkips > 0)
     }
 
     @Test(arguments: Strategy.allCases, ["mixed", "database", "files", "placed+nodes=4"])
