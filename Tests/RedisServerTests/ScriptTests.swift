@@ -101,6 +101,7 @@ import Testing
                 "user_script:1: pattern too complex"
             ),
             ("local t={} for i=1,1000000 do table.insert(t,1,i) end", "the script was ended"),
+            // Few calls, each with much work. `SINTERCARD` with `LIMIT 1` does little, however large its sets are.
             (
                 """
                 redis.call('setrange','s',1000000,'x')

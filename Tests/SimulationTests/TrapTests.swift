@@ -26,7 +26,7 @@ struct TrapTests {
         "6+strategy=in-sync+workload=files+faults=traps", "110+workload=quiet+faults=full-logs,trap",
         "20+workload=files+faults=traps",
     ])
-    func runsThatOnceStayedHalted(token: String) throws {
+    func haltedReplicasResume(token: String) throws {
         #expect(try World.run(SimulationOptions(token: token)).traps.halts > 0)
     }
 
@@ -50,5 +50,17 @@ struct TrapTests {
     func trapsAreContainedAmongOtherFaults(strategy: Strategy, workload: String) throws {
         let reports = try Self.run("strategy=\(strategy.name)+workload=\(workload)+faults=traps", seeds: Sweep(0..<21))
         #expect(reports.contains { $0.halts > 0 })
+    }
+
+    /// Open faults. Under `primary-backup` a batch claims a time beyond an entry that it lacks, and under `in-sync` the
+    /// run does not settle. These seeds always run, and fail the test once they hold.
+    private static let failingWithArchive: [Strategy: [UInt64]] = [.primaryBackup: [6, 12], .inSync: [14]]
+
+    @Test(arguments: Strategy.allCases) func theArchiveSurvivesTrapsAmongOtherFaults(strategy: Strategy) throws {
+        let options = "strategy=\(strategy.name)+workload=quiet+archive=healthy+faults=traps"
+        let failing = Self.failingWithArchive[strategy] ?? []
+        let reports = try Self.run(options, seeds: Sweep(0..<21).filter { !failing.contains($0) })
+        #expect(reports.contains { $0.halts > 0 })
+        for seed in failing { withKnownIssue { _ = try Self.run(options, seeds: [seed]) } }
     }
 }
