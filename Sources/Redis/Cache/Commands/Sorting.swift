@@ -17,6 +17,13 @@ extension CacheMachine {
         var isReversed = false
         var isText = false
         var target: UnsafeRawBufferPointer?
+
+        func range(among count: Int) -> Range<Int> {
+            guard let limit else { return 0..<count }
+            let start = min(max(0, limit.offset), Int64(count))
+            let end = limit.count < 0 ? Int64(count) : min(Int64(count), start &+ limit.count)
+            return Int(start)..<Int(max(start, end))
+        }
     }
 
     private func sortOptions(isReadOnly: Bool) throws(CommandError) -> SortOptions {
@@ -94,25 +101,26 @@ extension CacheMachine {
         return values
     }
 
-    func sort(isReadOnly: Bool, _ reply: inout ReplyBuffer) throws(CommandError) {
-        var options = try self.sortOptions(isReadOnly: isReadOnly)
+    private func elements(_ range: Range<Int>, of value: Aggregate) -> [[UInt8]] {
         var elements: [[UInt8]] = []
-        var type = ValueType.list
-        if let record = self.lookup(self.arguments[0]) {
-            type = record.form.type
-            guard [.list, .set, .sortedSet].contains(type) else { throw .wrongType }
-            let value = self.aggregate(record)
-            self.budget -= value.count * Work.key
-            value.first.walk(0..<value.count) { element, _ in
-                switch type {
-                case .list: elements.append(Array(element.value))
-                case .set: self.withMember(of: element, in: value.form) { elements.append(Array($0)) }
-                default: elements.append(Array(self.member(of: element)))
-                }
-                return true
+        self.budget -= range.count * Work.key
+        value.first.walk(range) { element, _ in
+            switch value.form.type {
+            case .list: elements.append(Array(element.value))
+            case .set: self.withMember(of: element, in: value.form) { elements.append(Array($0)) }
+            default: elements.append(Array(self.member(of: element)))
             }
+            return true
         }
         self.chargeScript(elements.reduce(0) { $0 + $1.count })
+        return elements
+    }
+
+    func sort(isReadOnly: Bool, _ reply: inout ReplyBuffer) throws(CommandError) {
+        var options = try self.sortOptions(isReadOnly: isReadOnly)
+        let record = self.lookup(self.arguments[0])
+        let type = record?.form.type ?? .list
+        guard [.list, .set, .sortedSet].contains(type) else { throw .wrongType }
         // A name without a star is the same for all: they stay as they are.
         var isUnsorted = options.by.map { !$0.contains(UInt8(ascii: "*")) } ?? false
         if isUnsorted, type == .set, options.target != nil || !self.isReading {
@@ -121,15 +129,21 @@ extension CacheMachine {
             options.isText = true
             options.by = nil
         }
-        if isUnsorted {
-            if type != .set, options.isReversed { elements.reverse() }
-        } else {
-            try self.sort(&elements, options)
-        }
-        if let limit = options.limit {
-            let start = min(max(0, limit.offset), Int64(elements.count))
-            let end = limit.count < 0 ? Int64(elements.count) : min(Int64(elements.count), start &+ limit.count)
-            elements = Array(elements[Int(start)..<Int(max(start, end))])
+        var elements: [[UInt8]] = []
+        if let record {
+            let value = self.aggregate(record)
+            let wanted = options.range(among: value.count)
+            if !isUnsorted {
+                elements = self.elements(0..<value.count, of: value)
+                try self.sort(&elements, options)
+                elements = Array(elements[wanted])
+            } else if type != .set, options.isReversed {
+                elements = self.elements(
+                    (value.count - wanted.upperBound)..<(value.count - wanted.lowerBound), of: value
+                ).reversed()
+            } else {
+                elements = self.elements(wanted, of: value)
+            }
         }
         let results: [[UInt8]?] = options.gets.isEmpty ? elements : try self.values(options.gets, of: elements)
         guard let target = options.target else {
