@@ -38,6 +38,15 @@ import Testing
         #expect(clock.time == last)
     }
 
+    @Test func theFirstReadingOfAMajoritySetsTheTimeAtOnce() {
+        let now = WallTime(nanoseconds: .seconds(1_700_000_000))
+        var clock = StateClock()
+        clock.advance(to: Instant(nanoseconds: .seconds(1)), reached: nil, by: ClockRules())
+        clock.follow(WallTime(nanoseconds: now.nanoseconds - .seconds(3600)))
+        clock.advance(to: Instant(nanoseconds: .seconds(2)), reached: now, by: ClockRules())
+        #expect(clock.time == now)
+    }
+
     @Test(arguments: [true, false]) func aSlowWriteRevivesNoExpiredKey(readsAtLeader: Bool) {
         let cluster = self.started()
         let leader = cluster.leaders()[0]

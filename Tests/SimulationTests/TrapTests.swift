@@ -52,15 +52,19 @@ struct TrapTests {
         #expect(reports.contains { $0.halts > 0 })
     }
 
-    /// Open faults. Under `primary-backup` a batch claims a time beyond an entry that it lacks, and under `in-sync` the
-    /// run does not settle. These seeds always run, and fail the test once they hold.
-    private static let failingWithArchive: [Strategy: [UInt64]] = [.primaryBackup: [6, 12], .inSync: [14]]
-
     @Test(arguments: Strategy.allCases) func theArchiveSurvivesTrapsAmongOtherFaults(strategy: Strategy) throws {
         let options = "strategy=\(strategy.name)+workload=quiet+archive=healthy+faults=traps"
-        let failing = Self.failingWithArchive[strategy] ?? []
-        let reports = try Self.run(options, seeds: Sweep(0..<21).filter { !failing.contains($0) })
-        #expect(reports.contains { $0.halts > 0 })
-        for seed in failing { withKnownIssue { _ = try Self.run(options, seeds: [seed]) } }
+        #expect(try Self.run(options, seeds: Sweep(0..<21)).contains { $0.halts > 0 })
+    }
+
+    /// The primary loses its disk, and the only other in-sync replica is that of the node that appoints.
+    @Test func aHaltedReplicaLeadsIfNoOtherCan() throws {
+        #expect(try Self.run("strategy=in-sync+workload=quiet+archive=healthy+faults=traps", seeds: [14])[0].halts > 0)
+    }
+
+    /// A node applies entries, or leads, before it has heard its peers' clocks.
+    @Test(arguments: [6, 12] as [UInt64]) func aRestartedNodeStampsNoOldTime(seed: UInt64) throws {
+        let options = "strategy=primary-backup+workload=quiet+archive=healthy+faults=traps"
+        #expect(try Self.run(options, seeds: [seed])[0].traps > 0)
     }
 }

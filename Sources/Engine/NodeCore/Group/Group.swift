@@ -164,6 +164,7 @@ final class Group: Entrance {
     /// Nothing is under way: no request, no entry, no snapshot, no repair.
     var isQuiet: Bool {
         self.origin.isEmpty && self.reads.count == 0 && self.queue.isEmpty && !self.wantsTime
+            && (self.clock.isSet || self.sessionsAsked.isEmpty)
             && self.appliedIndex == self.replica.lastIndex && self.servedBy != nil
             && self.checkpoint.running == nil && self.checkpoint.pending.isEmpty && self.bound.failures == 0
             && self.bound.closedAt == nil
@@ -179,6 +180,8 @@ final class Group: Entrance {
     var isOnlyCopy: Bool { self.host != nil && self.replica.membership.voters.count == 1 }
     /// A state, and a log without holes.
     var isSound: Bool { self.hasState && self.replica.isWhole }
+    /// Sound, or only halted. Every way out of a halt needs a leader, and there may be no other.
+    var canLead: Bool { self.isSound || self.halt != nil && self.replica.isWhole }
 }
 
 /// A snapshot on its way from the leader.

@@ -26,13 +26,15 @@ struct StateClock {
     private(set) var time = WallTime(nanoseconds: 0)
     private(set) var at = Instant(nanoseconds: 0)
     private var behindSince: Instant?
+    /// A majority's clocks have been read. Until then the time may be that of an old entry, or near zero.
+    private(set) var isSet = false
 
     /// The year 2262, where a kernel's clock ends. What is said to be later is no clock's reading.
     private static let latest = UInt64(Int64.max)
 
     /// - Parameter reached: by the clocks of a majority; nil where too few are known.
     mutating func advance(to now: Instant, reached: WallTime?, by rules: ClockRules) {
-        let isNew = self.at.nanoseconds == 0
+
         let elapsed = now - self.at
         self.at = max(self.at, now)
         let own = WallTime(nanoseconds: self.time.nanoseconds + min(elapsed, .max - self.time.nanoseconds))
@@ -40,7 +42,7 @@ struct StateClock {
             self.time = own
             return
         }
-        if !isNew, reached > own, reached.nanoseconds - own.nanoseconds > rules.leap {
+        if self.isSet, reached > own, reached.nanoseconds - own.nanoseconds > rules.leap {
             let since = self.behindSince ?? now
             self.behindSince = since
             guard now - since >= rules.patience else {
@@ -49,6 +51,7 @@ struct StateClock {
             }
         }
         self.behindSince = nil
+        self.isSet = true
         self.time = max(self.time, reached, WallTime(nanoseconds: own.nanoseconds - elapsed / rules.slowing))
     }
 
@@ -72,12 +75,20 @@ extension NodeCore {
     /// The time that the group's next entry has. Only groups that are asked about cost anything: there may be a thousand.
     func time(of group: Group) -> WallTime {
         if group.clock.at < self.now {
-            let reached = self.wallReached(by: group.replica.membership)
+            var reached = self.wallReached(by: group.replica.membership)
+            if reached == 0, !group.clock.isSet { reached = self.wallReached(by: self.system.replica.membership) }
             group.clock.advance(
                 to: self.now, reached: reached == 0 ? nil : WallTime(nanoseconds: reached),
                 by: self.configuration.clockRules)
         }
         return group.clock.time
+    }
+
+    /// A node can come to lead before its peers' first heartbeats. A lock that it granted then would expire with their arrival.
+    func awaitsClocks(of group: Group) -> Bool {
+        guard !group.clock.isSet, self.now - self.startedAt < .seconds(1) else { return false }
+        _ = self.time(of: group)
+        return !group.clock.isSet
     }
 
     /// What a majority's clocks have reached; 0 where too few are known. Of two that differ the earlier counts, where the third is

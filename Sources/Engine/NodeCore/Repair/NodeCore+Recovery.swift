@@ -21,7 +21,7 @@ extension NodeCore {
         return CopyStatus(
             leads: group.isLeader && group.replica.hasCommittedInTerm && !self.lacksVoters(group),
             term: group.replica.lastTerm, index: group.replica.lastIndex,
-            isWhole: group.isSound)
+            isWhole: group.canLead)
     }
 
     /// A primary that waits for copies which are away, and which it may not dismiss, takes no writes.

@@ -51,7 +51,9 @@ extension NodeCore {
     /// While an entry of ours is neither durable here nor committed, more blocks gather for the next: on a busy node few
     /// large entries cost far less than many small ones, and an idle one waits for nothing.
     func proposeQueued(_ group: Group) {
-        guard group.isLeader, !group.replica.isTransferring, !group.replica.holdsProposals else { return }
+        guard group.isLeader, !group.replica.isTransferring, !group.replica.holdsProposals,
+            !self.awaitsClocks(of: group)
+        else { return }
         for (node, run) in group.sessionsAsked {
             _ = group.replica.propose(
                 .session, payload: SessionPayload.encode(node, run), wall: self.time(of: group), now: self.now,

@@ -67,7 +67,7 @@ extension NodeCore {
     /// `kintsugi recover` has made a cluster of what this node's disk had, as the others are gone for good. Who decided that has
     /// decided it for the groups that do not vote, too: their records name disks of the old cluster alone.
     private func inheritance(of record: GroupRecord, _ id: GroupID) -> Recovery? {
-        guard self.isAlone, let group = self.groups[id], group.isSound else { return nil }
+        guard self.isAlone, let group = self.groups[id], group.canLead else { return nil }
         let lost = record.copies.filter { $0 != self.configuration.me }
         // A catalog without a snapshot takes this disk for a founder of `default`, and misses the old cluster's terms.
         guard lost == record.copies || id == .default && group.replica.term > record.term else { return nil }
@@ -144,15 +144,14 @@ extension NodeCore {
 
     /// Whoever is there, of those whose copies count: this node first, as a primary asks it whether it still leads.
     private func successor(by record: GroupRecord, of id: GroupID) -> GroupRecord.Primary? {
-        if record.counting.contains(self.configuration.me), self.disk.isWell, !self.isStopping,
-            self.wake(id)?.isSound ?? false
-        {
-            return self.present
-        }
+        let isCandidate = record.counting.contains(self.configuration.me) && self.disk.isWell && !self.isStopping
+        let own = isCandidate ? self.wake(id) : nil
+        if own?.isSound == true { return self.present }
         // 1. B's disk went back with a majority. B restarts to continue from the most advanced logs, and connects.
         // 2. Until its report arrives it looks like an in-sync replica, although it lacks committed entries.
         let peer = self.peers.first { record.counting.contains($0.member) && self.mayLead($0) && $0.isIntroduced }
-        return peer.map { GroupRecord.Primary(member: $0.member, run: $0.run) }
+        if let peer { return GroupRecord.Primary(member: peer.member, run: peer.run) }
+        return own?.canLead == true ? self.present : nil
     }
 
     /// So long those who may only stand still for a moment are waited for: what they alone have would be cut off.
