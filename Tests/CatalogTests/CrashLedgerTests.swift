@@ -20,6 +20,7 @@ struct CrashLedgerTests {
     private func crash(run: Run, minute: UInt64, request: UInt8 = 1) -> CrashLedger.Crash {
         var note = CrashNote(build: "", run: RunMark(run: run, token: 1), time: Self.time(minute))
         note.request = Fingerprint(of: [request])
+        note.clientRequest = run == 1 ? Fingerprint(of: [request, 0]) : nil
         return CrashLedger.Crash(of: NodeID(1), note)
     }
 
@@ -52,6 +53,16 @@ struct CrashLedgerTests {
         _ = ledger.add(self.crash(run: 4, minute: 80))
         #expect(ledger.repeatedCrashes(at: Self.time(139)).map(\.run.run) == [4])
         #expect(ledger.repeatedCrashes(at: Self.time(140)).isEmpty)
+    }
+
+    @Test func aBanCoversTheClientsRequestThatOnlyOneCrashKnew() {
+        var ledger = CrashLedger()
+        let crashes = [
+            self.crash(run: 1, minute: 0), self.crash(run: 2, minute: 1), self.crash(run: 3, minute: 2, request: 2),
+        ]
+        for crash in crashes { _ = ledger.add(crash) }
+        #expect(ledger.requests(behind: crashes[1]) == [Fingerprint(of: [1]), Fingerprint(of: [1, 0])])
+        #expect(ledger.requests(behind: crashes[2]) == [Fingerprint(of: [2])])
     }
 
     @Test(arguments: [8, 9] as [UInt16]) func theCatalogKeepsThemFromVersion9On(version: UInt16) throws {

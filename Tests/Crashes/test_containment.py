@@ -6,7 +6,7 @@ import signal
 import subprocess
 
 import pytest
-from supervision import Supervised, send
+from supervision import FAILURES, Supervised, send
 
 from harness.nodes import NODES
 from harness.spaces import Cache, open_all
@@ -158,6 +158,29 @@ def test_a_request_that_has_killed_two_nodes_is_refused_by_all(cluster, kind, wo
         assert re.search(r"see incident (\d+)", send(space, node, word, writes=False))[1] in crashes
     cluster.serves(space)
     assert cluster.deaths == {1: 1, 2: 1}
+
+
+@pytest.mark.parametrize("kind", ["database", "files"])
+def test_a_retried_write_is_refused_although_it_makes_another_command(cluster, kind):
+    def write(node, word):
+        if kind == "files":
+            space.client(node).put_object(Bucket=space.name, Key=word, Body=body)
+            return
+        with space.connect(node) as session, session.transaction():
+            session.execute(f"create table poison as select '{word}' as word, random() as number")
+
+    cluster.start(*NODES)
+    space, body = cluster.space(kind), os.urandom(300_000)
+    with pytest.raises(FAILURES):
+        write(leader(cluster), COMMAND)
+    cluster.until("the skip", lambda: quarantine(cluster))
+    cluster.serves(space)
+    for node in NODES:
+        with pytest.raises(FAILURES, match="see incident"):
+            write(node, COMMAND)
+    write(1, "harmless")
+    assert len(cluster.notes()) == 6
+    assert kind == "files" or any("\nuser: " in note for note in cluster.notes())
 
 
 def test_a_note_says_what_the_node_did_and_has_no_data(cluster):

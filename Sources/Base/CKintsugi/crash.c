@@ -37,9 +37,11 @@ static struct {
     kintsugi_work work;
 } tasks[MAX_TASKS];
 
-static struct {
+static struct sender {
     uint64_t client;
     const char *user;
+    /// The fingerprint of its request, unless the length is 0.
+    uint64_t length, hash;
 } clients[MAX_CLIENTS];
 
 static kintsugi_replica replicas[MAX_REPLICAS];
@@ -100,10 +102,12 @@ void kintsugi_end_task_work(int slot) {
 
 static size_t slot_of(uint64_t client) { return (client * 0x9e3779b97f4a7c15 >> 32) % MAX_CLIENTS; }
 
+void kintsugi_note_sender(uint64_t client, const char *user, uint64_t length, uint64_t hash) {
+    if (thread.is_core) clients[slot_of(client)] = (struct sender){client, user, length, hash};
+}
+
 void kintsugi_note_client(uint64_t client) {
-    if (!thread.is_core || thread.work.kind != KINTSUGI_REQUEST) return;
-    clients[slot_of(client)].client = client;
-    clients[slot_of(client)].user = thread.work.user;
+    if (thread.work.kind == KINTSUGI_REQUEST) kintsugi_note_sender(client, thread.work.user, 0, 0);
 }
 
 kintsugi_replica *kintsugi_add_replica(uint64_t group) {
@@ -172,11 +176,16 @@ static const kintsugi_work *own_work(void) {
     return NULL;
 }
 
+static struct sender sender_of(const kintsugi_work *work) {
+    struct sender sender = clients[slot_of(work->client)];
+    return sender.client == work->client ? sender : (struct sender){0};
+}
+
 static void describe(const kintsugi_work *work) {
     const char *space = work->space, *user = work->user;
     for (int at = 0; !space && work->scope && at < MAX_REPLICAS; at++)
         if (replicas[at].group == work->scope) space = replicas[at].space;
-    if (!user && clients[slot_of(work->client)].client == work->client) user = clients[slot_of(work->client)].user;
+    if (!user) user = sender_of(work).user;
     text_line("work", kinds[work->kind]);
     text_line("name", work->name);
     text_line("space", space);
@@ -211,6 +220,7 @@ static void write_note(int number, bool is_own) {
     if (work) describe(work);
     size_t for_log = note_length;
     if (work) NUMBERS("fingerprint", work->length, hash(work->bytes, work->length, work->scope));
+    if (work && sender_of(work).length) NUMBERS("client fingerprint", sender_of(work).length, sender_of(work).hash);
     if (is_own && thread.is_core) list_reaches();
     NUMBERS("checksum", hash((const unsigned char *)note, note_length, 0));
 

@@ -27,20 +27,23 @@ extension CrashLedger {
     }
 }
 
-/// u32 node, and as u64: run, its token, time, and the request's length (all ones without one) and hash.
+/// u32 node, and as u64: run, its token, time, and the length (all ones without one) and hash of both requests.
 extension CrashLedger.Crash {
     func encode(into out: inout FieldWriter) {
         out.put(self.node.rawValue)
         for word in [self.run.run, self.run.token, self.time.nanoseconds] { out.put(word) }
-        for word in [self.request?.length ?? .max, self.request?.hash ?? 0] { out.put(word) }
+        for request in [self.request, self.clientRequest] {
+            for word in [request?.length ?? .max, request?.hash ?? 0] { out.put(word) }
+        }
     }
 
     init?(_ reader: inout FieldReader) {
-        guard let node = reader.take(UInt32.self), let words = reader.words(5) else { return nil }
+        guard let node = reader.take(UInt32.self), let words = reader.words(7) else { return nil }
         self.node = NodeID(node)
         self.run = RunMark(run: words[0], token: words[1])
         self.time = WallTime(nanoseconds: words[2])
         self.request = words[3] == .max ? nil : Fingerprint(length: words[3], hash: words[4])
+        self.clientRequest = words[5] == .max ? nil : Fingerprint(length: words[5], hash: words[6])
     }
 }
 

@@ -7,12 +7,14 @@ package struct CrashLedger: Equatable, Sendable {
         package var run: RunMark
         package var time: WallTime
         package var request: Fingerprint?
+        package var clientRequest: Fingerprint?
 
         package init(of node: NodeID, _ note: CrashNote) {
             self.node = node
             self.run = note.run
             self.time = note.time
             self.request = note.request
+            self.clientRequest = note.clientRequest
         }
 
         /// It is over, since the node reports it after its restart.
@@ -121,6 +123,12 @@ package struct CrashLedger: Equatable, Sendable {
         }
     }
 
+    /// The request of a crash, and the clients' requests that it was made for.
+    package func requests(behind crash: Crash) -> [Fingerprint] {
+        guard let request = crash.request else { return [] }
+        return [request] + self.crashes.filter { $0.request == request }.compactMap(\.clientRequest)
+    }
+
     // MARK: Changes
 
     /// False if it is no news.
@@ -160,10 +168,10 @@ extension CatalogMachine {
     package func bans(at now: WallTime) -> [Ban] {
         let crashes = self.crashes.repeatedCrashes(at: now)
         let faults = crashes.isEmpty ? [] : self.faults(latest: 4 * CrashLedger.maxCrashes)
-        return crashes.compactMap { crash in
+        return crashes.flatMap { crash in
             let fault = faults.last { $0.crashes.contains { $0.node == crash.node && $0.run == crash.run.run } }
             let end = WallTime(nanoseconds: saturating(crash.time.nanoseconds, CrashLedger.banLength))
-            return crash.request.map { Ban(on: $0, until: end, incident: fault?.id ?? 0) }
+            return self.crashes.requests(behind: crash).map { Ban(on: $0, until: end, incident: fault?.id ?? 0) }
         }
     }
 }

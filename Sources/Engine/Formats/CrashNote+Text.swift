@@ -31,7 +31,11 @@ extension CrashNote {
         else { throw MalformedBytes("a crash note lacks its release, run or time") }
         self.init(build: build, run: RunMark(run: run[0], token: run[1]), time: WallTime(nanoseconds: time[0]))
 
-        self.request = numbers("fingerprint", 2).first.map { Fingerprint(length: $0[0], hash: $0[1]) }
+        func fingerprint(_ field: String) -> Fingerprint? {
+            numbers(field, 2).first.map { Fingerprint(length: $0[0], hash: $0[1]) }
+        }
+        self.request = fingerprint("fingerprint")
+        self.clientRequest = fingerprint("client fingerprint")
         if let row = numbers("command", 4).first, let origin = UInt32(exactly: row[1]) {
             let key = CommandKey(origin: NodeID(origin), run: row[2], sequence: row[3])
             self.command = (GroupID(rawValue: row[0]), key)

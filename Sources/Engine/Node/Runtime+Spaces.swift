@@ -1,6 +1,7 @@
 import Catalog
 import Formats
 import NodeCore
+import Platform
 import Replication
 
 /// How this node's own servers reach the groups. Each question is a client of its own to the core, so that none waits for
@@ -21,6 +22,7 @@ extension Runtime: SpaceGateway {
         self.scheduleTurn()
         self.lastQuestion += 1
         let question = Self.firstQuestion + self.lastQuestion
+        Sender.current?.note(as: question)
         do {
             try bytes.withUnsafeBytes {
                 _ = try self.core.submit(kind, command: $0, from: question, to: group, mayWait: true)

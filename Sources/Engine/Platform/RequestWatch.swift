@@ -83,13 +83,18 @@ package struct RequestWatch: Sendable {
     package func run<Result>(_ name: StaticString, _ request: [UInt8], _ body: () throws -> Result) throws -> Result {
         try self.check(request)
         return try request.withUnsafeBytes { bytes in
+            var outer = kintsugi_current_work()
             self.begin(name, bytes)
-            defer { self.end() }
+            defer { kintsugi_begin_work(&outer) }
             return try body()
         }
     }
 
-    /// The same for the calling task, but not for its children.
+    package func sender(of request: [UInt8]) -> Sender {
+        Sender(user: self.user, request: Fingerprint(of: request, in: self.scope))
+    }
+
+    /// As `run` for the calling task, but not for its children. It is also the sender of their commands.
     package func runInTask(_ name: String, _ request: [UInt8], _ body: () async throws -> Void) async throws {
         try self.check(request)
         let bytes = UnsafeMutableRawBufferPointer.allocate(byteCount: request.count, alignment: 1)
@@ -98,7 +103,7 @@ package struct RequestWatch: Sendable {
         var work = self.work(CrashLabel(name), UnsafeRawBufferPointer(bytes))
         let slot = kintsugi_begin_task_work(&work)
         defer { kintsugi_end_task_work(slot) }
-        try await body()
+        try await self.sender(of: request).act(body)
     }
 
     /// For a part of this thread's request that another thread runs, while this one waits.

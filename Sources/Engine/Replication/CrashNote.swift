@@ -87,7 +87,9 @@ package struct CrashNote: Sendable {
     package var summary: [String] = []
     /// What the crashing thread was running, if anything.
     package var request: Fingerprint?
-    /// The same, if that was in a log.
+    /// The client's request that this node had made it for, if they differ.
+    package var clientRequest: Fingerprint?
+    /// What the thread was running, if that was in a log.
     package var command: (group: GroupID, key: CommandKey)?
     /// Empty unless the core's own thread crashed: otherwise it went on while the note was written.
     package var reaches: [GroupID: Reach] = [:]

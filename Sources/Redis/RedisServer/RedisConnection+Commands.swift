@@ -9,11 +9,19 @@ import Replication
 extension RedisConnection {
     func run(_ arguments: RedisArguments) {
         let spec = CommandTable.spec(named: arguments[0])
+        guard spec?.id == .exec, let size = self.transaction.map({ ($0.commands.count, $0.bytes) }) else {
+            return self.run(arguments, as: spec, knownBy: arguments.all)
+        }
+        // A ban on the word alone would refuse all transactions.
+        withUnsafeBytes(of: size) { self.run(arguments, as: spec, knownBy: $0) }
+    }
+
+    private func run(_ arguments: RedisArguments, as spec: CommandSpec?, knownBy identity: UnsafeRawBufferPointer) {
         let watch = RequestWatch(in: self.space, user: self.user?.label ?? CrashLabel(literal: "default"))
-        if let reason = watch.ban(on: arguments.all) {
+        if let reason = watch.ban(on: identity) {
             return spec?.id == .exec ? self.abort(reason) : self.fail("ERR \(reason)")
         }
-        watch.begin(spec?.name ?? "unknown", arguments.all)
+        watch.begin(spec?.name ?? "unknown", identity)
         self.run(arguments, as: spec)
         watch.end()
     }

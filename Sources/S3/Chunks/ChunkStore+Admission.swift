@@ -143,6 +143,7 @@ extension ChunkStore {
         let bytes: [UInt8]
         let demand: ContentsDemand
         let deadline: Instant
+        let sender: Sender? = Sender.current
 
         /// As the replacement of a file by a shorter one.
         func onlyFrees(in spaces: any SpaceDirectory) -> Bool {
@@ -163,9 +164,11 @@ extension ChunkStore {
         switch verdict {
         case .admit:
             self.count(entry, times: 1)
-            gateway.write(entry.bytes, to: entry.group) { outcome in
-                self.count(entry, times: -1)
-                answer(outcome)
+            Sender.acting(for: entry.sender) {
+                gateway.write(entry.bytes, to: entry.group) { outcome in
+                    self.count(entry, times: -1)
+                    answer(outcome)
+                }
             }
         case .wait:
             let now = Self.now

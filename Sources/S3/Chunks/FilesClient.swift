@@ -126,7 +126,7 @@ package struct FilesClient: Sendable {
     package func ask(_ query: FilesQuery, in group: GroupID) async throws -> FilesReply {
         let bytes = query.encoded
         try RequestWatch(in: group).check(bytes)
-        return try Self.reply(in: await self.onCore { node, answer in node.gateway.read(bytes, in: group, answer) })
+        return try await self.submit { $0.read(bytes, in: group, $1) }
     }
 
     /// After this node has applied a change. Nil if the question needs a read.
@@ -138,7 +138,17 @@ package struct FilesClient: Sendable {
     package func send(_ command: FilesCommand, to group: GroupID) async throws -> FilesReply {
         let bytes = command.encoded
         try RequestWatch(in: group).check(bytes)
-        return try Self.reply(in: await self.onCore { node, answer in node.gateway.write(bytes, to: group, answer) })
+        return try await self.submit { $0.write(bytes, to: group, $1) }
+    }
+
+    private func submit(_ call: @escaping @Sendable (any SpaceGateway, @escaping (SpaceAnswer) -> Void) -> Void)
+        async throws -> FilesReply
+    {
+        let sender = Sender.current
+        let answer: SpaceAnswer = try await self.onCore { node, answer in
+            Sender.acting(for: sender) { call(node.gateway, answer) }
+        }
+        return try Self.reply(in: answer)
     }
 
     static func reply(in answer: SpaceAnswer) throws -> FilesReply {

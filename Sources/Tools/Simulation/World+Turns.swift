@@ -114,7 +114,7 @@ extension World {
         self.noteSkips(core.effects.events, node)
         for var reply in core.effects.replies where reply.client < NodeChanges.firstClient {
             let bytes = core.effects.replyBytes[reply.offset..<reply.offset + reply.count]
-            if self.traps != nil, bytes.starts(with: "-ERR nothing was written".utf8) { reply.outcome = .notWritten }
+            if self.traps != nil, bytes.elementsEqual(SimulatedTraps.replyToSkipped) { reply.outcome = .notWritten }
             if self.takeForTracking(reply, bytes, node) { continue }
             if try self.takeForShards(reply, bytes, node) || reply.outcome == .admitted { continue }
             if try self.takePlaced(reply, bytes, node) || self.takeForDatabase(reply, bytes, node) { continue }

@@ -46,8 +46,10 @@ kintsugi_work kintsugi_current_work(void);
 int kintsugi_begin_task_work(const kintsugi_work *work);
 void kintsugi_end_task_work(int slot);
 
-/// The client's requests are those of the calling thread's user. Only on the core loop, as is the next.
+/// The client's requests are those of the calling thread's user. Only on the core loop, as are the next two.
 void kintsugi_note_client(uint64_t client);
+/// The client stands for this user's request with this fingerprint.
+void kintsugi_note_sender(uint64_t client, const char *user, uint64_t length, uint64_t hash);
 
 /// NULL if there are too many. Setting its group to 0 frees it.
 kintsugi_replica *kintsugi_add_replica(uint64_t group);

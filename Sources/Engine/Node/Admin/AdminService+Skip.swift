@@ -24,7 +24,8 @@ extension AdminService {
         guard let space = self.core.spaces.first(where: { $0.name == name }) else {
             return refuse("there is no space '\(name)'")
         }
-        let cases = self.core.containment?.openCases.filter { $0.command.group == space.group.id } ?? []
+        let shards = self.core.spaces.filter { $0.name == name || $0.parent == space.group.id }.map(\.group.id)
+        let cases = self.core.containment?.openCases.filter { shards.contains($0.command.group) } ?? []
         guard let subject = cases.first(where: { $0.maySkip || self.describe($0).needs_operator }) else {
             return refuse(
                 cases.isEmpty
@@ -35,8 +36,8 @@ extension AdminService {
         guard !subject.maySkip else { return completion(.success(.skipped(halted))) }
         let me = self.node.identity.node
         let change = Incident.GroupChange(
-            group: space.group.id, from: me, to: me, term: subject.command.point.entry.term)
-        let loss = "the command of entry \(halted.index) in \(name), which may have been acknowledged"
+            group: subject.command.group, from: me, to: me, term: subject.command.point.entry.term)
+        let loss = "the command of entry \(halted.index) in \(halted.space), which may have been acknowledged"
         self.recordAcceptedLoss(change, of: loss, completion) {
             self.node.write(CatalogCommand.halt(subject.command, .lossAccepted).encoded(), to: .system) { outcome in
                 guard case .reply = outcome else {

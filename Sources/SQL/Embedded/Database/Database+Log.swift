@@ -1,5 +1,6 @@
 import Formats
 import Pages
+import Platform
 import Replication
 
 /// What goes to the log: one command at a time, so the order of all that one process does is plain. A thread asks for the lane
@@ -32,6 +33,8 @@ extension Database {
         fileprivate var rows: [UInt8]
         /// The lane goes on with it.
         fileprivate var releases: Bool
+        /// Of its only transaction. Among several, none can be blamed for a crash.
+        fileprivate var sender: Sender?
     }
 
     /// A holder that others wait for gives a sign this often. After `patience` without one, a waiter asks again, which shows that
@@ -179,11 +182,14 @@ extension Database {
             tenure: tenure, before: self.published.lane.holder?.commits ?? 0, stamp: self.published.stamp,
             generation: self.generation,
             number: self.lastCommit,
-            seal: self.draft.seal(), rows: self.unsentRows, releases: releases)
+            seal: self.draft.seal(), rows: self.unsentRows, releases: releases,
+            sender: self.sent.count == 1 ? self.sent[0].sender : nil)
     }
 
     /// Returns once it is on its way.
-    func send(_ commit: Commit) {
+    func send(_ commit: Commit) { Sender.acting(for: commit.sender) { self.write(commit) } }
+
+    private func write(_ commit: Commit) {
         var basis = DatabaseCommand.Basis(commits: commit.before, id: commit.number, stamp: commit.stamp)
         let last = commit.seal.encode(size: self.maxCommandBytes) { changes in
             let answer = self.ask(.part, tenure: commit.tenure, basis: basis, changes: changes)

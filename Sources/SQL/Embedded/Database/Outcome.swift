@@ -1,3 +1,5 @@
+import Platform
+
 /// What becomes of a transaction that was executed.
 package final class Outcome: @unchecked Sendable {
     // @unchecked: read and written under the database's lock.
@@ -17,6 +19,7 @@ package final class Outcome: @unchecked Sendable {
 
     private(set) var result: Result?
     let isOver = Monitor.Condition()
+    let sender: Sender? = Sender.current
 
     func end(_ result: Result) {
         self.result = result

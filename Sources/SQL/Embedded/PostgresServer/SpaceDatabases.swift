@@ -3,6 +3,7 @@ import NIOCore
 import Node
 import NodeCore
 import Pages
+import Platform
 import PostgresRelay
 import Replication
 import Synchronization
@@ -176,7 +177,11 @@ private struct GroupLog: DatabaseLog {
     let group: GroupID
 
     func write(_ command: [UInt8], _ answer: @escaping @Sendable (SpaceAnswer) -> Void) {
-        self.loop.execute { self.gateway.value.write(command, to: self.group) { answer(self.checked($0)) } }
+        self.loop.execute { [sender = Sender.current] in
+            Sender.acting(for: sender) {
+                self.gateway.value.write(command, to: self.group) { answer(self.checked($0)) }
+            }
+        }
     }
 
     func catchUp(_ query: [UInt8], _ answer: @escaping @Sendable (SpaceAnswer) -> Void) {

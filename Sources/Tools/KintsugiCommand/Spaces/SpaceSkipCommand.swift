@@ -38,7 +38,7 @@ extension SpaceCommand {
                 }
                 usleep(100_000)
             }
-            let text = "\(self.name) is past entry \(command.index): see `kintsugi quarantine list`"
+            let text = "\(command.space) is past entry \(command.index): see `kintsugi quarantine list`"
             print(self.target.json ? encoded(command) : text)
         }
 

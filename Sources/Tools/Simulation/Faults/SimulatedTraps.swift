@@ -23,6 +23,8 @@ final class SimulatedTraps {
         var isSkipped = false
     }
 
+    static let replyToSkipped: [UInt8] = CacheMachine(shardCount: 1, hashKey: HashKey(ClusterID(high: 0, low: 0)))
+        .replyToSkipped
     private static let latentCommand = CommandCoding.encode(.incr, [Array("latent".utf8)])
     private static let client = NodeChanges.firstClient + 1 << 40
     private static let maxPoisons = 3

@@ -64,7 +64,7 @@ struct PostgresError: Error {
         case .unreachable:
             self.init(
                 "57P03",
-                "nothing was written: no majority of the nodes could be reached in time, or this node's copy is behind",
+                "nothing was written: no majority of the nodes could be reached in time, or this node's copy is behind or halted",
                 hint: "`kintsugi status` shows which nodes are up, unhealthy or catching up.")
         case .diskFull:
             self.init(

@@ -85,7 +85,7 @@ extension PostgresSession {
             try self.watch.run("bind", identity) { try self.bind(&reader, identity) }
         case UInt8(ascii: "D"): try self.describe(&reader)
         case UInt8(ascii: "E"):
-            try self.watch.run("execute", self.identity(of: message)) { try self.run(&reader) }
+            try self.watchStatement("execute", self.identity(of: message)) { try self.run(&reader) }
         case UInt8(ascii: "C"):
             let isStatement = try reader.byte() == UInt8(ascii: "S")
             let name = try reader.string()

@@ -4,6 +4,7 @@ import Database
 import Pages
 import Platform
 import PostgresLanguage
+import Replication
 import SQLText
 
 typealias ColumnOrigin = (table: Int32, column: Int16)
@@ -47,7 +48,7 @@ extension PostgresSession {
         let giveUp = Deadline.after(milliseconds: 20_000)
         while true {
             do {
-                try self.watch.run("query", Self.identity(of: text.utf8)) { try self.runText(text) }
+                try self.watchStatement("query", Self.identity(of: text.utf8)) { try self.runText(text) }
                 if self.block == .implicit {
                     do { try self.endImplicit() } catch {
                         // Nobody is told that it was done.
@@ -76,6 +77,12 @@ extension PostgresSession {
     static func identity(of bytes: some BidirectionalCollection<UInt8>) -> [UInt8] {
         guard bytes.count > 4096 else { return Array(bytes) }
         return Array(bytes.prefix(2048)) + Array(bytes.suffix(2048)) + Array("\(bytes.count)".utf8)
+    }
+
+    /// Runs a statement, and counts it towards what recognizes its transaction.
+    func watchStatement(_ name: StaticString, _ identity: [UInt8], _ body: () throws -> Void) throws {
+        self.transactionHash = Fingerprint(of: identity, in: self.block == .idle ? 0 : self.transactionHash).hash
+        try self.watch.run(name, identity, body)
     }
 
     private func runText(_ text: String) throws {

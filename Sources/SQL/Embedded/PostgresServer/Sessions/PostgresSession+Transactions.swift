@@ -1,5 +1,6 @@
 import Database
 import Pages
+import Platform
 import PostgresLanguage
 import SQLText
 
@@ -52,13 +53,22 @@ extension PostgresSession {
 
     func endImplicit() throws {
         try self.endTemporaryTables()
-        try self.checkUniqueness(isEnd: true)
         try self.commit()
         self.block = .idle
         self.endTransaction(isCommit: true)
     }
 
+    /// A crash is blamed on the whole transaction, since every COMMIT has the same text.
     private func commit() throws {
+        guard self.sql.isWriting else { return try self.checkAndCommit() }
+        let identity = withUnsafeBytes(of: self.transactionHash.littleEndian) { Array($0) }
+        try Sender.acting(for: self.watch.sender(of: identity)) {
+            try self.watch.run("commit", identity, self.checkAndCommit)
+        }
+    }
+
+    private func checkAndCommit() throws {
+        try self.checkUniqueness(isEnd: true)
         do { try self.sql.commit() } catch let reason as DatabaseError where !self.temporary.isEmpty {
             throw TemporaryTablesLost(reason: reason)
         }
@@ -126,7 +136,6 @@ extension PostgresSession {
             case .open:
                 try self.endTemporaryTables()
                 self.block = .idle
-                try self.checkUniqueness(isEnd: true)
                 try self.commit()
                 self.endTransaction(isCommit: true)
             case .failed:

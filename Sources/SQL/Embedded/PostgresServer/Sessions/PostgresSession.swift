@@ -32,6 +32,8 @@ final class PostgresSession {
     let facts = Facts()
     var user: String { self.facts.user }
     lazy var watch = RequestWatch(in: self.facts.database, user: self.user)
+    /// A hash of the transaction's statements and parameters so far.
+    var transactionHash: UInt64 = 0
     var settings = Settings()
     var settingsAfter: SettingsAfter?
     var locks: [AdvisoryLocks.Hold: HeldLock] = [:]
