@@ -24,7 +24,7 @@ struct TrapTests {
 
     @Test(arguments: [
         "6+strategy=in-sync+workload=files+faults=traps", "110+workload=quiet+faults=full-logs,trap",
-        "20+workload=files+faults=traps",
+        "20+workload=files+faults=traps", "14+workload=quiet+faults=traps",
     ])
     func haltedReplicasResume(token: String) throws {
         #expect(try World.run(SimulationOptions(token: token)).traps.halts > 0)

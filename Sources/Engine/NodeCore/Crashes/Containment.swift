@@ -277,8 +277,9 @@ package final class Containment {
         let known = self.ledger[command]
         let told = known?.testimony(of: self.me)
         guard let group = self.core.groups[command.group], group.halt?.command == command else {
-            let isPast = self.core.groups[command.group].map {
-                $0.hasState && $0.appliedPosition >= command.point.entry
+            let isPast = self.core.groups[command.group].map { group in
+                if let next = group.halt?.command { return next.point > command.point }
+                return group.hasState && group.appliedPosition >= command.point.entry
             }
             return told != nil && isPast ?? true ? .resumed(self.me) : nil
         }
