@@ -201,7 +201,7 @@ struct InodeTests {
             for (name, inode) in names {
                 let links = names.values.count { $0 == inode }
                 #expect(Array(self.pieces(name).joined()) == contents[inode])
-                #expect(try kernel.find(name).attr.nlink == UInt32(links))
+                #expect(try kernel.stat(name).nlink == UInt32(links))
             }
             for (snapshot, files) in snapshots {
                 for (name, bytes) in files {

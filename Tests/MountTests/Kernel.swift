@@ -175,7 +175,7 @@ final class Kernel {
     func call(_ opcode: fuse_opcode, _ node: UInt64, _ body: [UInt8] = []) throws(PosixError) -> [UInt8] {
         var reply = Self.request(opcode, node, body).withUnsafeBytes { self.files.answer(FuseRequest($0)!) }
         if case .later(let work) = reply { reply = work { true } }
-        if case .after(let notice, let finish) = reply {
+        while case .after(let notice, let finish) = reply {
             self.files.notify(notice)
             reply = finish()
         }

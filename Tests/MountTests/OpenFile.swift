@@ -9,11 +9,11 @@ struct OpenFile {
     let node: UInt64
     let handle: UInt64
 
-    init(_ path: String, in kernel: Kernel) throws {
+    init(_ path: String, in kernel: Kernel, flags: Int32 = O_RDWR) throws {
         self.kernel = kernel
         func attempt() throws(PosixError) -> (node: UInt64, handle: UInt64) {
             let node = try kernel.find(path).nodeid
-            return (node, try kernel.open(node, O_RDWR).fh)
+            return (node, try kernel.open(node, flags).fh)
         }
         let opened: (node: UInt64, handle: UInt64)
         do throws(PosixError) { opened = try attempt() } catch {
@@ -33,6 +33,13 @@ struct OpenFile {
     func close() throws { try self.kernel.close(self.node, self.handle) }
     func stat() throws -> fuse_attr { try self.kernel.call(FUSE_GETATTR, self.node, as: fuse_attr_out.self).attr }
 
+    /// As the kernel does with the first page of a mapping.
+    func writeBack(_ bytes: [UInt8]) throws {
+        var head = fuse_write_in()
+        (head.fh, head.size, head.write_flags) = (self.handle, UInt32(bytes.count), UInt32(FUSE_WRITE_CACHE))
+        _ = try self.kernel.call(FUSE_WRITE, self.node, [UInt8](value: head) + bytes)
+    }
+
     func sync() throws {
         _ = try self.kernel.call(
             FUSE_FSYNC, self.node, [UInt8](value: fuse_fsync_in(fh: self.handle, fsync_flags: 0, padding: 0)))
@@ -49,6 +56,13 @@ struct OpenFile {
 extension Kernel {
     func link(_ path: String, as name: String, in parent: UInt64 = 1) throws {
         _ = try self.call(FUSE_LINK, parent, [UInt8](value: self.find(path).nodeid) + Self.name(name))
+    }
+
+    /// The kernel asks for attributes that the lookup did not let it keep.
+    func stat(_ path: String) throws -> fuse_attr {
+        let entry = try self.find(path)
+        if entry.attr_valid > 0 || entry.attr_valid_nsec > 0 { return entry.attr }
+        return try self.call(FUSE_GETATTR, entry.nodeid, as: fuse_attr_out.self).attr
     }
 
     func setxattr(_ path: String, _ name: String, _ value: [UInt8], flags: UInt32 = 0) throws {

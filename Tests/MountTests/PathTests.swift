@@ -136,6 +136,95 @@ struct PathTests {
         #expect(try self.other.contents("f") == [1, 2])
     }
 
+    @Test(arguments: [false, true])
+    func aReaderWithASharedLockDiscardsNothing(isFlock: Bool) throws {
+        let (writer, reader) = try (OpenFile("f", in: self.one), OpenFile("f", in: self.one, flags: O_RDONLY))
+        try reader.lock(F_RDLCK, isFlock: isFlock)
+        try writer.write([2], at: 1)
+        self.store.failure = PosixError(ENOSPC)
+        try reader.close()
+        self.store.failure = nil
+        try writer.sync()
+        #expect(try self.other.contents("f") == [1, 2])
+        self.one.files.keeper.tick()
+        try OpenFile("f", in: self.other).lock(F_WRLCK, isFlock: isFlock)
+    }
+
+    @Test func noWriteOutlivesTheExclusiveLockOfAReader() throws {
+        let (writer, reader) = try (OpenFile("f", in: self.one), OpenFile("f", in: self.one, flags: O_RDONLY))
+        try reader.lock(F_WRLCK, isFlock: true)
+        try writer.write([2])
+        self.store.failure = PosixError(ENOSPC)
+        try reader.close()
+        self.store.failure = nil
+        #expect(throws: PosixError(EIO)) { try writer.sync() }
+        #expect(try self.other.contents("f") == [1])
+    }
+
+    @Test func theKernelKeepsALinkForEachOfItsNames() throws {
+        let reader = try OpenFile("f", in: self.one, flags: O_RDONLY)
+        try self.one.link("f", as: "g")
+        try self.one.unlink("g")
+        #expect(try self.one.find("f").attr.nlink == 2 && self.one.stat("f").nlink == 1)
+        try self.other.unlink("f")
+        self.one.clock.pass(KernelInodes.contestLength)
+        self.one.notices.all.withLock { $0 = [] }
+        #expect(try reader.stat().nlink == 0)
+        #expect(self.one.notices.all.withLock { $0.last } == .attributes(node: self.file))
+    }
+
+    @Test func theKernelKeepsNoLargerSizeBesideOldPages() throws {
+        let reader = try OpenFile("f", in: self.one, flags: O_RDONLY)
+        try self.other.resize(self.other.find("f").nodeid, 5)
+        _ = try self.one.find("f")
+        #expect(self.one.notices.all.withLock { $0.last } == .attributes(node: self.file))
+        #expect(try reader.stat().size == 5)
+        let notices = self.one.notices.all.withLock { $0.suffix(2) }
+        #expect(notices == [.contents(node: self.file), .end(node: self.file, offset: 4, byte: 0)])
+    }
+
+    @Test func theNamesOfAShortenedInodeExpire() throws {
+        try self.other.resize(self.other.find("f").nodeid, 0)
+        _ = try self.one.find("f")
+        #expect(self.one.notices.all.withLock { $0.contains(.names([FuseNotice.Name(parent: 1, name: [102])])) })
+    }
+
+    @Test func onlyAnOpenThatLooksNothingUpStaysWithAShortenedInode() throws {
+        try self.other.resize(self.other.find("f").nodeid, 0)
+        #expect(throws: PosixError(ESTALE)) { try self.one.open(self.file, O_RDONLY) }
+        _ = try self.one.find("f")
+        #expect(throws: PosixError(ESTALE)) { try self.one.open(self.file, O_RDONLY) }
+        _ = try self.one.open(self.file, O_RDONLY)
+    }
+
+    @Test(arguments: 1...5 as ClosedRange<UInt64>)
+    func mappingsOfTwoInodesKeepEachOthersBytes(seed: UInt64) throws {
+        var random = SplitMix(state: seed)
+        let first = try OpenFile("f", in: self.one)
+        try self.other.resize(self.other.find("f").nodeid, 16)
+        let files = [first, try OpenFile("f", in: self.one)]
+        var pages = try files.map { try $0.read() }
+        var expected = pages[0]
+        for _ in 0..<100 {
+            let (place, byte) = (Int(random.below(16)), UInt8(random.below(4)))
+            let side = place % 2
+            if random.below(4) == 0 { pages[side] = try files[side].read() }
+            (pages[side][place], expected[place]) = (byte, byte)
+            try files[side].writeBack(pages[side])
+            if random.below(4) == 0 { try files[side].sync() }
+        }
+        try first.sync()
+        #expect(try self.other.contents("f") == expected)
+    }
+
+    @Test func writesThatAreTooManyToRecordAreNotUndone() {
+        var unseen = UnseenWrites()
+        for place in 0...UInt64(UnseenWrites.maxRanges) { unseen.add(2 * place..<2 * place + 1) }
+        #expect(unseen.seenParts(of: 0..<4096) == nil)
+        unseen.see(0..<4096)
+        #expect(unseen.seenParts(of: 0..<4096) == [0..<4096])
+    }
+
     @Test func theOldestNamesGoIfThereAreTooMany() throws {
         _ = try OpenFile("f", in: self.one)
         for name in ["a", "b", "c", "d"] { try self.one.put(name, [1]) }

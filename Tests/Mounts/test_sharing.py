@@ -48,6 +48,13 @@ def mounts(roots, request):
 
 
 @pytest.fixture(scope="module")
+def contained(cluster):
+    """A mount that cannot tell its callers apart, as in a container."""
+    with mounted(cluster, "contained", NODES, launcher=["unshare", "--pid", "--kill-child"]) as root:
+        yield root
+
+
+@pytest.fixture(scope="module")
 def s3(cluster):
     return Bucket(cluster, "data").client(3)
 
@@ -296,6 +303,17 @@ def test_without_the_name_cache_a_path_never_leads_to_a_renamed_directory(cluste
     assert os.listdir(here) == ["made"]
 
 
+def test_without_the_name_cache_a_renamed_pipe_keeps_its_attributes(cluster, mounts):
+    os.mkfifo(mounts[0] / "pipe")
+    with mounted(cluster, "nameless", NODES, "--no-name-cache") as root:
+        descriptors = [os.open(root / mounts[0].name / "pipe", flags) for flags in (os.O_RDWR, os.O_PATH)]
+        renamed = (mounts[0] / "pipe").rename(mounts[0] / "renamed")
+        time.sleep(A_SECOND)
+        for descriptor in descriptors:
+            assert os.fstat(descriptor).st_ino == renamed.stat().st_ino
+            os.close(descriptor)
+
+
 def test_a_mount_stays_with_its_bucket(cluster, s3, tmp_path):
     s3.create_bucket(Bucket="books")
     cluster.ask("backup", "create", str(tmp_path), "--space", "books")
@@ -376,6 +394,83 @@ def test_an_older_mapping_does_not_undo_a_write(mounts, name):
         mapping[2:3] = b"m"
         mapping.flush()
     assert (other / name).read_bytes()[:3] == b"mwm"
+
+
+@pytest.mark.parametrize("name", ["f", "renamed"])
+def test_two_mappings_keep_each_others_writes(mounts, name):
+    one, other = mounts
+    (one / "f").write_bytes(bytes(4096))
+    with (one / "f").open("r+b") as first, mmap.mmap(first.fileno(), 0) as older:
+        if name == "f":
+            os.truncate(other / "f", 5000)
+        (other / "f").rename(other / name)
+        with (one / name).open("r+b") as second, mmap.mmap(second.fileno(), 0) as newer:
+            for turn in range(1, 7):
+                older[0] = newer[1] = turn
+                for mapping in (older, newer) if turn % 2 else (newer, older):
+                    mapping.flush()
+                assert older[:2] == newer[:2] == (other / name).read_bytes()[:2] == bytes([turn, turn])
+
+
+def test_memory_that_cannot_be_shared_is_refused(mounts, contained):
+    here, there = contained / mounts[0].name, mounts[0]
+    (here / "f").write_bytes(bytes(4096))
+    os.link(here / "f", here / "copy")
+    with (here / "f").open("r+b") as first, mmap.mmap(first.fileno(), 0) as mapping:
+        mapping[0:1] = b"m"
+        (there / "copy").unlink()
+        with pytest.raises(OSError, match="busy"):
+            os.open(here / "f", os.O_RDWR)
+        assert (here / "f").read_bytes()[:1] == b"m"
+
+    def opens():
+        with contextlib.suppress(OSError), (here / "f").open("r+b"):
+            return True
+
+    eventually("the release of the mapping", opens)
+
+
+def test_a_bind_mounted_file_follows_its_size(mounts, contained, tmp_path):
+    here, there, bound = contained / mounts[0].name / "f", mounts[0] / "f", tmp_path / "bound"
+    here.write_bytes(b"the first edition")
+    here.read_bytes()
+    bound.touch()
+    with contextlib.ExitStack() as stack:
+        subprocess.run(["mount", "--bind", here, bound], check=True)
+        stack.callback(subprocess.run, ["umount", "--lazy", bound], check=True)
+        for edition in (b"short", b"a much longer third edition", b"brief"):
+            there.write_bytes(edition)
+            source, target = os.open(bound, os.O_RDONLY), os.memfd_create("copy")
+            os.sendfile(target, source, 0, 99)
+            copied = os.pread(target, 99, 0)
+            os.close(source)
+            os.close(target)
+            assert copied == edition
+
+
+def test_a_job_in_a_renamed_directory_is_not_claimed_again(mounts):
+    one, other = mounts
+    for turn in range(3):
+        (one / f"new{turn}").mkdir()
+        (one / f"new{turn}/job").write_text("job")
+        (other / f"new{turn}").rename(other / f"taken{turn}")
+        with pytest.raises(FileNotFoundError):
+            (one / f"new{turn}/job").rename(one / f"taken{turn}/job")
+
+
+def test_a_link_finds_the_successor_of_an_open_file(mounts, s3):
+    one = mounts[0]
+    for turn in range(10):
+        (one / f"f{turn}").write_text("old")
+        with (one / f"f{turn}").open() as old, ThreadPoolExecutor(1) as pool:
+            s3.put_object(Bucket="data", Key=f"{one.name}/f{turn}", Body=b"new")
+            # The kernel expires no name while a call holds the directory.
+            pool.submit((one / f"busy{turn}").mkdir)
+            os.fchmod(old.fileno(), 0o600)
+            if turn % 2:
+                assert os.fstat(old.fileno()).st_nlink == 0
+            os.link(one / f"f{turn}", one / f"link{turn}")
+        assert (one / f"link{turn}").read_text() == "new"
 
 
 def is_refused(file):

@@ -38,6 +38,7 @@ struct KernelInodes {
         case wrong(firstRefusal: Nanoseconds?)
 
         var end: (offset: UInt64, byte: UInt8)? { if case .short(let end) = self { end } else { nil } }
+        var isRight: Bool { if case .right = self { true } else { false } }
     }
 
     struct Inode {
@@ -50,15 +51,38 @@ struct KernelInodes {
         fileprivate var contestedUntil: Nanoseconds = 0
         /// The kernel kept a name for it that was another file's, and that is no longer among `names`.
         fileprivate(set) var wasMisnamed = false
+        /// Until then the kernel may have yet to subtract a link that this mount has removed.
+        fileprivate var unlinkingUntil: Nanoseconds = 0
+        /// Those that the kernel was given last.
+        var permissions: Permissions?
         var size = Size.right
+        /// When an open was refused for the size, if no lookup has found the file since.
+        fileprivate(set) var refusedAt: Nanoseconds?
         var openCount = 0
         /// Descriptors that can write through its pages.
-        var pageWriters = 0
+        var pageWriters = 0 { didSet { if self.pageWriters == 0 { self.isMapped = false } } }
+        /// One of them has written through a mapping.
+        var isMapped = false
         var unseen = UnseenWrites()
         /// The node's `foreignChanges` that its pages include.
         var includedChanges: Int
 
         var keptNames: [Name] { self.names.filter(\.isKept) }
+
+        var isGrowingUnderReaders: Bool {
+            if case .short = self.size { self.openCount > 0 && self.pageWriters == 0 } else { false }
+        }
+
+        /// The kernel fails a `link` with `ENOENT`, and sends no request, if its own count of links is zero. So that
+        /// count must cover every name that it keeps, even a lost one, and a removal that is under way:
+        ///
+        /// 1. The mount removes one of two names.
+        /// 2. Its reply to a `stat` of the other says one link, and overtakes the reply to the removal.
+        /// 3. The kernel subtracts one.
+        func leastLinks(isNamed: Bool, at now: Nanoseconds) -> UInt32 {
+            let names = max(self.names.count(where: \.isKept), isNamed || self.wasMisnamed ? 1 : 0)
+            return UInt32(clamping: names > 0 && now < self.unlinkingUntil ? names + 1 : names)
+        }
     }
 
     fileprivate struct Place: Hashable {
@@ -68,6 +92,8 @@ struct KernelInodes {
 
     /// Ample for the kernel to repeat a call. One that takes longer is merely checked again.
     static let contestLength = Nanoseconds.seconds(5)
+    /// A caller that has made no lookup so long after a refusal has no name to look up.
+    static let lookupTimeout = Nanoseconds.seconds(1)
     private static let maxContests = 4096
 
     private var inodes: [UInt64: Inode] = [:]
@@ -89,6 +115,11 @@ struct KernelInodes {
         self.ids(of: node).last.flatMap { self.inodes[$0]?.isRetired == false ? $0 : nil }
     }
 
+    /// The file's other inodes that may have writable mappings.
+    func writers(of node: Node, beside id: UInt64) -> [UInt64] {
+        self.ids(of: node).filter { $0 != id && self.inodes[$0]?.pageWriters != 0 }
+    }
+
     /// Whether the file is open for writing, and this name has led to it all along.
     func mayBeMapped(_ node: Node, as name: Name) -> Bool {
         guard let id = self.current(of: node), let inode = self.inodes[id], inode.pageWriters > 0 else { return false }
@@ -105,6 +136,7 @@ struct KernelInodes {
     ) -> (
         id: UInt64, isKept: Bool
     ) {
+        for id in self.ids(of: node) { self.inodes[id]?.refusedAt = nil }
         let contest = staysWhole ? 0 : name.flatMap { self.contests[$0.place] } ?? 0
         if now < contest, let id = self.current(of: node), self.inodes[id]?.keptNames.isEmpty == false {
             self.retire(id)
@@ -162,6 +194,7 @@ struct KernelInodes {
     mutating func move(_ name: Name, to new: Name?, at now: Nanoseconds) {
         for id in self.bearers[name.place] ?? [] {
             guard let old = self.remove(name, from: id) else { continue }
+            if new == nil { self.inodes[id]?.unlinkingUntil = now + Self.contestLength }
             if old.losses > 1 { self.retire(id) }
             if old.losses > 1, old.isKept {
                 self.inodes[id]?.wasMisnamed = true
@@ -199,9 +232,7 @@ struct KernelInodes {
 
     mutating func noteWritten(_ range: Range<UInt64>, of node: Node, through origin: UInt64) {
         self.inodes[origin]?.unseen.see(range)
-        for id in self.ids(of: node) where id != origin && self.inodes[id]?.pageWriters != 0 {
-            self.inodes[id]?.unseen.add(range)
-        }
+        for id in self.writers(of: node, beside: origin) { self.inodes[id]?.unseen.add(range) }
     }
 
     // MARK: Sizes
@@ -224,10 +255,19 @@ struct KernelInodes {
 
     /// Whether an open has to come again by a lookup. The first refusal expires the names, so those who still come long
     /// after it have no name to look up.
-    mutating func refuseForSize(_ id: UInt64, at now: Nanoseconds) -> Bool {
-        guard case .wrong(let first)? = self.inodes[id]?.size else { return false }
-        self.inodes[id]?.size = .wrong(firstRefusal: first ?? now)
-        return now < (first ?? now) + Self.contestLength
+    ///
+    /// - Parameter mayHaveName: the caller may have come by a kept name.
+    mutating func refuseForSize(_ id: UInt64, mayHaveName: Bool, at now: Nanoseconds) -> Bool {
+        guard var inode = self.inodes[id], case .wrong(let first) = inode.size else { return false }
+        defer { self.inodes[id] = inode }
+        let end = min((first ?? now) + Self.contestLength, (inode.refusedAt ?? now) + Self.lookupTimeout)
+        if mayHaveName, now < end {
+            (inode.size, inode.refusedAt) = (.wrong(firstRefusal: first ?? now), inode.refusedAt ?? now)
+            return true
+        }
+        // The kernel has asked for the attributes since the refusal. The inode stays in use, so it must grow again.
+        if first != nil, inode.pageWriters == 0 { (inode.size, inode.refusedAt) = (.short(end: nil), nil) }
+        return false
     }
 
     // MARK: Repeated calls

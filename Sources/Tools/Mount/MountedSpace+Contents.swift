@@ -136,6 +136,9 @@ extension MountedSpace {
             let opened = try self.open(node, entry.nodeid, flags)
             isOpen = true
             entry.attr = node.lock.withLock { self.attr(node) }
+            if !self.adjust(&entry.attr, for: entry.nodeid, isEntry: true) {
+                (entry.attr_valid, entry.attr_valid_nsec) = (0, 0)
+            }
             return (entry, opened)
         } catch {
             guard error.code == ESTALE else { throw error }
@@ -143,11 +146,11 @@ extension MountedSpace {
         }
     }
 
-    /// A descriptor is closed. What others have written is no concern of a reader, unless it gives up a lock.
+    /// A descriptor is closed.
     func flush(_ node: Node, _ handle: UInt64, by owner: FileLock.Owner) throws(PosixError) {
-        guard try self.handles.file(handle).isWriter || self.keeper.lease.owners(of: node.number).contains(owner) else {
-            return
-        }
+        if try self.handles.file(handle).isWriter { return try self.sync(node, handle, unlocking: [owner]) }
+        guard self.keeper.lease.owners(of: node.number).contains(owner) else { return }
+        if node.lock.withLock({ self.closeReader(of: node, unlocking: [owner]) }) { return }
         try self.sync(node, handle, unlocking: [owner])
     }
 
@@ -174,7 +177,7 @@ extension MountedSpace {
             let owners = node.lockHandles.filter { $0.value == handle }.map(\.key)
             if node.openCount == 1 {
                 self.finish(node, unlocking: owners)
-            } else if isWriter || !owners.isEmpty {
+            } else if isWriter || !self.closeReader(of: node, unlocking: owners) {
                 // After a failure the data stays for those who still have the file open.
                 try? self.close(node, unlocking: owners)
             }
@@ -325,7 +328,10 @@ extension MountedSpace {
             guard node.image != nil else { throw PosixError(EBADF) }
             try self.prepareChange(of: node)
             let old = node.size
-            if mode & (punches | zeros) != 0 { node.image?.erase(offset..<offset + length) }
+            if mode & (punches | zeros) != 0 {
+                node.image?.erase(offset..<offset + length)
+                self.kernel.with { $0.noteWritten(offset..<offset + length, of: node, through: id) }
+            }
             if mode & keepsSize == 0, offset + length > node.size { node.image?.resize(to: offset + length) }
             self.noteForeignChange(of: node, sizes: (old, node.size), origin: id)
         }
@@ -354,6 +360,7 @@ extension MountedSpace {
             // The source was shortened elsewhere. The kernel's reads find its new end.
             throw error.code == ESTALE ? PosixError(EOPNOTSUPP) : error
         }
+        self.kernel.with { $0.noteWritten(newOffset..<newOffset + length, of: node, through: id) }
         return fuse_write_out(size: UInt32(length), padding: 0)
     }
 
@@ -420,9 +427,8 @@ extension MountedSpace {
     /// Gives up what could not be committed.
     func discard(_ node: Node, _ error: PosixError) {
         if node.image?.isChanged == true {
-            let name = String(decoding: self.tree.key(of: node), as: UTF8.self)
             let reason = error == LeaseKeeper.ended ? "the lease has ended" : String(cString: strerror(error.code))
-            self.report("what was written to \(name) since its last sync is lost: \(reason)")
+            self.report("what was written to \(self.path(of: node)) since its last sync is lost: \(reason)")
             node.losses += 1
             self.noteForeignChange(of: node, sizes: (node.size, node.file?.size ?? 0))
         }

@@ -86,7 +86,11 @@ extension MountedSpace {
         guard reads else { return }
         self.prepareSize(of: node, id)
         let now = self.clock.uptime()
-        if !kept.isEmpty, self.kernel.with({ $0.refuseForSize(id, at: now) }) { throw PosixError(ESTALE) }
+        if self.kernel.with({ $0.refuseForSize(id, mayHaveName: !kept.isEmpty, at: now) }) {
+            self.notify(.attributes(node: id))
+            throw PosixError(ESTALE)
+        }
+        if self.kernel[id]?.size.end == nil { self.prepareSize(of: node, id) }
     }
 
     private func holdWhereverItIs(_ node: Node, reads: Bool) throws(PosixError) {

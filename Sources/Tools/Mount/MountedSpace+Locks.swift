@@ -52,11 +52,14 @@ extension MountedSpace {
         // The request may turn an exclusive lock into a shared one.
         try self.commit(node)
         node.lockHandles[lock.owner] = handle
+        let addsToOthers = !lock.owner.isFlock && self.keeper.lease.owners(of: node.number).contains(lock.owner)
+        if !addsToOthers { node.exclusiveOwners.remove(lock.owner) }
         guard let file = try self.keeper.lock(lock, on: self.address(of: node)) else {
             // As on Linux: two who convert their shared locks do not wait for each other.
             if lock.owner.isFlock { try self.keeper.unlock(FileLock(lock.owner, .unlocked), on: node.number) }
             return false
         }
+        if lock.mode == .exclusive { node.exclusiveOwners.insert(lock.owner) }
         self.learn(file, node)
         return true
     }
@@ -71,9 +74,28 @@ extension MountedSpace {
         }
     }
 
+    /// What others have written is no concern of a reader, whose shared locks protect no write; with the node's lock.
+    ///
+    /// - Returns: false, and does nothing, if a lock is exclusive or was lost.
+    func closeReader(of node: Node, unlocking owners: [FileLock.Owner]) -> Bool {
+        let lease = self.keeper.lease
+        let holders = owners.filter(lease.owners(of: node.number).contains)
+        guard holders.isEmpty || !lease.hasLostLocks && node.exclusiveOwners.isDisjoint(with: holders) else {
+            return false
+        }
+        node.forgetLocks(of: owners)
+        if !holders.isEmpty { try? self.commit(node) }
+        for owner in holders {
+            do throws(PosixError) { try self.keeper.unlock(FileLock(owner, .unlocked), on: node.number) } catch {
+                self.keeper.leave(.locks(owner, inode: node.number))
+            }
+        }
+        return true
+    }
+
     /// A close ends locks even if it fails; with the node's lock. What could not be committed under them is discarded.
     func close(_ node: Node, unlocking owners: [FileLock.Owner]) throws(PosixError) {
-        for owner in owners { node.lockHandles[owner] = nil }
+        node.forgetLocks(of: owners)
         let holders = owners.filter(self.keeper.lease.owners(of: node.number).contains)
         do throws(PosixError) {
             try self.commit(node)

@@ -52,8 +52,10 @@ extension MountedSpace {
             nameValidity = !isKept ? 0 : self.feed.isFollowing ? KernelNames.validity : validity
         }
         (out.entry_valid, out.entry_valid_nsec) = nameValidity.split
-        (out.attr_valid, out.attr_valid_nsec) = validity.split
         out.attr = self.attr(node)
+        if self.adjust(&out.attr, for: out.nodeid, isEntry: true) {
+            (out.attr_valid, out.attr_valid_nsec) = validity.split
+        }
         return out
     }
 

@@ -1,6 +1,7 @@
 import CFuse
 import Files
 import Glibc
+import Replication
 
 /// Keeps the kernel's pages and sizes up with changes that did not pass through them. `copy_file_range`, `sendfile`
 /// and mappings go by the size that the kernel has, even if it was told to forget that.
@@ -15,9 +16,17 @@ extension MountedSpace {
         guard origin == nil || !ids.isEmpty else { return }
         node.cachedVersion = 0
         node.foreignChanges += 1
+        if let origin, sizes.new < sizes.old {
+            self.kernel.with { $0.noteWritten(sizes.new..<sizes.old, of: node, through: origin) }
+        }
         for id in ids {
             if sizes.old != sizes.new, self.feed.isFollowing {
+                let wasCurrent = self.kernel.with { $0.current(of: node) } == id
                 self.kernel.with { $0.noteWrongSize(of: id, isShort: sizes.old < sizes.new) }
+                // Later calls by path then reach a new inode without being refused first.
+                if wasCurrent, let inode = self.kernel[id], case .wrong = inode.size {
+                    self.kernel.expire(inode.keptNames.map(\.notice))
+                }
             }
             if origin != nil { self.notify(.attributes(node: id)) }
             if self.kernel[id]?.openCount != 0 { self.notify(.contents(node: id)) }
@@ -38,19 +47,13 @@ extension MountedSpace {
         }
     }
 
-    /// Takes a mapping's pages, except for their `UnseenWrites`.
-    func writeBack(_ node: Node, _ id: UInt64, _ offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(PosixError) {
-        guard offset <= Self.maxSize - UInt64(bytes.count) else { throw PosixError(EFBIG) }
-        try node.lock.withLock { () throws(PosixError) in
-            guard node.image != nil, let unseen = self.kernel[id]?.unseen else { throw PosixError(EBADF) }
-            try self.prepareChange(of: node)
-            let old = node.size
-            for part in unseen.seenParts(of: offset..<offset + UInt64(bytes.count)) {
-                let slice = bytes[Int(part.lowerBound - offset)..<Int(part.upperBound - offset)]
-                node.image?.write(UnsafeRawBufferPointer(rebasing: slice), at: part.lowerBound)
-            }
-            self.noteForeignChange(of: node, sizes: (old, node.size), origin: id)
-            try self.storeIfMuchIsWritten(of: node)
+    /// Without the caller's thread, only a lookup shows that an open is not the second attempt of the one that was
+    /// refused. None comes for a file that is bind-mounted.
+    func awaitLookupAfterRefusal(of id: UInt64) {
+        while Caller.thread == 0, let refused = self.kernel[id]?.refusedAt,
+            self.clock.uptime() < refused + KernelInodes.lookupTimeout
+        {
+            self.clock.sleep(.milliseconds(2))
         }
     }
 

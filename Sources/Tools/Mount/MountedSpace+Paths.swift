@@ -20,8 +20,9 @@ extension MountedSpace {
         let isFollowing = self.feed.isFollowing
         let staysWhole = isFollowing && Caller.thread != 0 && self.kernel.with { $0.mayBeMapped(node, as: name) }
         if isFollowing, !staysWhole, let id = self.kernel.with({ $0.current(of: node) }) {
-            let others = self.inDoubt(self.kernel[id]?.names ?? []).filter { !$0.isSame(as: name) }
-            do throws(PosixError) { try self.confirm(others, of: node) } catch {
+            let others = (self.kernel[id]?.names ?? []).filter { !$0.isSame(as: name) }
+            let moved = others.filter { self.isOtherPath($0.parent, to: name.parent) }
+            do throws(PosixError) { try self.confirm(moved + self.inDoubt(others), of: node) } catch {
                 self.kernel.with { $0.retire(id) }
             }
         }
@@ -43,6 +44,11 @@ extension MountedSpace {
                 return given
             }
         }
+    }
+
+    /// Whether the kernel may know the directory by two paths, because it was renamed elsewhere.
+    private func isOtherPath(_ other: Node, to directory: Node) -> Bool {
+        other !== directory && other.number == directory.number && self.clock.uptime() < self.tree.pathExpiry(of: other)
     }
 
     /// - Returns: whether the feed will tell when this name no longer leads to the node.

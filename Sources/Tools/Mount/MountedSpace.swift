@@ -219,11 +219,13 @@ package final class MountedSpace: Sendable {
         let (id, owner) = (request.node, (request.user, request.group))
         switch request.operation {
         case .lookup(let name): return .value(try self.lookupNotingRepeat(name, in: node))
-        case .getattr: return .value(try self.getattr(node, id))
+        case .getattr: return try self.answerGetattr(of: node, id)
         case .setattr(let change):
             try self.checkWritable()
             if change.valid & UInt32(FATTR_SIZE) == 0 { try self.confirmPathUnlessOpen(to: node, id) }
-            return .value(try self.setattr(node, id, change))
+            var out = try self.setattr(node, id, change)
+            if !self.adjust(&out.attr, for: id, isEntry: false) { (out.attr_valid, out.attr_valid_nsec) = (0, 0) }
+            return .value(out)
         case .readlink: return .bytes(try self.readlink(node, id))
         case .symlink(let name, let target):
             try self.checkWritable()
@@ -260,7 +262,7 @@ package final class MountedSpace: Sendable {
             try self.checkWritable()
             try self.unlink(name, in: node)
             return .done
-        case .open(let flags): return self.refreshingPages(of: node, id, then: .value(try self.open(node, id, flags)))
+        case .open(let flags): return try self.answerOpen(of: node, id, flags)
         case .create(let name, let mode, let flags):
             try self.checkWritable()
             let (entry, opened) = try self.create(name, in: node, mode: mode, flags, owner)
@@ -283,7 +285,7 @@ package final class MountedSpace: Sendable {
             return .done
         case .fsync(let handle):
             try self.sync(node, handle, unlocking: [])
-            return .done
+            return self.settlingMappings(of: node, beside: id) { .done }
         case .release(let handle):
             self.release(node, id, handle)
             return .done
@@ -309,6 +311,9 @@ package final class MountedSpace: Sendable {
         guard let node = self.kernel[id]?.node ?? self.tree.node(id) else { throw PosixError(ESTALE) }
         return node
     }
+
+    /// For the log.
+    func path(of node: Node) -> String { String(decoding: self.tree.key(of: node), as: UTF8.self) }
 
     func forget(_ id: UInt64, lookups: UInt64) {
         guard let node = try? self.node(id) else { return }

@@ -45,6 +45,8 @@ final class Node: @unchecked Sendable {
     var dirtyRounds = 0
     /// The descriptor through which each owner last asked for a lock.
     var lockHandles: [FileLock.Owner: UInt64] = [:]
+    /// Those among them whose locks may include an exclusive one.
+    var exclusiveOwners: Set<FileLock.Owner> = []
     /// How often the kernel's pages became stale.
     var foreignChanges = 0
     var openCount = 0
@@ -81,6 +83,11 @@ final class Node: @unchecked Sendable {
 
     var isDirty: Bool { self.image?.isChanged == true || !self.newFields.isEmpty }
     var size: UInt64 { self.isDirectory ? 0 : self.image?.size ?? self.file?.size ?? 0 }
+
+    func forgetLocks(of owners: [FileLock.Owner]) {
+        for owner in owners { self.lockHandles[owner] = nil }
+        self.exclusiveOwners.subtract(owners)
+    }
 }
 
 /// All nodes, and which is called what.

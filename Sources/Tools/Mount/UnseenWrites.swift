@@ -1,24 +1,35 @@
 /// The bytes of a file that were written through another of the kernel's inodes, and that this inode's pages may lack.
 /// The kernel writes a mapped page back whole, which would undo them.
 struct UnseenWrites {
-    /// The pages are dropped a moment after each write, so only the latest writes matter.
-    private static let maxRanges = 1024
+    static let maxRanges = 16384
 
-    private var newer = RangeSet<UInt64>()
-    private var older = RangeSet<UInt64>()
+    private var exact = RangeSet<UInt64>()
+    /// Covers the writes that were too many to record. The pages are dropped a moment after each write, so the kernel
+    /// has nearly always read them again before it writes them back.
+    private var blurred = RangeSet<UInt64>()
 
     mutating func add(_ range: Range<UInt64>) {
-        if self.newer.ranges.count >= Self.maxRanges { (self.older, self.newer) = (self.newer, RangeSet()) }
-        self.newer.insert(contentsOf: range)
+        self.exact.insert(contentsOf: range)
+        self.blurIfFull()
     }
 
     /// The range was read or written through this inode.
     mutating func see(_ range: Range<UInt64>) {
-        self.newer.remove(contentsOf: range)
-        self.older.remove(contentsOf: range)
+        self.exact.remove(contentsOf: range)
+        self.blurred.remove(contentsOf: range)
+        self.blurIfFull()
     }
 
-    func seenParts(of range: Range<UInt64>) -> [Range<UInt64>] {
-        Array(RangeSet(range).subtracting(self.newer).subtracting(self.older).ranges)
+    /// Nil if they are no longer known.
+    func seenParts(of range: Range<UInt64>) -> [Range<UInt64>]? {
+        guard !self.blurred.ranges.contains(where: { $0.overlaps(range) }) else { return nil }
+        return Array(RangeSet(range).subtracting(self.exact).ranges)
+    }
+
+    private mutating func blurIfFull() {
+        guard self.exact.ranges.count + self.blurred.ranges.count > Self.maxRanges else { return }
+        let all = self.exact.union(self.blurred).ranges
+        self.blurred = RangeSet(all[0].lowerBound..<all[all.count - 1].upperBound)
+        self.exact = RangeSet()
     }
 }
