@@ -47,6 +47,21 @@ struct PathTests {
         #expect(throws: PosixError(ESTALE)) { try self.one.open(self.file, O_WRONLY) }
     }
 
+    @Test(arguments: [false, true])
+    func anOpenThatOvertakesARemovalDoesNotMissTheSuccessor(renames: Bool) throws {
+        if renames { try self.one.rename("f", to: "old") } else { try self.one.unlink("f") }
+        try self.other.put("f", [2])
+        #expect(throws: PosixError(ESTALE)) { try self.one.open(self.file, O_WRONLY) }
+        #expect(try self.one.find("f").entry_valid == 0)
+    }
+
+    @Test func aRotationWithinTheMountKeepsTheInode() throws {
+        try self.one.rename("f", to: "old")
+        #expect(throws: PosixError(ENOENT)) { try self.one.find("f") }
+        try self.one.put("f", [2])
+        #expect(try OpenFile("old", in: self.one).node == self.file)
+    }
+
     @Test func aFileThatWasRenamedElsewhereIsAnotherInodeWithTheSameNumber() throws {
         let before = try self.one.find("f")
         try self.other.rename("f", to: "taken")

@@ -1,7 +1,8 @@
 """What docs/files.md promises, as a search for an order in which a history's calls can have taken effect.
 
 As on a local file system, a call by path takes two steps: it finds the file, and then acts on it. Both lie between the
-call's beginning and its end.
+call's beginning and its end. A mount's kernel keeps a name until its own rename or unlink has returned, so a call there
+that begins earlier can still find that file, unless another client has given the name to a new one.
 """
 
 from dataclasses import dataclass
@@ -82,26 +83,45 @@ def second_step(call, file, names, files):
     return call.result in (errors or [None])
 
 
+def lingering(call, before, after, waiting, earlier):
+    """After a step of `call`: waiting calls, each with a file that it can find although that has lost the name."""
+    pairs = set()
+    for other, found in waiting:
+        if found or other.kind not in ["append", "truncate", "link", *READS]:
+            continue
+        old, new = before.get(other.name), after.get(other.name)
+        # The kernel fails a link to a file that it has unlinked, without a request.
+        if call.place == other.place or new in (old, None) or (other.kind, other.result) == ("link", "ENOENT"):
+            pairs |= {pair for pair in earlier if pair[0] is other}
+        if call.place == other.place and old not in (new, None) and other.began < call.ended:
+            pairs.add((other, old))
+    return frozenset(pairs)
+
+
 def unexplained(history):
     """The call at which the longest order ends; None if an order explains them all."""
-    start = (frozenset((call, None) for call in history), frozenset(), frozenset())
+    start = (frozenset((call, None) for call in history), frozenset(), frozenset(), frozenset())
     stack, seen, furthest = [start], {start}, min(history, key=lambda call: call.ended)
     while stack:
-        waiting, old_names, old_files = stack.pop()
+        waiting, old_names, old_files, old_pairs = stack.pop()
         if not waiting:
             return None
         due = min((call for call, _ in waiting), key=lambda call: call.ended)
         furthest = max(furthest, due, key=lambda call: call.ended)
-        ready = [(call, file) for call, file in waiting if call.began <= due.ended]
-        for call, file in sorted(ready, key=lambda step: -step[0].ended):
+        steps = [(call, None, lost) for call, lost in old_pairs] + [(call, file, None) for call, file in waiting]
+        ready = [step for step in steps if step[0].began <= due.ended]
+        for call, file, lost in sorted(ready, key=lambda step: -step[0].ended):
             names, files = dict(old_names), dict(old_files)
-            if file is None:
+            if lost:
+                fits, found = first_step(call, names | {call.name: lost}, files, history)
+            elif file is None:
                 fits, found = first_step(call, names, files, history)
             else:
                 fits, found = second_step(call, file, names, files), None
             rest = waiting - {(call, file)} | ({(call, found)} if found else set())
-            live = {*names.values(), *(file for _, file in rest if file)}
-            state = (rest, frozenset(names.items()), frozenset((file, files[file]) for file in live))
+            pairs = lingering(call, dict(old_names), names, rest, old_pairs)
+            live = {*names.values(), *(file for _, file in rest | pairs if file)}
+            state = (rest, frozenset(names.items()), frozenset((file, files[file]) for file in live), pairs)
             if fits and state not in seen:
                 seen.add(state)
                 stack.append(state)

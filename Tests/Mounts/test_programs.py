@@ -156,6 +156,19 @@ def check(seeds, folder):
     assert not findings
 
 
+@pytest.mark.parametrize(
+    ("between", "returned", "is_allowed"), [("get", 7, True), ("get", 5, False), ("put", 7, False)]
+)
+def test_the_model_lets_a_name_linger_only_during_its_rename(between, returned, is_allowed):
+    history = [
+        Call("s3", "put", "a", line=b"old", began=0, ended=1),
+        Call(0, "rename", "a", "b", began=2, ended=returned),
+        Call("s3", between, "a", line=b"new", began=3, ended=4, result="ENOENT" if between == "get" else None),
+        Call(0, "read", "a", began=6, ended=8, result=b"old"),
+    ]
+    assert (unexplained(history) is None) == is_allowed
+
+
 def test_a_few_seeds(tmp_path):
     check(range(FIRST_SEED, FIRST_SEED + 15), tmp_path)
 

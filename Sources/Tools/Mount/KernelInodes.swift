@@ -52,7 +52,7 @@ struct KernelInodes {
         /// The kernel kept a name for it that was another file's, and that is no longer among `names`.
         fileprivate(set) var wasMisnamed = false
         /// Until then the kernel may have yet to subtract a link that this mount has removed.
-        fileprivate var unlinkingUntil: Nanoseconds = 0
+        fileprivate(set) var unlinkingUntil: Nanoseconds = 0
         /// Those that the kernel was given last.
         var permissions: Permissions?
         var size = Size.right
@@ -95,6 +95,7 @@ struct KernelInodes {
     /// A caller that has made no lookup so long after a refusal has no name to look up.
     static let lookupTimeout = Nanoseconds.seconds(1)
     private static let maxContests = 4096
+    private static let maxDepartures = 65536
 
     private var inodes: [UInt64: Inode] = [:]
     /// By node, oldest first.
@@ -102,6 +103,8 @@ struct KernelInodes {
     private var bearers: [Place: [UInt64]] = [:]
     /// When each ends.
     private var contests: [Place: Nanoseconds] = [:]
+    /// Kept names that this mount has just removed or renamed, with the inodes that had them.
+    private var departures: [Place: (ids: [UInt64], until: Nanoseconds)] = [:]
 
     subscript(id: UInt64) -> Inode? {
         get { self.inodes[id] }
@@ -138,7 +141,9 @@ struct KernelInodes {
     ) {
         for id in self.ids(of: node) { self.inodes[id]?.refusedAt = nil }
         let contest = staysWhole ? 0 : name.flatMap { self.contests[$0.place] } ?? 0
-        if now < contest, let id = self.current(of: node), self.inodes[id]?.keptNames.isEmpty == false {
+        if now < contest, let id = self.current(of: node), let inode = self.inodes[id],
+            !inode.keptNames.isEmpty || now < inode.unlinkingUntil
+        {
             self.retire(id)
         }
         let id = self.current(of: node) ?? (self.ids[node.id] == nil ? node.id : newID())
@@ -194,6 +199,10 @@ struct KernelInodes {
     mutating func move(_ name: Name, to new: Name?, at now: Nanoseconds) {
         for id in self.bearers[name.place] ?? [] {
             guard let old = self.remove(name, from: id) else { continue }
+            if old.isKept, self.departures.count < Self.maxDepartures {
+                let earlier = self.departures[name.place]?.ids ?? []
+                self.departures[name.place] = (earlier + [id], now + Self.contestLength)
+            }
             if new == nil { self.inodes[id]?.unlinkingUntil = now + Self.contestLength }
             if old.losses > 1 { self.retire(id) }
             if old.losses > 1, old.isKept {
@@ -214,8 +223,33 @@ struct KernelInodes {
         return changes.filter { !$0.name.isEmpty }.flatMap { change in
             // A new directory takes the name from an object.
             let place = Place(directory: change.directory, shownName: ShownName.shown(change.name, hasTwin: false))
+            if change.inode != 0 { self.noteSuccessor(change.inode, at: place) }
             return self.noteLoss(of: place, to: change.inode)
         }
+    }
+
+    /// The kernel uses a name until it has the reply to its removal:
+    ///
+    /// 1. This mount renames `log`, and the reply is on its way.
+    /// 2. Another client makes a new `log`.
+    /// 3. A program here opens `log`. Its request names the old inode, whose new name is in order.
+    private mutating func noteSuccessor(_ number: UInt64, at place: Place) {
+        guard let (ids, until) = self.departures[place] else { return }
+        // The name's present file may be one that this mount has put there.
+        guard !(self.bearers[place] ?? []).contains(where: { self.inodes[$0]?.node.number == number }) else { return }
+        for id in ids {
+            guard let inode = self.inodes[id], inode.node.number != number else { continue }
+            self.retire(id)
+            self.inodes[id]?.wasMisnamed = true
+            self.contest(place, at: until)
+        }
+    }
+
+    /// After a lookup of the name, which also precedes this mount's own reuse of it.
+    mutating func endDeparture(of name: Name) { self.departures[name.place] = nil }
+
+    mutating func endDepartures(at now: Nanoseconds) {
+        self.departures = self.departures.filter { now < $0.value.until }
     }
 
     private mutating func noteLoss(of place: Place, to number: UInt64) -> [FuseNotice.Name] {
@@ -274,10 +308,12 @@ struct KernelInodes {
 
     /// The kernel repeats a call that fails with `ESTALE`, but only once. So for a while the name leads to an inode
     /// without kept names. Every call on that has made a lookup of its own, and need not be refused.
-    mutating func contest(_ name: Name, at now: Nanoseconds) {
+    mutating func contest(_ name: Name, at now: Nanoseconds) { self.contest(name.place, at: now) }
+
+    private mutating func contest(_ place: Place, at now: Nanoseconds) {
         if self.contests.count >= Self.maxContests { self.contests = self.contests.filter { now < $0.value } }
         if self.contests.count >= Self.maxContests { self.contests = [:] }
-        self.contests[name.place] = now + Self.contestLength
+        self.contests[place] = now + Self.contestLength
     }
 
     func isContested(_ name: Name, at now: Nanoseconds) -> Bool { now < self.contests[name.place] ?? 0 }

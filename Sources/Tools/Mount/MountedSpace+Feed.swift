@@ -12,6 +12,8 @@ extension MountedSpace {
     func catchUp() {
         _ = try? self.feed.ask([])
         self.kernel.repeatNotices()
+        let now = self.clock.uptime()
+        self.kernel.with { $0.endDepartures(at: now) }
     }
 
     /// The directories that a call by path works in. Empty for calls by descriptor, which the kernel does not repeat.

@@ -61,7 +61,9 @@ extension MountedSpace {
 
     func lookup(_ shownName: [UInt8], in parent: Node) throws(PosixError) -> fuse_entry_out {
         let asked = self.tree.tick()
-        guard let entry = try self.find(shownName, in: parent) else {
+        let found = try self.find(shownName, in: parent)
+        self.kernel.with { $0.endDeparture(of: Name(shownName, in: parent)) }
+        guard let entry = found else {
             if self.hasInodes, self.tree.child(parent, shownName) != nil { self.tree.remove(shownName, in: parent) }
             throw PosixError(shownName.count > Self.maxName ? ENAMETOOLONG : ENOENT)
         }

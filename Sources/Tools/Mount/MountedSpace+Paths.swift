@@ -77,6 +77,7 @@ extension MountedSpace {
         var directories: Set<UInt64> = []
         let asked = try self.keptNames(of: id).filter { directories.insert($0.parent.id).inserted }
         try self.confirm(asked, of: node)
+        if asked.isEmpty, self.clock.uptime() < self.kernel[id]?.unlinkingUntil ?? 0 { try self.feed.ask([]) }
         let rest = try self.keptNames(of: id).filter { !asked.contains(where: $0.isSame) }
         try self.confirm(self.inDoubt(rest), of: node)
     }
