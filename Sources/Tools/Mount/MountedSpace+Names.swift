@@ -52,14 +52,18 @@ extension MountedSpace {
             nameValidity = !isKept ? 0 : self.feed.isFollowing ? KernelNames.validity : validity
         }
         (out.entry_valid, out.entry_valid_nsec) = nameValidity.split
-        (out.attr_valid, out.attr_valid_nsec) = validity.split
         out.attr = self.attr(node)
+        if self.adjust(&out.attr, for: out.nodeid, isEntry: true) {
+            (out.attr_valid, out.attr_valid_nsec) = validity.split
+        }
         return out
     }
 
     func lookup(_ shownName: [UInt8], in parent: Node) throws(PosixError) -> fuse_entry_out {
         let asked = self.tree.tick()
-        guard let entry = try self.find(shownName, in: parent) else {
+        let found = try self.find(shownName, in: parent)
+        self.kernel.with { $0.endDeparture(of: Name(shownName, in: parent)) }
+        guard let entry = found else {
             if self.hasInodes, self.tree.child(parent, shownName) != nil { self.tree.remove(shownName, in: parent) }
             throw PosixError(shownName.count > Self.maxName ? ENAMETOOLONG : ENOENT)
         }
