@@ -24,6 +24,14 @@ extension RedisFile.Value {
     /// A command that failed cannot be made up for after a later one: a stream takes no entry below its last.
     package var needsOrder: Bool { self.isLarge && self.kind.type == .stream }
 
+    /// A short string that never expires. One MSET writes many of them.
+    package var plainString: [UInt8]? {
+        let maxBytes = 1024
+        guard self.kind.type == .string, self.expiry == nil, self.bytes.count <= maxBytes else { return nil }
+        var reader = RedisDump.Reader(value: self.bytes)
+        return reader.string().flatMap { self.key.count + $0.count <= maxBytes ? $0 : nil }
+    }
+
     /// Gives the value without the bytes that only a newer form has.
     func withoutOmitted(_ body: (Self) throws -> Void) throws {
         let kept = zip([-1] + self.omitted, self.omitted + [self.bytes.count]).flatMap { self.bytes[$0 + 1..<$1] }
