@@ -169,10 +169,21 @@ def test_a_restore_is_compared_too(relay, tmp_path):
     cache().flushall()
     cache().mset({"a": 1, "b": 2})
     assert kintsugi("backup", "create", tmp_path / "backups").returncode == 0
-    relay.intercept = once(lambda words: words[:2] == [b"RESTORE", b"a"], b"+OK\r\n")
+    relay.intercept = once(lambda words: words[0] == b"MSET", b"+OK\r\n")
     done = kintsugi("backup", "restore", tmp_path / "backups", "--space", "default", "--replace", port=RELAY)
     assert done.returncode == 0, done.stderr
     assert cache().mget("a", "b") == [b"1", b"2"]
+
+
+def test_many_short_strings_share_commands(relay, tmp_path):
+    strings = {b"%d" % number: b"7" * (number % 40) for number in range(4321)}
+    with exported(tmp_path / "file") as source:
+        source.mset(strings)
+    sent = []
+    relay.intercept = sent.append
+    assert load(tmp_path / "file").returncode == 0
+    assert cache().mget(strings) == list(strings.values())
+    assert len(sent) < 200
 
 
 def test_expired_and_evicted_keys_are_no_failure(node, tmp_path):

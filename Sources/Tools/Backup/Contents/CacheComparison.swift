@@ -26,12 +26,15 @@ struct CacheComparison {
     /// How far a node's clock may be behind the time by which keys expire.
     private static let clockMarginMilliseconds: UInt64 = 2000
     private static let maxDifferences = 1_000_000
+    private static let maxStrings = 40 * CacheConnection.keysPerCommand
     /// PEXPIRETIME's answer for a key that does not exist.
     private static let noSuchKey = RedisReply.integer(-2)
 
     private let connection: CacheConnection
     private var questions: [Question] = []
     private var questionBytes = 0
+    /// Plain strings, which MGET reads.
+    private var strings: [(key: [UInt8], value: [UInt8])] = []
     private var database = 0
     /// Asked for when the first key is missing.
     private var policy: String?
@@ -49,10 +52,43 @@ struct CacheComparison {
         guard case .value(let value) = part else { return }
         if value.database != self.database { try self.flush() }
         self.database = value.database
-        try value.forEachProbe { try self.add(Question(probe: $0, subject: subject, expiry: value.expiry)) }
+        guard let string = value.plainString else {
+            return try value.forEachProbe { try self.add(Question(probe: $0, subject: subject, expiry: value.expiry)) }
+        }
+        self.strings.append((value.key, string))
+        self.comparedBytes += value.key.count + string.count
+        if self.strings.count == Self.maxStrings { try self.flush() }
     }
 
     mutating func flush() throws(ClientError) {
+        try self.readStrings()
+        try self.askQuestions()
+        guard self.differences.count <= Self.maxDifferences else {
+            throw ClientError(description: "more than \(Self.maxDifferences) keys differ from what was written")
+        }
+    }
+
+    private mutating func readStrings() throws(ClientError) {
+        guard !self.strings.isEmpty else { return }
+        let size = CacheConnection.keysPerCommand
+        let pages = stride(from: 0, to: self.strings.count, by: size).map { self.strings[$0...].prefix(size) }
+        let replies = try self.connection.run(pages.map { [Array("MGET".utf8)] + $0.map(\.key) }, in: self.database)
+        for (page, reply) in zip(pages, replies) {
+            guard case .array(let values) = reply, values.count == page.count else {
+                throw ClientError(description: "the node sent another reply to MGET")
+            }
+            for (string, found) in zip(page, values) where found != .bulk(string.value) {
+                if found == .null, try self.mayEvict(hasExpiry: false) {
+                    self.evicted += 1
+                } else {
+                    self.differences.insert(.key(string.key, database: self.database))
+                }
+            }
+        }
+        self.strings = []
+    }
+
+    private mutating func askQuestions() throws(ClientError) {
         guard !self.questions.isEmpty else { return }
         let commands = self.questions.map(\.probe.command) + CacheConnection.commands("TIME")
         let replies = try self.connection.replies(to: commands, in: self.database)
@@ -66,9 +102,6 @@ struct CacheComparison {
             } else {
                 self.differences.insert(question.subject)
             }
-        }
-        guard self.differences.count <= Self.maxDifferences else {
-            throw ClientError(description: "more than \(Self.maxDifferences) keys differ from what was written")
         }
         self.questions = []
         self.questionBytes = 0

@@ -20,6 +20,8 @@ final class CacheConnection {
     private static let timeout: UInt64 = 60_000_000_000
     private static let batchBytes = 1 << 20
     private static let batchCommands = 1000
+    /// Of MSET and MGET. A command costs a node far more than a further key.
+    static let keysPerCommand = 100
 
     private let addresses: CacheAddresses
     /// To be selected; nil: the file's databases are.

@@ -6,6 +6,8 @@ struct CacheWriter {
     private let connection: CacheConnection
     private var batch: [[[UInt8]]] = []
     private var batchBytes = 0
+    /// The keys and values of the next MSET.
+    private var pairs: [[UInt8]] = []
     private var database = 0
     /// Each batch is a transaction, so that it takes effect whole or not at all. Otherwise:
     ///
@@ -35,11 +37,21 @@ struct CacheWriter {
             // A transaction stays within one shard.
             if self.isOrdered { try self.flush() }
             try self.continueBatch(in: value.database, isOrdered: value.needsOrder)
-            try value.forEachCommand { try self.add($0) }
+            guard let string = value.plainString else { return try value.forEachCommand { try self.add($0) } }
+            self.pairs += [value.key, string]
+            if self.pairs.count == 2 * CacheConnection.keysPerCommand { try self.addPairs() }
         }
     }
 
+    private mutating func addPairs() throws(ClientError) {
+        guard !self.pairs.isEmpty else { return }
+        let words = [Array("MSET".utf8)] + self.pairs
+        self.pairs.removeAll(keepingCapacity: true)
+        try self.add(words)
+    }
+
     mutating func flush() throws(ClientError) {
+        try self.addPairs()
         guard !self.batch.isEmpty else { return }
         let commands =
             self.isOrdered
