@@ -30,7 +30,8 @@ package struct WALReader {
         var isMessage: Bool { self.resourceManager == 21 }
         /// Of most records, only the first page's name matters.
         var bytesOfInterest: Int {
-            self.resourceManager == 1 ? 1 << 20 : self.isMessage ? Int(WALReader.pageBytes) : 64
+            self.resourceManager == 1 || WALRecord.insertsMany(manager: self.resourceManager, info: self.info)
+                ? 1 << 20 : self.isMessage ? Int(WALReader.pageBytes) : 64
         }
     }
 

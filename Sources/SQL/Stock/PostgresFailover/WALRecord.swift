@@ -13,8 +13,9 @@ package enum WALRecord: Equatable, Sendable {
         package var changesSchema = false
     }
 
-    package enum Change: Sendable {
-        case insert, delete, update, other
+    package enum Change: Equatable, Sendable {
+        case insert(rows: Int)
+        case delete, update, other
     }
 
     case commit(Ending)
@@ -25,6 +26,7 @@ package enum WALRecord: Equatable, Sendable {
 
     private enum Manager {
         static let transaction: UInt8 = 1
+        static let heap2: UInt8 = 9
         static let heap: UInt8 = 10
     }
 
@@ -32,8 +34,9 @@ package enum WALRecord: Equatable, Sendable {
         static let mask: UInt8 = 0x70
         static let commits: [UInt8] = [0x00, 0x30]
         static let aborts: [UInt8] = [0x20, 0x40]
+        static let insertMany: UInt8 = 0x50
         static let hasDetails: UInt8 = 0x80
-        static let ofRows: [UInt8: Change] = [0x00: .insert, 0x10: .delete, 0x20: .update, 0x40: .update]
+        static let ofRows: [UInt8: Change] = [0x00: .insert(rows: 1), 0x10: .delete, 0x20: .update, 0x40: .update]
     }
 
     /// Seconds from 1970 to 2000, where PostgreSQL's time begins.
@@ -45,6 +48,9 @@ package enum WALRecord: Equatable, Sendable {
         let record = try? body.withUnsafeBytes { bytes -> WALRecord in
             var reader = ByteReader(bytes)
             if let file = try Self.firstFile(&reader) {
+                if Self.insertsMany(manager: manager, info: info) {
+                    return .change(.insert(rows: try Self.insertedRows(&reader)), file: file, transaction: transaction)
+                }
                 let change = manager == Manager.heap ? Operation.ofRows[operation] ?? .other : .other
                 return .change(change, file: file, transaction: transaction)
             }
@@ -57,8 +63,21 @@ package enum WALRecord: Equatable, Sendable {
         self = record ?? .other
     }
 
-    /// Nil if the record names no page. The reader then stands at its main data.
-    private static func firstFile(_ reader: inout ByteReader) throws -> UInt32? {
+    /// As `COPY` does. The number of rows is at the record's end.
+    static func insertsMany(manager: UInt8, info: UInt8) -> Bool {
+        manager == Manager.heap2 && info & Operation.mask == Operation.insertMany
+    }
+
+    /// - Parameter reader: at the number of the record's only page.
+    private static func insertedRows(_ reader: inout ByteReader) throws -> Int {
+        _ = try reader.take(4)
+        guard let length = try Self.mainDataLength(&reader), length <= reader.remaining else { return 1 }
+        _ = try reader.take(reader.remaining - length + 2)
+        return Int(try reader.read(UInt16.self))
+    }
+
+    /// Nil if the header of a page comes first.
+    private static func mainDataLength(_ reader: inout ByteReader) throws -> Int? {
         enum Tag: UInt8 {
             case topTransaction = 252
             case origin, longData, shortData
@@ -67,11 +86,16 @@ package enum WALRecord: Equatable, Sendable {
             switch tag {
             case .topTransaction: _ = try reader.take(4)
             case .origin: _ = try reader.take(2)
-            case .longData, .shortData:
-                _ = try reader.take(tag == .longData ? 4 : 1)
-                return nil
+            case .longData: return Int(try reader.read(UInt32.self))
+            case .shortData: return Int(try reader.read(UInt8.self))
             }
         }
+        return nil
+    }
+
+    /// Nil if the record names no page. The reader then stands at its main data.
+    private static func firstFile(_ reader: inout ByteReader) throws -> UInt32? {
+        guard try Self.mainDataLength(&reader) == nil else { return nil }
         let hasImage: UInt8 = 0x10
         let flags = try reader.read(UInt8.self)
         _ = try reader.take(2)

@@ -59,7 +59,7 @@ struct Archive {
     private func copyFiles() throws {
         try self.send(PostgresMessage(kind: "H", body: [0, 0, 0]))
         let start = try WALFeed.end(in: AdminSession(self.space.directory.connect()), term: self.gate.term)
-        let tables = try WALFeed.tables(of: self.space)
+        let tables = try WALFeed.tables(of: self.space) + ((try? TableNote.rowCounts(of: self.space)) ?? [])
         let options = ["--pgdata=-", "--format=tar", "--wal-method=none", "--checkpoint=fast", "--no-manifest"]
         try self.tools.run("pg_basebackup", options, as: Role.superuser, self.sendOutput)
 

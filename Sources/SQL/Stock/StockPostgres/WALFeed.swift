@@ -14,7 +14,7 @@ final class WALFeed: @unchecked Sendable {
     private static let patienceForQuorum = Nanoseconds.milliseconds(300)
     /// A longer record leaves a gap.
     private static let maxRecordBytes = 256 << 20
-    private static let maxTables = 10_000
+    static let maxTables = 10_000
 
     private let isBusy = Atomic(false)
     private var session: (term: Int, sql: AdminSession)?
@@ -54,15 +54,19 @@ final class WALFeed: @unchecked Sendable {
         return lsn
     }
 
-    static func tables(of space: PostgresSpace) throws -> [TableName] {
-        let rows = try AdminSession(space.directory.connect(), database: space.name).rows(
+    /// - Parameter transactions: the columns that they have dropped are added, as `TableNote`s.
+    static func tables(of space: PostgresSpace, after transactions: [UInt32] = []) throws -> [TableName] {
+        let sql = try AdminSession(space.directory.connect(), database: space.name)
+        let rows = try sql.rows(
             of: """
                 SELECT c.relfilenode, c.oid::pg_catalog.regclass FROM pg_catalog.pg_class c
                 WHERE c.relkind OPERATOR(pg_catalog.=) 'r' AND c.relpersistence OPERATOR(pg_catalog.=) 'p'
                 AND c.oid OPERATOR(pg_catalog.>=) 16384::pg_catalog.oid LIMIT \(Self.maxTables)
                 """, within(.seconds(1)))
-        return rows.compactMap { row in row.count == 2 ? UInt32(row[0]).map { TableName(file: $0, name: row[1]) } : nil
-        }
+        let notes = (try? TableNote.droppedColumns(by: transactions, in: sql)) ?? []
+        return notes
+            + rows.compactMap { row in row.count == 2 ? UInt32(row[0]).map { TableName(file: $0, name: row[1]) } : nil
+            }
     }
 
     private func stretch(
@@ -85,7 +89,7 @@ final class WALFeed: @unchecked Sendable {
         let limit = WALPosition(timeline: current.timeline, lsn: min(current.lsn, safe))
         let outcome = Self.read(into: &stretch, upTo: limit, from: space.directory.pages(of: gate.term, ancestors))
         if outcome.stop == .invalid, stretch.body.isEmpty { return .lacking(stream) }
-        if outcome.changesSchema { stretch.tables = try? Self.tables(of: space) }
+        if !outcome.schemaChanges.isEmpty { stretch.tables = try? Self.tables(of: space, after: outcome.schemaChanges) }
         if outcome.stop == .incomplete, current.timeline == gate.term, isSafe, isConfirmed() { stretch.until = now }
         return .stretch(stretch)
     }
@@ -94,7 +98,7 @@ final class WALFeed: @unchecked Sendable {
     private static func read(
         into stretch: inout Stretch, upTo limit: WALPosition, from load: @escaping (LSN) -> [UInt8]?
     )
-        -> (stop: WALReader.Stop?, changesSchema: Bool)
+        -> (stop: WALReader.Stop?, schemaChanges: [UInt32])
     {
         let start = stretch.from.index
         var pages: [LSN: [UInt8]] = [:]
@@ -104,14 +108,14 @@ final class WALFeed: @unchecked Sendable {
             return pages[address]
         }
         var stop: WALReader.Stop?
-        var changesSchema = false
+        var schemaChanges: [UInt32] = []
         while stop == nil, reader.end - start < ArchiveRequest.replyBytes {
             stop = reader.readRecord()
             guard stop == nil, case .commit(let commit) = reader.record else { continue }
             stretch.until = max(stretch.until, commit.time)
-            changesSchema = changesSchema || commit.changesSchema
+            if commit.changesSchema { schemaChanges += commit.transactions }
         }
-        guard reader.end > start else { return (stop, false) }
+        guard reader.end > start else { return (stop, []) }
 
         stretch.to = StreamPosition(WALPosition(timeline: limit.timeline, lsn: reader.end))
         // What follows the switch to the next segment was not read, and means nothing.
@@ -120,6 +124,6 @@ final class WALFeed: @unchecked Sendable {
             let page = pages[address] ?? zeros
             stretch.body += page[Int(max(start, address) - address)..<min(page.count, Int(reader.end - address))]
         }
-        return (stop, changesSchema)
+        return (stop, schemaChanges)
     }
 }

@@ -47,7 +47,7 @@ final class TableWatch: ChangeWatch {
         if pages.schemaCookie == self.schemaCookie {
             self.pageFalls.note(from: self.usedPages, to: usedPages, at: self.mark)
         } else {
-            self.follow(pages.tables)
+            self.follow(pages)
         }
         self.schemaCookie = pages.schemaCookie
         self.usedPages = usedPages
@@ -59,10 +59,14 @@ final class TableWatch: ChangeWatch {
         }
     }
 
-    private func follow(_ tables: [String: SQLitePages.Table]) {
+    private func follow(_ pages: SQLitePages) {
+        let tables = pages.tables
         for (name, table) in self.tables where tables[name] == nil {
-            self.rows[name] = nil
-            let isRenamed = tables.contains { $0.value.root == table.root && self.tables[$0.key] == nil }
+            let rows = self.rows.removeValue(forKey: name) ?? 0
+            // A new table can take the root page of one that the same transaction has dropped.
+            let isRenamed =
+                tables.contains { $0.value.root == table.root && self.tables[$0.key] == nil }
+                && self.counter.rows(under: table.root, reading: pages.node) >= rows
             if !isRenamed { self.drops.append(ArchiveEvent(.droppedTable, at: self.mark, "DROP TABLE \(name)")) }
         }
         for (name, table) in tables {
