@@ -4,6 +4,18 @@ import Replication
 
 final class MemoryStore: ObjectStore {
     var objects: [Folder: [String: [UInt8]]] = [.backups: [:], .packs: [:], .log: [:], .chunks: [:]]
+    /// How many requests each wave had.
+    private(set) var waves: [Int] = []
+
+    func put(_ objects: [(name: String, bytes: [UInt8])], in folder: Folder) {
+        self.waves.append(objects.count)
+        for object in objects { self.put(object.bytes, as: object.name, in: folder) }
+    }
+
+    func get(_ parts: [(name: String, range: Range<Int>)], in folder: Folder) -> [[UInt8]?] {
+        self.waves.append(parts.count)
+        return parts.map { self.get($0.name, in: folder, range: $0.range) }
+    }
 
     func put(_ bytes: [UInt8], as name: String, in folder: Folder) { self.objects[folder]![name] = bytes }
     func list(_ folder: Folder) -> [String: Int] { self.objects[folder]!.mapValues(\.count) }

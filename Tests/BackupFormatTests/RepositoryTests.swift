@@ -41,6 +41,47 @@ import Testing
         #expect(try self.plain.contents() == bytes)
     }
 
+    @Test func packsTravelInWavesOfBoundedSize() throws {
+        let pieces = (0..<96).map { [UInt8](repeating: $0, count: 1 << 20) }
+        let manifest = try self.plain.save { for piece in pieces { try $0.write(piece[...], inPiecesOf: piece.count) } }
+        #expect(self.store.waves == [1, 4, 4, 4])
+        let reader = try SpaceReader(manifest.spaces[0], in: self.plain) { _ in }
+        for piece in pieces { #expect(try reader.next()?.last == piece.last) }
+        #expect(self.store.waves.suffix(5) == [1, 2, 4, 4, 1])
+    }
+
+    @Test func aCorruptManifestKeepsOnlyThePacksThatItMayUse() throws {
+        for (at, series) in ["b", "a", "a"].enumerated() {
+            try self.plain.save(series: series) { try $0.write([UInt8(at)]) }
+        }
+        let name = try self.plain.backups()[0]
+        let manifest = self.store.objects[.backups]?.updateValue([1], forKey: "\(name)")
+        try self.plain.prune("a", by: RetentionPolicy(latest: 1), at: 0)
+        #expect(self.store.list(.packs).count == 2)
+        self.store.objects[.backups]?["\(name)"] = manifest
+        #expect(try self.plain.contents("\(name.id)") == [0])
+    }
+
+    @Test func aScheduleGoesOnAfterItsHistoryWasRemoved() throws {
+        let id = try self.plain.save { try $0.write([1]) }.id
+        try self.plain.remove(HistoryName(series: "a", recoveries: 0), withManual: false, at: 0)
+        #expect(try self.plain.backups().isEmpty)
+        try self.plain.confirmPresence(of: id, in: "a")
+    }
+
+    @Test func aSiteThatGoesOnAfterARecoveryDoesNotOutrankItsSuccessor() throws {
+        let histories = (0...2).map { HistoryName(series: "a", recoveries: $0) }
+        try self.plain.claim(histories[1])
+        for owner in [histories[1], histories[0]] {
+            _ = try BackupWriter.write(
+                to: self.plain, series: BackupName.manualSeries, owner: owner, started: 0, nonce: 0
+            ) { _ in }
+        }
+        let names = try self.plain.backups()
+        #expect(try histories.map(self.plain.latestBackup) == [names[1], names[0], names[0]])
+        #expect(try self.plain.latestBackup() == names[0])
+    }
+
     @Test func aLostPackIsStoredAgain() throws {
         try self.plain.save { try $0.write(noise(30_000)[...], inPiecesOf: 10) }
         self.store.objects[.packs] = [:]

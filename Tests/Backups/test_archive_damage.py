@@ -2,9 +2,10 @@
 
 import os
 import threading
+import time
 
 import pytest
-from archiving import Keys, Objects, archived, serving, write
+from archiving import Keys, Objects, archived, moment, seconds, serving, write
 from scripted_s3 import error, scripted_s3
 
 from harness.nodes import HOST, TIMEOUT, eventually
@@ -16,6 +17,15 @@ REDIS = PORT + 1
 def flipped(data):
     middle = len(data) // 2
     return data[:middle] + bytes([data[middle] ^ 1]) + data[middle + 1 :]
+
+
+def corrupt(path):
+    path.write_bytes(flipped(path.read_bytes()))
+
+
+def is_listed(archive, name, at):
+    [periods] = [space["periods"] for space in archive["spaces"] if space["name"] == name]
+    return any(period["from_ms"] <= seconds(at) * 1000 <= period["until_ms"] for period in periods)
 
 
 def test_a_read_only_target_with_a_corrupt_base_gives_the_other_spaces_before_an_event(tmp_path, key, monkeypatch):
@@ -51,17 +61,22 @@ def test_a_missing_batch_and_a_corrupt_chunk_are_found_and_the_present_is_stored
         archived(kintsugi, "photos")
         earlier = set(target[0].glob("log/*"))
         write(photos, [0, 1])
+        at = moment()
         archived(kintsugi, "photos")
         lost = set(target[0].glob("log/*")) - earlier
         archived(kintsugi, "photos")
         kintsugi("backup", "verify", *target)
+        assert is_listed(kintsugi.status()["archive"], "photos", at)
         for path in lost:
             path.unlink()
         [chunk] = target[0].glob("chunks/*")
-        chunk.write_bytes(flipped(chunk.read_bytes()))
+        corrupt(chunk)
         base = kintsugi.status()["last_written"]
 
         hole = "is missing, so 'photos' cannot be restored to moments after"
+        [archive] = kintsugi("backup", "list", *target)["archives"]
+        assert not is_listed(archive, "photos", at)
+        assert any(hole in text for text in archive["holes"])
         refusal = kintsugi.refusal("backup", "verify", *target)
         assert hole in refusal
         assert "1 of the chunks is corrupt" in refusal
@@ -71,6 +86,112 @@ def test_a_missing_batch_and_a_corrupt_chunk_are_found_and_the_present_is_stored
         kintsugi("backup", "restore", *target, "--space", "photos", "--as", "copy")
         assert Objects(kintsugi, "copy").read(REDIS) == {0, 1}
         assert hole in kintsugi.refusal("backup", "verify", *target, "--replay")
+        eventually("the hole in the status", lambda: not is_listed(kintsugi.status()["archive"], "photos", at))
+
+
+@pytest.mark.long
+def test_a_corrupt_batch_that_is_found_elsewhere_shows_in_the_status(tmp_path, key):
+    target = (tmp_path / "vault", *key)
+    with one_node(tmp_path / "k", PORT) as kintsugi:
+        carts = Keys.create(kintsugi, "carts")
+        kintsugi("backup", "schedule", *target, "--continuous")
+        archived(kintsugi, "carts")
+        carts.connect(REDIS).set("large", bytes(200_000))
+        at = moment()
+        for _ in range(2):
+            archived(kintsugi, "carts")
+        corrupt(max(target[0].glob("log/*"), key=lambda path: path.stat().st_size))
+        Command().refusal("backup", "verify", *target)
+        assert not is_listed(kintsugi("backup", "list", *target)["archives"][0], "carts", at)
+        eventually("the hole in the status", lambda: not is_listed(kintsugi.status()["archive"], "carts", at))
+        archived(kintsugi, "carts")
+        assert run("backup", "status", *kintsugi.flags)[0] == 1
+
+
+def test_a_recovery_names_a_corrupt_end_chunk_and_manifest(tmp_path, key):
+    target = (tmp_path / "vault", *key)
+    with one_node(tmp_path / "k", PORT) as kintsugi:
+        write(Objects.create(kintsugi, "photos"), [0, 4, 8])
+        kintsugi("backup", "schedule", *target, "--continuous")
+        archived(kintsugi, "photos")
+        Keys.create(kintsugi, "late")
+        archived(kintsugi, "late")
+        kintsugi("backup", "unschedule")
+    recover = ("recover", "--from", *target, "--accept-loss", "--no-fence", "--dir")
+    corrupt(max(target[0].glob("log/*")))
+    assert "may lack its last changes" in Command().refusal("backup", "verify", *target)
+    assert "may lack its last changes" in Command()(*recover, tmp_path / "a")["warnings"][0]
+
+    [pack] = target[0].glob("chunks/*")
+    corrupt(pack)
+    assert 'with parts of "4".' in Command().refusal(*recover, tmp_path / "b")
+
+    corrupt(max(target[0].glob("backups/*.manifest")))
+    assert "corrupt manifest" in Command().refusal(*recover, tmp_path / "c")
+    assert "corrupt manifest" in Command().refusal("backup", "verify", *target, "--replay")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("option", ["--at", "--before"])
+def test_a_recovery_to_a_moment_falls_back_to_an_older_base_and_fences(tmp_path, key, option):
+    target = (tmp_path / "vault", *key)
+    schedule = ("backup", "schedule", *target, "--continuous")
+    with one_node(tmp_path / "old", PORT) as kintsugi:
+        carts = Keys.create(kintsugi, "carts")
+        kintsugi(*schedule)
+        archived(kintsugi, "carts")
+        write(carts, [1])
+        kintsugi(*schedule)
+        base = eventually("the second base", lambda: kintsugi.status().get("last_written"))
+        write(carts, [2])
+        time.sleep(1)
+        at = moment()
+        time.sleep(1)
+        carts.destroy(carts.connect(REDIS))
+        archived(kintsugi, "carts", "default")
+    [event] = Command()("backup", "events", *target)["events"]
+    (target[0] / f"packs/{base}.0").unlink()
+    chosen = (option, at if option == "--at" else event["id"])
+    receipt = Command()("recover", "--dir", tmp_path / "new", "--from", *target, "--accept-loss", "--stopped", *chosen)
+    with serving(tmp_path, receipt, PORT + 21), serving(tmp_path, {"dir": tmp_path / "old/1", "node": 1}, REDIS):
+        eventually("the fence", lambda: Command("--connect", f"{HOST}:{REDIS}").status().get("fenced"))
+        new = Command("--connect", f"{HOST}:{PORT + 21}")
+        archived(new, "carts")
+        new("backup", "restore", *target, "--space", "carts", "--as", "copy")
+        assert Keys(new, "carts").read(PORT + 21) == Keys(new, "copy").read(PORT + 21) == {1, 2}
+
+
+@pytest.mark.long
+def test_a_distant_target_keeps_up_with_photos(tmp_path, key, monkeypatch):
+    """With `-s`, it prints what the loss of the site would have cost."""
+    target, acknowledged = ("s3://vault", *key), []
+    with scripted_s3(monkeypatch) as server, one_node(tmp_path / "k", PORT) as kintsugi:
+        photos = Objects.create(kintsugi, "photos")
+        client = photos.connect(REDIS)
+        kintsugi("backup", "schedule", *target, "--continuous")
+        archived(kintsugi, "photos")
+        server.script = lambda _: time.sleep(0.2)
+        began = time.monotonic()
+        for number in range(400):
+            time.sleep(max(0, began + number / 20 - time.monotonic()))
+            photos.write(client, 4 * number)
+            acknowledged.append(time.monotonic())
+        stored = server.objects.copy()
+    for name, body in stored.items():
+        (tmp_path / "vault" / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / "vault" / name).write_bytes(body)
+    receipt = Command()(
+        "recover", "--dir", tmp_path / "new", "--from", tmp_path / "vault", *key, "--accept-loss", "--no-fence"
+    )
+    with serving(tmp_path, receipt, REDIS):
+        kept = Objects(Command("--connect", f"{HOST}:{REDIS}"), "photos").read(REDIS)
+    assert kept == set(range(0, 4 * len(kept), 4))
+    objects = sum(name.startswith("chunks/") for name in stored)
+    assert 0 < objects < len(kept)
+    end = acknowledged[-1]
+    print(
+        f"{400 / (end - began):.1f} photos/s, {len(kept)} in {objects} objects, {end - acknowledged[len(kept) - 1]:.1f} s lost"
+    )
 
 
 @pytest.mark.long

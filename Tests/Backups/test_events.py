@@ -2,11 +2,15 @@
 
 import os
 import random
+import subprocess
+import tempfile
 from contextlib import closing
+from pathlib import Path
 
 import pytest
-from archiving import Rows, StockRows, archived, every_kind, write
+from archiving import Rows, StockRows, archived, every_kind, moment, write
 
+from harness.nodes import ENVIRONMENT
 from harness.testing import PORT, one_node
 
 REDIS = PORT + 1
@@ -28,8 +32,13 @@ def test_an_emptied_table_comes_back_from_its_first_deleted_row(tmp_path, key):
         session.execute("alter table settings drop constraint cheap")
         session.execute("alter table settings drop column price")
         session.execute("delete from settings")
+        session.execute("create table drafts (id int); insert into drafts values (1)")
+        with session.transaction():
+            session.execute("drop table drafts")
+            session.execute("create table options (name text)")
         archived(kintsugi, "shop")
-        *deletions, column, emptied = kintsugi("backup", "events", *target)["events"]
+        *deletions, column, emptied, dropped = kintsugi("backup", "events", *target)["events"]
+        assert dropped["description"] == "DROP TABLE drafts"
         assert sum(event["count"] for event in deletions) == 4000
         assert column["description"] == "ALTER TABLE settings DROP COLUMN price"
         assert emptied["description"].startswith("TRUNCATE settings")
@@ -53,6 +62,95 @@ def test_a_table_that_is_dropped_at_once_is_listed_and_unlogged_ones_are_named(t
         assert restored["warnings"] == ["the unlogged tables of 'shop' come back empty: scratch"]
         with StockRows(kintsugi, "old").connect(REDIS) as old:
             assert old.execute("select id from brief").fetchall() == [(1,)]
+
+
+def test_small_tables_and_columns_of_stock_postgres_are_listed(tmp_path, key):
+    target = (tmp_path / "vault", *key)
+    with one_node(tmp_path / "k", PORT) as kintsugi, StockRows.create(kintsugi, "shop").connect(REDIS) as session:
+        session.execute("insert into items values (1), (2), (3)")
+        session.execute('create table "odd one" as select 1 as "a b", 7 as price')
+        kintsugi("backup", "schedule", *target, "--continuous")
+        archived(kintsugi, "shop")
+        for table in ["copied", "spared"]:
+            session.execute(f"create table {table} (id int)")
+            with session.cursor().copy(f"copy {table} from stdin") as copy:
+                copy.write("1\n2\n3\n")
+        session.execute("delete from spared where id < 3")
+        session.execute("delete from items where id < 3")
+        session.execute("create index passing on spared (id)")
+        session.execute("drop index passing")
+        session.execute('alter table "odd one" drop column price')
+        session.execute('delete from "odd one"')
+        session.execute("delete from copied")
+        session.execute("create table brief (id int)")
+        session.execute("drop table brief")
+        archived(kintsugi, "shop")
+        *events, brief = kintsugi("backup", "events", *target)["events"]
+        assert brief["kind"] == "dropped table"
+        assert [event["description"] for event in events] == [
+            'ALTER TABLE "odd one" DROP COLUMN (number 2)',
+            'DELETE FROM "odd one", 1 rows deleted',
+            "DELETE FROM copied, 3 rows deleted",
+        ]
+        kintsugi("backup", "restore", *target, "--space", "shop", "--before", events[0]["id"], "--as", "old")
+        with StockRows(kintsugi, "old").connect(REDIS) as old:
+            assert old.execute('select price from "odd one"').fetchall() == [(7,)]
+
+
+CLOCK = """
+#include <errno.h>
+#include <sys/time.h>
+#include <time.h>
+#include <unistd.h>
+
+int gettimeofday(struct timeval *time, void *zone) {
+    struct timespec now;
+    int saved = errno;
+    clock_gettime(CLOCK_REALTIME, &now);
+    *time = (struct timeval){now.tv_sec + (access(FLAG, F_OK) ? 0 : 600), now.tv_nsec / 1000};
+    errno = saved;
+    return 0;
+}
+"""
+
+
+@pytest.fixture
+def ahead(monkeypatch):
+    """While this file exists, PostgreSQL's clock is ten minutes ahead."""
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        folder.chmod(0o755)
+        words = ["cc", "-shared", "-fPIC", f'-DFLAG="{folder}/ahead"', "-xc", "-", "-o", folder / "clock.so"]
+        subprocess.run(words, input=CLOCK, text=True, check=True)
+        for program in max(Path("/usr/lib/postgresql").glob("*/bin")).iterdir():
+            (folder / program.name).write_text(f'#!/bin/sh\nLD_PRELOAD={folder}/clock.so exec {program} "$@"\n')
+            (folder / program.name).chmod(0o755)
+        monkeypatch.setitem(ENVIRONMENT, "KINTSUGI_POSTGRES_BIN", name)
+        yield folder / "ahead"
+
+
+@pytest.mark.long
+def test_a_restore_that_a_wrong_clock_cuts_short_says_so(tmp_path, key, ahead):
+    target = (tmp_path / "vault", *key)
+    with one_node(tmp_path / "k", PORT) as kintsugi:
+        shop = StockRows.create(kintsugi, "shop")
+        kintsugi("backup", "schedule", *target, "--continuous")
+        archived(kintsugi, "shop")
+        ahead.touch()
+        write(shop, [1])
+        ahead.unlink()
+        for _ in range(2):
+            archived(kintsugi, "default")
+        idle = moment()
+        write(shop, [2])
+        busy = moment()
+        write(shop, [3])
+        archived(kintsugi, "default")
+        restore = ("backup", "restore", *target, "--space", "shop", "--as")
+        assert "clock was wrong" in kintsugi(*restore, "idle", "--at", idle)["warnings"][0]
+        [warning] = kintsugi(*restore, "short", "--at", busy)["warnings"]
+        assert kintsugi(*restore, "whole", "--before", warning.split("--before ")[1].split()[0])["warnings"] == []
+        assert StockRows(kintsugi, "whole").read(REDIS) == {1, 2}
 
 
 def make_mistake(items, chance):

@@ -6,7 +6,7 @@ import subprocess
 from contextlib import contextmanager
 
 import pytest
-from archiving import Keys, archived, moment, serving, write
+from archiving import Keys, Objects, archived, moment, serving, write
 from upgrade.rolling import binary_of
 
 from harness.nodes import ENVIRONMENT, HOST, NODES, TIMEOUT, Cluster, eventually
@@ -127,6 +127,7 @@ def test_a_schedule_keeps_its_history_through_an_upgrade(tmp_path, key):
         cluster.start(*NODES)
         kintsugi = Command("--connect", cluster.address(1, "redis"))
         carts = Keys.create(kintsugi, "carts")
+        photos = Objects.create(kintsugi, "photos")
         cluster.ask("backup", "schedule", *map(str, target), "--continuous", "--every", "10s")
         cluster.binary = BINARY
         moments = []
@@ -134,7 +135,9 @@ def test_a_schedule_keeps_its_history_through_an_upgrade(tmp_path, key):
             archived(kintsugi, "carts")
             write(carts, [node])
             moments.append(moment())
-            archived(kintsugi, "carts")
+            write(photos, range(20 * node, 20 * node + 20, 4))
+            archived(kintsugi, "carts", "photos")
+            assert not list(target[0].glob("chunks/*.p.*"))
             cluster.stop(node)
             cluster.start(node)
         next_backup(kintsugi)
@@ -142,3 +145,5 @@ def test_a_schedule_keeps_its_history_through_an_upgrade(tmp_path, key):
         for node, at in zip(NODES, moments, strict=True):
             kintsugi("backup", "restore", *target, "--space", "carts", "--at", at, "--as", f"copy{node}")
             assert Keys(kintsugi, f"copy{node}").read(REDIS) == set(NODES[:node])
+        kintsugi("backup", "restore", *target, "--space", "photos", "--as", "album")
+        assert Objects(kintsugi, "album").read(REDIS) == set(range(20, 80, 4))

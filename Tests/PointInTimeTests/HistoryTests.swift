@@ -21,6 +21,10 @@ import Testing
 
     @Test func anEventsPositionOverrulesAClockThatWasAhead() throws { try World(seed: 1).restoreAcrossAWrongClock() }
 
+    @Test(arguments: [true, false]) func aHistoryWithoutASoundManifestIsNotPassedOver(isSuccessor: Bool) throws {
+        try World(seed: 1).hideTheSecondHistory(isSuccessor: isSuccessor)
+    }
+
     @Test func onlyASealedOrAnEmptyMarkerFences() throws {
         let (store, history) = (Store(), HistoryName(series: "a", recoveries: 0))
         let repository = Repository(store, seal: Seal(key: nil))
@@ -34,29 +38,6 @@ import Testing
 }
 
 private let key = HashKey(low: 1, high: 2)
-
-private final class Store: ObjectStore {
-    private var objects: [Folder: [String: [UInt8]]] = [:]
-    private var owners: [String: HistoryName] = [:]
-    var user: HistoryName?
-    /// The objects that a history has changed, and another had stored.
-    private(set) var trespasses: [String] = []
-
-    private func set(_ name: String, in folder: Folder, to bytes: [UInt8]?) {
-        if self.owners[name] == nil { self.owners[name] = self.user }
-        // Packs are shared, and go with the last backup that uses them.
-        if folder != .packs, self.owners[name] != self.user { self.trespasses.append(name) }
-        self.objects[folder, default: [:]][name] = bytes
-    }
-
-    func put(_ bytes: [UInt8], as name: String, in folder: Folder) { self.set(name, in: folder, to: bytes) }
-    func delete(_ name: String, in folder: Folder) { self.set(name, in: folder, to: nil) }
-    func list(_ folder: Folder) -> [String: Int] { self.objects[folder]?.mapValues(\.count) ?? [:] }
-
-    func get(_ name: String, in folder: Folder, range: Range<Int>) -> [UInt8]? {
-        self.objects[folder]?[name].map { Array($0.dropFirst(range.lowerBound).prefix(range.count)) }
-    }
-}
 
 /// Its state is the hash of its last entry, which covers all before.
 private final class HashReplay: StreamReplay {
@@ -157,6 +138,20 @@ private final class World {
         #expect(walk.runs[0].replay.position.index == chain.tip.index - 1)
     }
 
+    func hideTheSecondHistory(isSuccessor: Bool) throws {
+        func choose(for own: HistoryName?) throws {
+            try StoredArchive.refuseIfOneIsHidden(
+                from: StoredArchive.all(in: self.repository), for: own, in: self.repository)
+        }
+        try self.start(BackupStatus())
+        try isSuccessor ? self.recover(self.sites[0]) : self.start(BackupStatus().branching(as: 1, at: 0))
+        try self.repository.claim(self.sites[1].history)
+        try choose(for: nil)
+        self.store.put([1], as: "\(try self.repository.find(nil))", in: .backups)
+        try choose(for: self.sites[0].history)
+        for own in [nil, self.sites[1].history] { #expect(throws: BackupError.self) { try choose(for: own) } }
+    }
+
     private func start(_ status: BackupStatus) throws {
         let site = Site(status)
         self.sites.append(site)
@@ -239,12 +234,15 @@ private final class World {
         }
     }
 
-    /// Every moment since the oldest base is listed. It restores exactly, or the audit has named it and the replay refuses it.
+    /// Every moment since the oldest base restores exactly, or the audit has named it, it is not listed, and the replay refuses it.
     private func check(_ site: Site, among archives: [StoredArchive]) throws {
         let archive = try #require(archives.first { $0.name == site.history }, "seed \(self.seed)")
         let oldest = try #require(archive.catalog?.periods.first?.lowerBound, "seed \(self.seed)")
-        let holes = try ArchiveAudit(archive, in: self.repository).holes(readsAll: true)
-        for source in site.sources.dropFirst() {
+        let holes = try ArchiveAudit(archive, in: self.repository).holes(by: .contents)
+        // As `backup list` and the status do, by the notes that this audit has left.
+        let known = try ArchiveAudit(archive, in: self.repository).holes(by: .names(ofLast: 0))
+        for (source, space) in zip(site.sources.dropFirst(), archive.namedSpaces) {
+            let listed = ArchiveStatus.Space(space, without: known).periods.map { $0.from_ms...$0.until_ms }
             for (moment, position) in site.states[source.stream] ?? [] where moment >= oldest {
                 let plan = try #require(
                     try? ReplayPlan([source.space], at: moment, from: archives, for: site.history), "seed \(self.seed)")
@@ -261,6 +259,8 @@ private final class World {
                     #expect(isNamed, "seed \(self.seed)")
                     self.refused += 1
                 }
+                let isListed = listed.contains { $0.contains(moment.milliseconds) }
+                #expect(isListed ? walk.runs.allSatisfy(\.isComplete) : !holes.isEmpty, "seed \(self.seed)")
                 guard walk.runs[1].isComplete else { continue }
                 #expect(walk.runs[1].replay.position == position, "seed \(self.seed)")
                 self.restored += 1

@@ -12,6 +12,8 @@ package final class BackupWriter {
     private var known: [[UInt8]: (piece: Piece, isUsed: Bool)] = [:]
     private var pack: Pack
     private var packed: [UInt8] = []
+    /// Full packs, until they make a `Wave`.
+    private var wave: [(name: String, bytes: [UInt8])] = []
 
     /// An error came from the target, and so no other space can be saved either.
     package private(set) var hasTargetFailed = false
@@ -50,7 +52,7 @@ package final class BackupWriter {
             if writer.manifest.spaces.isEmpty, writer.manifest.missing != nil {
                 throw BackupError("nothing could be saved: \(writer.manifest.gaps.joined(separator: "; "))")
             }
-            try writer.storePack()
+            try writer.endPack(isLast: true)
             try writer.checkMarker()
         } catch {
             try? repository.store.delete("\(marker)", in: .backups)
@@ -73,19 +75,35 @@ package final class BackupWriter {
     private func build(on parent: Manifest, checksAll: Bool) throws {
         var inherited: [Pack: [Piece]] = [:]
         for index in try parent.spaces.flatMap({ try Piece.list(in: $0.index) }) {
-            guard let pieces = try? Piece.list(in: self.repository.load([index])[0]) else { continue }
+            guard let pieces = try? Piece.list(in: self.repository.load(index)) else { continue }
             for piece in pieces + [index] { inherited[piece.pack, default: []].append(piece) }
         }
         let sizes = try self.repository.store.list(.packs)
         let turns = checksAll || parent.bytes <= Self.alwaysCheckedBytes ? 1 : Self.checkingTurns
+        var due: [[Piece]] = []
         for (pack, pieces) in inherited.sorted(by: { $0.key.name < $1.key.name }) {
             guard let size = sizes[pack.name], pieces.allSatisfy({ $0.range.upperBound <= size }),
                 parent.packs[pack.name] ?? 0 >= size / 2
             else { continue }
             let isDue = (pack.owner.sequence &+ pack.number &+ self.id.sequence).isMultiple(of: turns)
-            if isDue, !self.repository.areIntact(pieces, in: pack) { continue }
-            for piece in pieces { self.known[piece.tag] = (piece, false) }
+            // A stream may use one piece many times.
+            var seen: Set<Int> = []
+            if isDue {
+                due.append(pieces.filter { seen.insert($0.range.lowerBound).inserted })
+            } else {
+                self.inherit(pieces)
+            }
         }
+        for wave in Wave.split(due, bytes: { Piece.span(of: $0).count }) {
+            for (pieces, contents) in zip(wave, (try? self.repository.load(wave)) ?? [])
+            where contents.allSatisfy({ (try? $0.get()) != nil }) {
+                self.inherit(pieces)
+            }
+        }
+    }
+
+    private func inherit(_ pieces: [Piece]) {
+        for piece in pieces { self.known[piece.tag] = (piece, false) }
     }
 
     /// If `body` throws, the space is not added, and the call may be repeated.
@@ -119,20 +137,25 @@ package final class BackupWriter {
     }
 
     private func append(_ plain: [UInt8], tag: [UInt8]) throws -> Piece {
-        if self.packed.count + plain.count > Pack.maxBytes { try self.storePack() }
+        if self.packed.count + plain.count > Pack.maxBytes { try self.endPack(isLast: false) }
         self.packed += self.repository.seal.crypt(plain, tag: tag)
         return Piece(tag: tag, pack: self.pack, range: self.packed.count - plain.count..<self.packed.count)
     }
 
-    private func storePack() throws {
-        guard !self.packed.isEmpty else { return }
-        do { try self.repository.store.put(self.packed, as: self.pack.name, in: .packs) } catch {
+    private func endPack(isLast: Bool) throws {
+        if !self.packed.isEmpty {
+            self.wave.append((self.pack.name, self.packed))
+            self.manifest.newBytes += self.packed.count
+            self.packed = []
+            self.pack.number += 1
+        }
+        // The first goes alone, so that a target that fails is noticed early.
+        guard isLast || self.pack.number == 1 || self.wave.count >= Wave.maxBytes / Pack.maxBytes else { return }
+        do { try self.repository.store.put(self.wave, in: .packs) } catch {
             self.hasTargetFailed = true
             throw error
         }
-        self.manifest.newBytes += self.packed.count
-        self.packed.removeAll(keepingCapacity: true)
-        self.pack.number += 1
+        self.wave = []
     }
 
     private var removed: BackupError { BackupError("backup \(self.id) was removed while it was being written") }

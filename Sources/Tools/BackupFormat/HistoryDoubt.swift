@@ -48,11 +48,25 @@ extension Repository {
         return choices
     }
 
-    /// The latest ordinary backup of a history or its predecessors. A corrupt one is not passed over, as it may be theirs.
+    /// The latest ordinary backup of a history, or else of its nearest predecessor, whose site may have gone on after the
+    /// recovery. A corrupt one is not passed over, as it may be theirs.
     package func latestBackup(of own: HistoryName) throws -> BackupName? {
-        try self.backups().last { name in
-            guard name.isFinished, [own.series, BackupName.manualSeries].contains(name.series) else { return false }
-            return try self.intactManifest(of: name).map { $0.history(as: name).map(own.includes) == true } ?? true
+        var nearest: (name: BackupName, recoveries: Int)?
+        for name in try self.backups().reversed()
+        where name.isFinished && [own.series, BackupName.manualSeries].contains(name.series) {
+            guard let manifest = try self.intactManifest(of: name) else { return name }
+            guard let history = manifest.history(as: name), own.includes(history) else { continue }
+            if history == own { return name }
+            if history.recoveries > nearest?.recoveries ?? -1 { nearest = (name, history.recoveries) }
         }
+        return nearest?.name
+    }
+
+    /// The latest ordinary backup of all, unless a successor of its history has one.
+    package func latestBackup() throws -> BackupName? {
+        guard let name = try self.backups().last(where: { $0.isFinished && !$0.isBase }) else { return nil }
+        guard var history = try self.intactManifest(of: name)?.history(as: name) else { return name }
+        history.recoveries = max(history.recoveries, try self.lastHistory(of: history.series))
+        return try self.latestBackup(of: history) ?? name
     }
 }

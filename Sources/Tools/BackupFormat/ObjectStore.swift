@@ -40,7 +40,7 @@ package protocol ObjectStore: AnyObject {
     func get(_ name: String, in folder: Folder, range: Range<Int>) throws -> [UInt8]?
     /// In any order, and perhaps at once. After an error, any of them may be stored.
     func put(_ objects: [(name: String, bytes: [UInt8])], in folder: Folder) throws
-    func get(_ names: [String], in folder: Folder, range: Range<Int>) throws -> [[UInt8]?]
+    func get(_ parts: [(name: String, range: Range<Int>)], in folder: Folder) throws -> [[UInt8]?]
     /// Names and sizes.
     func list(_ folder: Folder) throws -> [String: Int]
     func list(_ folder: Folder, _ range: NameRange) throws -> [String: Int]
@@ -56,8 +56,8 @@ extension ObjectStore {
         for object in objects { try self.put(object.bytes, as: object.name, in: folder) }
     }
 
-    package func get(_ names: [String], in folder: Folder, range: Range<Int>) throws -> [[UInt8]?] {
-        try names.map { try self.get($0, in: folder, range: range) }
+    package func get(_ parts: [(name: String, range: Range<Int>)], in folder: Folder) throws -> [[UInt8]?] {
+        try parts.map { try self.get($0.name, in: folder, range: $0.range) }
     }
 
     package func list(_ folder: Folder, _ range: NameRange) throws -> [String: Int] {

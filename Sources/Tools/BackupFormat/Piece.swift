@@ -28,6 +28,11 @@ struct Piece {
         return out
     }
 
+    /// The part of their pack that holds them.
+    static func span(of pieces: [Piece]) -> Range<Int> {
+        (pieces.map(\.range.lowerBound).min() ?? 0)..<(pieces.map(\.range.upperBound).max() ?? 0)
+    }
+
     static func list(in bytes: [UInt8]) throws -> [Piece] {
         let malformed = BackupError("an index of the backup is malformed")
         guard bytes.count.isMultiple(of: Self.encodedBytes) else { throw malformed }

@@ -100,9 +100,14 @@ extension Repository {
         if let used = listing.beingRead(at: now).union(parents).intersection(ids).min() {
             throw BackupError("backup \(used) is being read, or an unfinished backup builds on it: wait for that")
         }
+        // Nothing tells whether an ordinary schedule still runs. If it does, it goes on.
+        for name in listing.backups where ids.contains(name.id) && !name.isBase {
+            try self.noteRemoval(of: name, in: listing)
+        }
         try self.delete(ids, at: now)
         try self.deleteBatches(of: history, through: .max)
-        try self.sweepChunks(of: history, before: .max, keptBy: [])
+        try StoredChunks(of: history, in: self).sweep(before: .max, keptBy: [])
+        try self.replaceDamageNotes(self.damageNotes(of: history), by: [], of: history)
     }
 
     /// If the backup is still being written, it fails.
@@ -119,13 +124,16 @@ extension Repository {
         let finished = listing.backups.filter(\.isFinished)
         // A wrong key fails here, before anything is deleted.
         if let latest = finished.last { _ = try self.intactManifest(of: latest) }
-        let removal = Removal(of: name)
-        if name.series != BackupName.manualSeries, name == finished.last(where: { $0.series == name.series }),
-            !listing.removals.contains(removal)
-        {
-            try self.store.put([], as: "\(removal)", in: .backups)
-        }
+        try self.noteRemoval(of: name, in: listing)
         try self.delete([name.id], at: now)
+    }
+
+    private func noteRemoval(of name: BackupName, in listing: Listing) throws {
+        let removal = Removal(of: name)
+        guard name.series != BackupName.manualSeries, !listing.removals.contains(removal),
+            name == listing.backups.last(where: { $0.isFinished && $0.series == name.series })
+        else { return }
+        try self.store.put([], as: "\(removal)", in: .backups)
     }
 
     private func delete(_ ids: Set<BackupID>, at now: UInt32) throws {
@@ -167,7 +175,14 @@ extension Repository {
         // A backup was deleted just as another began to build on it or to read it, so nothing says which packs that one uses.
         let inUse = listing.beingRead(at: now).union(writers.compactMap(\.parent))
         guard inUse.isSubset(of: finished.map(\.id)) else { return }
-        for name in finished { unused.subtract(try self.manifest(of: name).packs.keys) }
+        for name in finished {
+            if let manifest = try self.intactManifest(of: name) {
+                unused.subtract(manifest.packs.keys)
+            } else {
+                // A good copy of it may come back. It can use only its own packs, and earlier ones.
+                unused = unused.filter { BackupID(owning: $0).map { $0 > name.id } ?? true }
+            }
+        }
         let owners = Set(writers.map(\.id))
         for pack in unused.sorted() {
             let isAbandoned = BackupID(owning: pack).map { !owners.contains($0) } ?? Self.isStalePart(pack, at: now)

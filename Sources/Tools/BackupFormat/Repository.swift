@@ -61,26 +61,22 @@ package struct Repository {
         while try reader.next() != nil {}
     }
 
-    func areIntact(_ pieces: [Piece], in pack: Pack) -> Bool {
-        guard let bytes = try? self.store.get(pack.name, in: .packs, range: 0..<Pack.maxBytes) else { return false }
-        return pieces.allSatisfy {
-            $0.range.upperBound <= bytes.count && self.seal.open(Array(bytes[$0.range]), tag: $0.tag) != nil
+    func load(_ piece: Piece) throws -> [UInt8] { try self.load([[piece]])[0][0].get() }
+
+    /// - Parameter wave: each element has pieces of one pack, and takes one request.
+    func load(_ wave: [[Piece]]) throws -> [[Result<[UInt8], BackupError>]] {
+        let parts = wave.map { (name: $0[0].pack.name, range: Piece.span(of: $0)) }
+        return try self.store.get(parts, in: .packs).enumerated().map { at, bytes in
+            wave[at].map {
+                self.open($0, in: (bytes ?? []).dropFirst($0.range.lowerBound - parts[at].range.lowerBound))
+            }
         }
     }
 
-    /// - Parameter pieces: adjacent in one pack.
-    func load(_ pieces: [Piece]) throws -> [[UInt8]] {
-        guard let first = pieces.first, let last = pieces.last else { return [] }
-        let (name, range) = (first.pack.name, first.range.lowerBound..<last.range.upperBound)
-        guard let bytes = try self.store.get(name, in: .packs, range: range), bytes.count == range.count else {
-            throw BackupError("packs/\(name) is missing or truncated", isDamage: true)
-        }
-        return try pieces.map { piece in
-            let stored = bytes.dropFirst(piece.range.lowerBound - range.lowerBound).prefix(piece.range.count)
-            guard let plain = self.seal.open(Array(stored), tag: piece.tag) else {
-                throw BackupError("packs/\(name) is corrupt near byte \(piece.range.lowerBound)", isDamage: true)
-            }
-            return plain
-        }
+    private func open(_ piece: Piece, in bytes: ArraySlice<UInt8>) -> Result<[UInt8], BackupError> {
+        if let plain = self.seal.open(Array(bytes.prefix(piece.range.count)), tag: piece.tag) { return .success(plain) }
+        let fault =
+            bytes.count < piece.range.count ? "missing or truncated" : "corrupt near byte \(piece.range.lowerBound)"
+        return .failure(BackupError("packs/\(piece.pack.name) is \(fault)", isDamage: true))
     }
 }

@@ -31,7 +31,7 @@ package struct RestoreChoice {
     ) throws {
         let logical = try repository.backups().filter { $0.isFinished && !$0.isBase }
         let ownLatest = try id == nil ? own.flatMap(repository.latestBackup) : nil
-        let name = try (id == nil ? ownLatest ?? logical.last : nil) ?? repository.find(id)
+        let name = try (id == nil ? ownLatest ?? repository.latestBackup() : nil) ?? repository.find(id)
         let manifest = try repository.manifest(of: name)
         self.name = name
         self.manifest = manifest

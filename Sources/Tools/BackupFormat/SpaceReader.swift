@@ -1,4 +1,4 @@
-/// Returns a space's stream, and no byte that it has not checked. It holds at most one pack.
+/// Returns a space's stream, and no byte that it has not checked. It holds at most one `Wave`.
 ///
 /// At a corrupt or missing piece it throws an error that `isDamage`, and stays there until it is told to `skip`.
 package final class SpaceReader {
@@ -9,11 +9,11 @@ package final class SpaceReader {
     /// The current piece comes first.
     private var pieces: ArraySlice<Piece> = []
     /// The contents of the first few `pieces`.
-    private var loaded: ArraySlice<[UInt8]> = []
+    private var loaded: ArraySlice<Result<[UInt8], BackupError>> = []
     /// Within the current piece.
     private var offset = 0
-    /// Its pieces are loaded one by one, so that the sound ones are not lost with the others.
-    private var damagedPack: Pack?
+    /// The requests of the next wave. They double while the caller reads on, so one that wants little loads little.
+    private var width = 1
     /// How many bytes were returned or skipped.
     package private(set) var position = 0
 
@@ -32,6 +32,7 @@ package final class SpaceReader {
         self.loaded = []
         self.offset = 0
         self.position = 0
+        self.width = 1
     }
 
     /// A second reader, at the start of the stream.
@@ -62,6 +63,7 @@ package final class SpaceReader {
     package func skip(to position: Int) throws {
         while self.position < position {
             guard let piece = try self.currentPiece() else { throw Self.earlyEnd }
+            if self.loaded.isEmpty { self.width = 1 }
             try self.advance(by: min(position - self.position, piece.range.count - self.offset))
         }
     }
@@ -71,7 +73,7 @@ package final class SpaceReader {
     private func take(atMost count: Int) throws -> ArraySlice<UInt8>? {
         guard try self.currentPiece() != nil else { return nil }
         if self.loaded.isEmpty { self.loaded = try self.load()[...] }
-        let part = self.loaded[self.loaded.startIndex].dropFirst(self.offset).prefix(count)
+        let part = try self.loaded[self.loaded.startIndex].get().dropFirst(self.offset).prefix(count)
         try self.advance(by: part.count)
         return part
     }
@@ -88,24 +90,24 @@ package final class SpaceReader {
 
     private func currentPiece() throws -> Piece? {
         while self.pieces.isEmpty, let index = self.indexes.first {
-            self.pieces = try Piece.list(in: self.repository.load([index])[0])[...]
+            self.pieces = try Piece.list(in: self.repository.load(index))[...]
             self.indexes.removeFirst()
         }
         return self.pieces.first
     }
 
-    /// The current piece, and those that follow it in its pack.
-    private func load() throws -> [[UInt8]] {
-        let current = self.pieces[self.pieces.startIndex]
-        guard current.pack != self.damagedPack else { return try self.repository.load([current]) }
-        let adjacent = zip(self.pieces, self.pieces.dropFirst()).prefix { one, next in
-            one.pack == next.pack && one.range.upperBound == next.range.lowerBound
+    /// The current piece, and some that follow it. Neighbors in a pack share a request.
+    private func load() throws -> [Result<[UInt8], BackupError>] {
+        var runs: [[Piece]] = []
+        for piece in self.pieces {
+            if let last = runs.last?.last, last.pack == piece.pack, last.range.upperBound == piece.range.lowerBound {
+                runs[runs.count - 1].append(piece)
+            } else {
+                guard runs.count < self.width else { break }
+                runs.append([piece])
+            }
         }
-        do {
-            return try self.repository.load(Array(self.pieces.prefix(adjacent.count + 1)))
-        } catch let error as BackupError where error.isDamage {
-            self.damagedPack = current.pack
-            return try self.load()
-        }
+        self.width = min(2 * self.width, Wave.maxObjects)
+        return Array(try self.repository.load(Wave.split(runs) { Piece.span(of: $0).count }[0]).joined())
     }
 }

@@ -61,10 +61,11 @@ package struct ArchiveTest {
                 outcome.failures.append("\(error)")
             }
         }
-        let holes = try ArchiveAudit(self.archive, in: repository).holes(readsAll: false) {
+        let holes = try ArchiveAudit(self.archive, in: repository).holes(by: .names(ofLast: .max)) {
             try progress("listing batches", $0)
         }
-        outcome.failures += holes.map(\.description)
+        outcome.failures += holes.map(\.description) + (try self.archive.lostBases(in: repository))
+        if let loss = self.archive.lostEnd { outcome.failures.append(loss) }
         return outcome
     }
 

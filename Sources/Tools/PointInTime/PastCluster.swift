@@ -39,6 +39,7 @@ package final class PastCluster {
     /// Checkpoints are a minute apart while clients write.
     private static let comparedTime = Nanoseconds.seconds(90)
     private static let chunksPerPage = 4096
+    private static let namedObjects = 10
 
     package private(set) var node = NodeID(1)
     package private(set) var ends: [SpaceEnd] = []
@@ -56,7 +57,10 @@ package final class PastCluster {
         self.losses + self.missing.map { "the archive does not have '\($0)' at that moment" }
     }
 
-    package var caveats: [String] { self.plan.caveats }
+    /// Why the result may not be exactly what was asked for, as phrases.
+    package private(set) var caveats: [String]
+    /// Those of the `losses` that leave objects unreadable.
+    package private(set) var lostContents: [String] = []
 
     private let plan: ReplayPlan
     private let purpose: Purpose
@@ -71,6 +75,7 @@ package final class PastCluster {
         progress: @escaping BackupProgress
     ) throws {
         self.plan = plan
+        self.caveats = plan.caveats
         self.purpose = purpose
         self.path = path
         self.repository = repository
@@ -88,6 +93,7 @@ package final class PastCluster {
         for part in self.plan.parts { walk.add(part, try self.load(part, in: room)) }
         try walk.walk(self.plan.archive, in: self.repository) { [progress] in try progress("replaying", $0) }
         try self.account(for: walk)
+        self.caveats += walk.runs.compactMap { $0.caveat(in: self.plan.archive.name) }
 
         let replays = walk.runs.compactMap { $0.replay as? GroupReplay }
         guard let catalog = replays.first?.replay.machine as? CatalogMachine else {
@@ -173,29 +179,55 @@ package final class PastCluster {
             }
         }
         guard !buckets.isEmpty else { return }
-        let stored = try self.repository.chunks(of: self.plan.archive.name)
+        var stored = try StoredChunks(of: self.plan.archive.name, in: self.repository)
         let filler = try ChunkFiller(in: self.path + "/chunks", key: key)
         for (source, machine) in buckets {
-            var lost = 0
+            var lost: [Chunk] = []
+            /// Returns those that have no sound copy.
+            func fill(_ chunks: [Chunk]) throws -> [Chunk] {
+                try stored.load(chunks.map { ChunkKey(ContentsID($0), of: source.stream.group) }) { at, bytes in
+                    if try !filler.add(chunks[at], bytes, to: source.stream.group) { lost.append(chunks[at]) }
+                    try self.progress("loading \(source.space)", bytes.count)
+                }.map { chunks[$0] }
+            }
+            var lacking: [Chunk] = []
             var after: UInt64 = 0
             while after < .max {
                 let page = machine.chunkPage(after: after, limit: Self.chunksPerPage)
-                for wave in Wave.split(page.named, bytes: { Int($0.length) }) {
-                    let group = source.stream.group
-                    let keys = wave.map { ChunkKey(ContentsID($0), of: group) }
-                    let found = try self.repository.load(chunks: keys, among: stored, in: self.plan.archive.name)
-                    for (chunk, key) in zip(wave, keys) {
-                        if try found[key].map({ try filler.add(chunk, $0, to: group) }) != true { lost += 1 }
-                        try self.progress("loading \(source.space)", Int(chunk.length))
-                    }
-                }
+                lacking += try fill(page.named)
                 after = page.through
             }
-            if lost > 0 {
-                self.losses.append("\(lost) chunks of '\(source.space)' are missing or corrupt in the archive")
+            // A sweep may have moved them to other packs meanwhile.
+            var before = Int.max
+            while !lacking.isEmpty, lacking.count < before {
+                before = lacking.count
+                stored = try StoredChunks(of: self.plan.archive.name, in: self.repository)
+                lacking = try fill(lacking)
             }
+            lost += lacking
+            guard !lost.isEmpty else { continue }
+            self.lostContents.append(
+                "\(lost.count) chunks of '\(source.space)' are missing or corrupt in the archive, with parts of \(try Self.owners(of: lost, in: machine))"
+            )
         }
+        self.losses += self.lostContents
         try filler.finish()
+    }
+
+    private static func owners(of chunks: [Chunk], in bucket: FilesMachine) throws -> String {
+        var keys: Set<String> = []
+        var position: ContentPosition? = ContentPosition()
+        while let start = position, keys.count <= Self.namedObjects {
+            var call = Call()
+            let query = FilesQuery.owners(of: chunks.prefix(Self.namedObjects).map(\.name), from: start, limit: 1000)
+            _ = query.encoded.withUnsafeBytes { bucket.read($0, &call) }
+            guard case .owners(let parts, let next) = try FilesReply(call.reply) else { break }
+            keys.formUnion(parts.map { String(decoding: $0.key, as: UTF8.self).debugDescription })
+            position = next
+        }
+        guard !keys.isEmpty else { return "unfinished uploads" }
+        let rest = max(keys.count, chunks.count) > Self.namedObjects ? " (`kintsugi files check` names all)" : ""
+        return keys.sorted().prefix(Self.namedObjects).joined(separator: ", ") + rest
     }
 
     // MARK: The catalog

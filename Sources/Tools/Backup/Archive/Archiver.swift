@@ -45,6 +45,10 @@ final class Archiver {
             var bases = try ExtraBases(context, progress)
             try bases.run()
         }
+        // The uploader reports a target that fails.
+        context.keepRunning("archive holes", failed: { _ in }) {
+            try HoleWatch(context: context, progress: progress).run()
+        }
     }
 
     deinit { self.context.cancel() }
@@ -93,7 +97,7 @@ final class Archiver {
         status.error = status.error.map { String(decoding: $0.utf8.prefix(500), as: UTF8.self) }
         guard let index = state.index, let bases = state.bases else { return status.error == nil ? nil : status }
         status.batch = state.batch
-        status.describe(index, bases: bases)
+        status.describe(index, bases: bases, holes: state.holes)
         return status
     }
 

@@ -63,7 +63,7 @@ struct BaseJob {
         ) { backup in
             // Listed after the backup's marker is stored, which keeps a sweep from deleting them.
             let hasBuckets = chains.contains { $0.source.kind == .files }
-            let stored = hasBuckets ? try self.repository.chunks(of: self.context.name) : [:]
+            let stored = hasBuckets ? try StoredChunks(of: self.context.name, in: self.repository) : nil
             for chain in chains { try self.saveOrGiveUp(chain, to: backup, Chunks(stored: stored, batch: firstBatch)) }
             backup.add(
                 Manifest.Bases(
@@ -73,7 +73,7 @@ struct BaseJob {
     }
 
     private struct Chunks {
-        var stored: [ChunkKey: [UInt64]]
+        var stored: StoredChunks?
         var batch: UInt64
     }
 
@@ -178,19 +178,21 @@ struct BaseJob {
             let page = try self.chunkPage(of: group, after: after, limit: Self.chunksPerPage)
             let ids = page.named.map(ContentsID.init)
             try writer.write(chunkList: ids)
-            let doubtful = ids.filter { self.distrustsTarget || chunks.stored[ChunkKey($0, of: group)] == nil }
-            for wave in Wave.split(doubtful, bytes: { Int($0.length) }) {
-                let keys = wave.map { ChunkKey($0, of: group) }
-                let sound = Set(
-                    try self.repository.load(chunks: keys, among: chunks.stored, in: self.context.name).keys)
-                var fetched: [(key: ChunkKey, batch: UInt64, bytes: [UInt8])] = []
-                for (id, key) in zip(wave, keys) {
-                    if !sound.contains(key), let bytes = try self.fetch(id, of: group, writer) {
-                        fetched.append((key, chunks.batch, bytes))
+            let keys = ids.map { ChunkKey($0, of: group) }
+            var lacking = keys.indices.filter { chunks.stored?.contains(keys[$0]) != true }
+            if self.distrustsTarget, let stored = chunks.stored {
+                lacking = try stored.load(keys) { try advance($1.count) }
+            }
+            for wave in Wave.split(lacking, atMost: Wave.maxChunks, bytes: { Int(ids[$0].length) }) {
+                var fetched: [Repository.NewChunk] = []
+                for at in wave {
+                    if let bytes = try self.fetch(ids[at], of: group, writer) {
+                        fetched.append((keys[at], chunks.batch, bytes))
                     }
-                    try advance(Int(id.length))
+                    try advance(Int(ids[at].length))
                 }
-                try self.repository.store(chunks: fetched, in: self.context.name)
+                try self.repository.store(
+                    chunks: fetched, in: self.context.name, packsSmall: self.links.allHave(.histories))
             }
             after = page.through
         }

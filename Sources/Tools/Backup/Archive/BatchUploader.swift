@@ -18,6 +18,7 @@ final class ArchiveProgress: Sendable {
         var baseFailure: String?
         /// Chains that have broken, until the ledger has them.
         var gaps: [Chain] = []
+        var holes: [ArchiveAudit.Hole] = []
         var isFenced = false
     }
 
@@ -172,10 +173,7 @@ struct BatchUploader {
     // MARK: Storing
 
     private func compacted(_ batch: Batch) -> Batch {
-        guard let compact = batch.withoutPadding,
-            let nodes = try? self.links.cluster.askOnce(.node(.list), for: NodeList.self),
-            nodes.version ?? 0 >= Feature.histories.version
-        else { return batch }
+        guard let compact = batch.withoutPadding, self.links.allHave(.histories) else { return batch }
         return compact
     }
 

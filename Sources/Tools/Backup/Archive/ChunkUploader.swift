@@ -86,15 +86,15 @@ final class ChunkUploader: Sendable {
 
     private func storeWave(of jobs: [StreamID: Job], _ links: NodeLinks, _ repository: Repository) throws {
         var turns: [(stream: StreamID, job: Job, id: ContentsID)] = []
-        for turn in 0..<Wave.maxObjects {
+        for turn in 0..<Wave.maxChunks {
             for (stream, job) in jobs.shuffled() where turn < job.chunks.count {
                 turns.append((stream, job, job.chunks[turn]))
             }
         }
-        var wave: [(key: ChunkKey, batch: UInt64, bytes: [UInt8])] = []
+        var wave: [Repository.NewChunk] = []
         var fetched: [StreamID: Set<ContentsID>] = [:]
         var failing: Set<StreamID> = []
-        for (stream, job, id) in Wave.split(turns, bytes: { Int($0.id.length) }).first ?? []
+        for (stream, job, id) in Wave.split(turns, atMost: Wave.maxChunks, bytes: { Int($0.id.length) }).first ?? []
         where !failing.contains(stream) {
             guard let bytes = try? links.bytes(for: .contents(stream.group, id), preferring: self.context.node) else {
                 failing.insert(stream)
@@ -104,7 +104,7 @@ final class ChunkUploader: Sendable {
             fetched[stream, default: []].insert(id)
         }
         if !wave.isEmpty {
-            try repository.store(chunks: wave, in: self.context.name)
+            try repository.store(chunks: wave, in: self.context.name, packsSmall: links.allHave(.histories))
             self.failure.withLock { $0 = nil }
         }
         self.jobs.withLock { [fetched, failing] current in

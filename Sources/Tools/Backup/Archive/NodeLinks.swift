@@ -13,6 +13,7 @@ final class NodeLinks {
     let cluster: ClusterClient
     private var clients: [Int: RedisClient] = [:]
     private var failedAt: [Int: UInt64] = [:]
+    private var version = 0
     private var refreshedAt = monotonicNow()
 
     init(_ view: ClusterView) throws { self.cluster = try ClusterClient(view) }
@@ -35,6 +36,14 @@ final class NodeLinks {
         guard isStale, age > Self.pauseAfterFailure else { return }
         self.cluster.refresh()
         self.refreshedAt = monotonicNow()
+    }
+
+    /// Whether all nodes have it. False in doubt.
+    func allHave(_ feature: Feature) -> Bool {
+        if self.version < feature.version {
+            self.version = (try? self.cluster.askOnce(.node(.list), for: NodeList.self))?.version ?? 0
+        }
+        return self.version >= feature.version
     }
 
     func ask<Reply: ArchiveCodable>(_ request: ArchiveRequest, at node: Int, for: Reply.Type) throws -> Reply {

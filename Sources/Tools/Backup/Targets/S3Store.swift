@@ -87,8 +87,8 @@ final class S3Store: ObjectStore, Sendable {
         _ = try Self.atOnce(objects) { try self.put($0.bytes, as: $0.name, in: folder) }
     }
 
-    func get(_ names: [String], in folder: Folder, range: Range<Int>) throws -> [[UInt8]?] {
-        try Self.atOnce(names) { try self.get($0, in: folder, range: range) }
+    func get(_ parts: [(name: String, range: Range<Int>)], in folder: Folder) throws -> [[UInt8]?] {
+        try Self.atOnce(parts) { try self.get($0.name, in: folder, range: $0.range) }
     }
 
     private static func atOnce<Item: Sendable, Value: Sendable>(

@@ -11,7 +11,7 @@ final class WatchedStore: ObjectStore, @unchecked Sendable {
     /// A listing takes many requests.
     private static let listingFactor: UInt64 = 10
     private static let maxHanging = 4
-    /// Calls that were left behind and have not returned, by location. Each holds a thread and up to a pack.
+    /// Calls that were left behind and have not returned, by location. Each holds a thread and up to a wave.
     private static let hanging = Mutex<[String: [Signal]]>([:])
 
     private final class Outcome<Value: Sendable>: Sendable {
@@ -41,11 +41,11 @@ final class WatchedStore: ObjectStore, @unchecked Sendable {
     }
 
     func put(_ objects: [(name: String, bytes: [UInt8])], in folder: Folder) throws {
-        try self.call(within: self.seconds) { try self.store.put(objects, in: folder) }
+        try self.call(within: self.seconds(forWaveOf: objects.count)) { try self.store.put(objects, in: folder) }
     }
 
-    func get(_ names: [String], in folder: Folder, range: Range<Int>) throws -> [[UInt8]?] {
-        try self.call(within: self.seconds) { try self.store.get(names, in: folder, range: range) }
+    func get(_ parts: [(name: String, range: Range<Int>)], in folder: Folder) throws -> [[UInt8]?] {
+        try self.call(within: self.seconds(forWaveOf: parts.count)) { try self.store.get(parts, in: folder) }
     }
 
     func list(_ folder: Folder) throws -> [String: Int] { try self.list(folder, NameRange()) }
@@ -58,6 +58,9 @@ final class WatchedStore: ObjectStore, @unchecked Sendable {
     func delete(_ name: String, in folder: Folder) throws {
         try self.call(within: self.seconds) { try self.store.delete(name, in: folder) }
     }
+
+    /// A wave has the bytes of up to eight large chunks.
+    private func seconds(forWaveOf count: Int) -> UInt64 { self.seconds * UInt64(max(1, min(count, 8))) }
 
     private func call<Value: Sendable>(within seconds: UInt64, _ body: @escaping @Sendable () throws -> Value) throws
         -> Value

@@ -4,13 +4,17 @@ package import Replication
 
 /// Finds the moments that an archive's index promises, and that missing or corrupt batches have cost.
 package struct ArchiveAudit {
-    package struct Hole: Equatable, CustomStringConvertible {
+    package struct Hole: Equatable, Sendable, CustomStringConvertible {
         package var space: String
         /// Both ends can be restored.
         package var after: WallTime
         /// Nil if no base follows it.
         package var until: WallTime?
         var cause: String
+        /// Tells the space from others that have had its name.
+        var parent: GroupID
+        /// `until`, or just after the end of a closed chain.
+        var end: WallTime
 
         package var description: String {
             let subject = self.space == Source.systemName ? "no space can" : "'\(self.space)' cannot"
@@ -18,6 +22,15 @@ package struct ArchiveAudit {
             return "\(self.cause), so \(subject) be restored to moments after \(timestamp(self.after))\(end)"
         }
     }
+
+    /// How much it looks at, besides the batches that earlier audits have noted.
+    package enum Depth: Sendable {
+        /// Finds no corrupt batch.
+        case names(ofLast: UInt64)
+        case contents
+    }
+
+    private static let maxNotes = 1000
 
     private typealias Damage = (numbers: ClosedRange<UInt64>, cause: String)
     /// A batch's changes without their contents.
@@ -31,36 +44,41 @@ package struct ArchiveAudit {
         self.repository = repository
     }
 
-    /// - Parameter readsAll: otherwise it only lists the batches, and finds no corrupt one.
-    package func holes(readsAll: Bool, progress: (Int) throws -> Void = { _ in }) throws -> [Hole] {
+    /// - Parameter leavesNotes: in the target, if that allows it, so that later audits of any depth find the same.
+    package func holes(by depth: Depth, leavesNotes: Bool = true, progress: (Int) throws -> Void = { _ in }) throws
+        -> [Hole]
+    {
+        // One about a later batch comes from an audit that has seen more.
+        let notes = try self.repository.damageNotes(of: self.archive.name).filter {
+            $0.upperBound < self.archive.lastBatch
+        }
+        let found = try self.damage(by: depth, progress)
+        let noted: [Damage] = notes.filter { !found.map(\.numbers).contains($0) }.map {
+            ($0, "batch \($0.lowerBound) is missing or corrupt")
+        }
         var holes: [Hole] = []
-        for damage in try self.damage(readsAll: readsAll, progress) {
-            for hole in try self.holes(of: damage)
-            where !holes.contains(where: { $0.space == hole.space && $0.until == hole.until && $0.after <= hole.after })
-            {
+        var costly: [ClosedRange<UInt64>] = []
+        for damage in found + noted {
+            let own = try self.holes(of: damage)
+            if !own.isEmpty { costly.append(damage.numbers) }
+            for hole in own
+            where !holes.contains(where: { $0.parent == hole.parent && $0.end == hole.end && $0.after <= hole.after }) {
                 holes.append(hole)
             }
+        }
+        if leavesNotes {
+            try? self.repository.replaceDamageNotes(
+                notes, by: Array(costly.prefix(Self.maxNotes)), of: self.archive.name)
         }
         return holes
     }
 
-    /// How many chunks are stored, but have no sound copy.
-    package func corruptChunks(progress: (Int) throws -> Void) throws -> Int {
-        let largestChunk = 4 << 20
-        let stored = try self.repository.chunks(of: self.archive.name)
-        var corrupt: Set<ChunkKey> = []
-        for wave in Wave.split(Array(stored.keys), bytes: { _ in largestChunk }) {
-            let sound = try self.repository.load(chunks: wave, among: stored, in: self.archive.name)
-            corrupt.formUnion(wave.filter { sound[$0] == nil })
-            try progress(sound.values.reduce(0) { $0 + $1.count })
-        }
-        // The schedule may have deleted some meanwhile.
-        return try corrupt.isEmpty ? 0 : corrupt.intersection(self.repository.chunks(of: self.archive.name).keys).count
-    }
-
-    private func damage(readsAll: Bool, _ progress: (Int) throws -> Void) throws -> [Damage] {
+    private func damage(by depth: Depth, _ progress: (Int) throws -> Void) throws -> [Damage] {
         guard var next = self.archive.backups.map(\.bases.firstBatch).min(), next <= self.archive.lastBatch else {
             return []
+        }
+        if case .names(let count) = depth {
+            next = max(next, self.archive.lastBatch - min(self.archive.lastBatch, count))
         }
         let numbers = next...self.archive.lastBatch
         var found: [Damage] = []
@@ -68,7 +86,7 @@ package struct ArchiveAudit {
             if name.number > next { found.append((next...name.number - 1, "batch \(next) is missing")) }
             next = name.number + 1
         }
-        if readsAll {
+        if case .contents = depth {
             try self.repository.forEachBatch(of: self.archive.name, in: numbers) { name, read in
                 note(name)
                 if case .failure(let error) = read { found.append((name.number...name.number, error.description)) }
@@ -100,9 +118,12 @@ package struct ArchiveAudit {
             guard let first = bases.first, !leadsOn(from: max(first.position.index, earlier?.tip.index ?? 0)) else {
                 return nil
             }
+            let until = bases.first { leadsOn(from: $0.position.index) }?.time
+            let closed = self.archive.spaces.flatMap(\.chains).first { first.starts($0) && $0.state != .open }
             return Hole(
                 space: chain.source.space, after: max(first.time, earlier?.until ?? first.time),
-                until: bases.first { leadsOn(from: $0.position.index) }?.time, cause: damage.cause)
+                until: until, cause: damage.cause, parent: chain.source.parent,
+                end: until ?? WallTime(nanoseconds: closed.map { $0.until.nanoseconds &+ 1 } ?? .max))
         }
     }
 

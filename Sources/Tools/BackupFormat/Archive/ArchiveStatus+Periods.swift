@@ -10,10 +10,11 @@ extension ArchiveStatus {
     /// For so long the uploader hurries for a command that waits.
     package static let awaitedMilliseconds: UInt64 = 10_000
 
-    package mutating func describe(_ index: ArchiveIndex, bases: [Base]) {
+    package mutating func describe(_ index: ArchiveIndex, bases: [Base], holes: [ArchiveAudit.Hole] = []) {
         let ends = index.chains.filter { $0.state == .open }.map { max($0.until, $0.since) }
         self.complete_until_ms = ends.min()?.milliseconds
-        self.list(SpacePeriods.all(in: index, bases: bases))
+        self.list(
+            SpacePeriods.all(in: index, bases: bases).filter { $0.parent != .system }.map { Space($0, without: holes) })
     }
 
     /// Whether a command that began to wait at `awaited` still needs more. A new space's first period can begin after all
@@ -25,8 +26,8 @@ extension ArchiveStatus {
     }
 
     /// Lists as many as fit.
-    private mutating func list(_ all: [SpacePeriods]) {
-        let spaces = all.filter { $0.parent != .system }.map(Space.init).filter { $0.isFollowed || !$0.periods.isEmpty }
+    private mutating func list(_ all: [Space]) {
+        let spaces = all.filter { $0.isFollowed || !$0.periods.isEmpty }
         let needy = spaces.filter { $0.state == .awaitingBase }
         let others = spaces.filter { $0.state == .archiving } + spaces.filter { !$0.isFollowed }.reversed()
         var room = Self.maxBytes
@@ -42,8 +43,13 @@ extension ArchiveStatus {
 }
 
 extension ArchiveStatus.Space {
-    package init(_ space: SpacePeriods) {
-        let periods = space.periods.filter { $0.contains($0.firstMillisecond) }.map {
+    package init(_ space: SpacePeriods, without holes: [ArchiveAudit.Hole]) {
+        var sound = space.periods
+        for hole in holes where (hole.parent == space.parent || hole.parent == .system) && hole.after < hole.end {
+            let sides = [WallTime(nanoseconds: 0)...hole.after, hole.end...WallTime(nanoseconds: .max)]
+            sound = sound.flatMap { period in sides.filter(period.overlaps).map(period.clamped) }
+        }
+        let periods = sound.filter { $0.contains($0.firstMillisecond) }.map {
             ArchiveStatus.Period(from_ms: $0.firstMillisecond.milliseconds, until_ms: $0.upperBound.milliseconds)
         }
         let state: State =

@@ -1,7 +1,5 @@
 package import AdminAPI
-package import Archiving
 import ByteText
-package import Replication
 
 /// The owner of backups and of an archive: a cluster, from its founding or its recovery on
 /// (docs/decisions/0068-histories-and-positions.md).
@@ -39,6 +37,8 @@ package struct HistoryName: Hashable, Codable, Sendable, CustomStringConvertible
     static func claim(of cluster: String) -> String { "claimed.\(cluster)-" }
     /// Begins the name of an empty object. The number of the last batch that a recovery has used follows.
     var receipt: String { "recovered.\(self)." }
+    /// Begins the name of an empty object. The numbers of the first and the last damaged batch follow.
+    var damage: String { "damaged.\(self)." }
 }
 
 /// `ARCHIVE.NUMBER.NONCE`. Two uploaders may use the same number.
@@ -69,16 +69,4 @@ package struct BatchName: Comparable, Sendable, CustomStringConvertible {
     }
 
     package static func < (a: Self, b: Self) -> Bool { a.description < b.description }
-}
-
-/// Tells a chunk from all others of an archive. Its object is `ARCHIVE.KEY.BATCH`, with the number of the batch that was next.
-package struct ChunkKey: Hashable, Sendable {
-    let text: String
-
-    package init(_ id: ContentsID, of group: GroupID) {
-        self.text =
-            "\(String(group.rawValue, radix: 16))-\(String(id.name, radix: 16))-\(String(id.check.low, radix: 16))"
-    }
-
-    init(text: String) { self.text = text }
 }

@@ -61,6 +61,11 @@ package struct ReplayPlan {
         }
         if let plan = plans.first(where: { own?.includes($0.archive.name) == true }) {
             self = plan
+            let founded = archives.first { $0.name == own }?.catalog?.chains.first?.since
+            if plan.archive.name != own, let moment, let founded, founded < moment {
+                self.caveats.append(
+                    "this comes from history \(plan.archive.name), whose site went on after the recovery")
+            }
             return
         }
         let owned = archives.filter { own?.includes($0.name) == true }
@@ -92,6 +97,7 @@ package struct ReplayPlan {
         self.archive = archive
         self.spaces = spaces
         self.isWhole = isWhole
+        if moment == nil, let loss = archive.lostEnd { self.caveats = [loss] }
         // A dropped space needs a catalog that still has it.
         let catalogLimit = (spaces.filter(\.isDropped) + [catalog]).compactMap(limit).min()
         self.add(catalog, until: catalogLimit, skippingBases: skipped)

@@ -4,7 +4,7 @@ import Replication
 
 /// The objects of continuous archives (docs/internals/backup-format.md).
 extension Repository {
-    private static let maxObjectBytes = 512 << 20
+    static let maxObjectBytes = 512 << 20
     private static let maxMarkerBytes = 1024
 
     // MARK: Batches
@@ -60,60 +60,46 @@ extension Repository {
     }
 
     /// The index that has come furthest, and the number of the newest batch. Nil if there is no batch from `first` on.
+    ///
+    /// The damage is to a batch after that index.
     package func end(of archive: HistoryName, from first: UInt64, through last: UInt64 = .max) throws
-        -> (index: ArchiveIndex, batch: UInt64)?
+        -> (index: ArchiveIndex, batch: UInt64, damage: BackupError?)?
     {
         let margin = 2 * Uploader.indexDistance
         let names = try self.batches(of: archive, from: first - min(first, margin)).filter { $0.number <= last }
         guard let latest = names.last, latest.number >= first else { return nil }
         let contested = Uploader.firstContested(among: names.map(\.number)) ?? .max
         var indexes: [ArchiveIndex] = []
+        var damage: BackupError?
         for name in names.reversed().prefix(Int(8 * margin)) where indexes.isEmpty || name.number >= contested {
             do {
                 if let index = try self.batch(name).index { indexes.insert(index, at: 0) }
             } catch let error as BackupError where error.isDamage {
-                continue
+                if indexes.isEmpty { damage = error }
             }
         }
-        return (Uploader.furthest(of: indexes) ?? ArchiveIndex(), latest.number)
+        return (Uploader.furthest(of: indexes) ?? ArchiveIndex(), latest.number, damage)
     }
 
-    // MARK: Chunks
+    // MARK: Damage
 
-    /// - Parameter wave: each `batch` is no later than the one that will have the entry which names the chunk.
-    package func store(chunks wave: [(key: ChunkKey, batch: UInt64, bytes: [UInt8])], in archive: HistoryName) throws {
-        let objects = wave.map { chunk in
-            let name = "\(archive).\(chunk.key.text).\(chunk.batch)"
-            return (name: name, bytes: self.sealed(chunk.bytes, named: name))
-        }
-        try self.store.put(objects, in: .chunks)
+    /// The batches that an `ArchiveAudit` has found missing or corrupt, in order.
+    package func damageNotes(of archive: HistoryName) throws -> [ClosedRange<UInt64>] {
+        try self.store.list(.backups, NameRange(prefix: archive.damage)).keys.compactMap { name in
+            guard let ends = name.removing(prefix: archive.damage)?.cut(at: "-"), let first = UInt64(ends.before),
+                let last = UInt64(ends.after), first <= last
+            else { return nil }
+            return first...last
+        }.sorted { ($0.lowerBound, $0.upperBound) < ($1.lowerBound, $1.upperBound) }
     }
 
-    /// For each chunk, the batch numbers under which it is stored.
-    package func chunks(of archive: HistoryName) throws -> [ChunkKey: [UInt64]] {
-        var chunks: [ChunkKey: [UInt64]] = [:]
-        for name in try self.store.list(.chunks, NameRange(prefix: "\(archive).")).keys {
-            guard let fields = name.removing(prefix: "\(archive).")?.fields("."), fields.count == 2,
-                let batch = UInt64(fields[1])
-            else { continue }
-            chunks[ChunkKey(text: fields[0]), default: []].append(batch)
-        }
-        return chunks
-    }
-
-    /// The bytes of those that have a sound copy.
-    ///
-    /// - Parameter stored: as `chunks(of:)` gives them.
-    package func load(chunks wave: [ChunkKey], among stored: [ChunkKey: [UInt64]], in archive: HistoryName) throws
-        -> [ChunkKey: [UInt8]]
+    func replaceDamageNotes(_ old: [ClosedRange<UInt64>], by new: [ClosedRange<UInt64>], of archive: HistoryName) throws
     {
-        var found: [ChunkKey: [UInt8]] = [:]
-        for copy in 0..<(wave.compactMap { stored[$0]?.count }.max() ?? 0) {
-            let keys = wave.filter { found[$0] == nil && copy < stored[$0]?.count ?? 0 }
-            let objects = try self.get(keys.map { "\(archive).\($0.text).\(stored[$0]![copy])" }, in: .chunks)
-            for (key, object) in zip(keys, objects) { found[key] = try? object.get() }
+        func name(_ numbers: ClosedRange<UInt64>) -> String {
+            "\(archive.damage)\(numbers.lowerBound)-\(numbers.upperBound)"
         }
-        return found
+        for numbers in new where !old.contains(numbers) { try self.store.put([], as: name(numbers), in: .backups) }
+        for numbers in old where !new.contains(numbers) { try self.store.delete(name(numbers), in: .backups) }
     }
 
     // MARK: Promotion
@@ -167,7 +153,7 @@ extension Repository {
     }
 
     private func get(_ wave: [String], in folder: Folder) throws -> [Result<[UInt8], BackupError>] {
-        zip(wave, try self.store.get(wave, in: folder, range: 0..<Self.maxObjectBytes)).map {
+        zip(wave, try self.store.get(wave.map { ($0, 0..<Self.maxObjectBytes) }, in: folder)).map {
             self.contents(of: $1, $0, in: folder)
         }
     }
@@ -178,13 +164,13 @@ extension Repository {
     }
 
     /// The sealed text begins with the name, so that nobody can pass one object off as another.
-    private func sealed(_ bytes: [UInt8], named name: String) -> [UInt8] {
+    func sealed(_ bytes: [UInt8], named name: String) -> [UInt8] {
         let plain = SpaceWriter.framed(Array(name.utf8)) + bytes
         let tag = self.seal.tag(of: plain)
         return [Manifest.archiveFormat] + tag + self.seal.crypt(plain, tag: tag)
     }
 
-    private func unsealed(_ bytes: [UInt8], named name: String) -> [UInt8]? {
+    func unsealed(_ bytes: [UInt8], named name: String) -> [UInt8]? {
         let tag = Array(bytes.dropFirst().prefix(Seal.tagBytes))
         let head = SpaceWriter.framed(Array(name.utf8))
         guard bytes.first == Manifest.archiveFormat, tag.count == Seal.tagBytes,
@@ -210,7 +196,9 @@ extension Repository {
             let margin = 2 * Uploader.indexDistance
             if first > margin { try self.deleteBatches(of: archive, through: first - margin - 1) }
             // A base that is being written counts on the chunks that it has found there.
-            if names.allSatisfy(\.isFinished) { try self.sweepChunks(of: archive, before: first, keptBy: kept) }
+            if names.allSatisfy(\.isFinished) {
+                try StoredChunks(of: archive, in: self).sweep(before: first, keptBy: kept)
+            }
         }
     }
 
@@ -224,19 +212,6 @@ extension Repository {
         try self.forEachPage(of: archive, in: 0...last) { names in
             for name in names { try self.store.delete("\(name)", in: .log) }
             return true
-        }
-    }
-
-    func sweepChunks(of archive: HistoryName, before first: UInt64, keptBy backups: [BaseBackup]) throws {
-        var unused = try self.chunks(of: archive).filter { $0.value.contains { $0 < first } }
-        for part in backups.reversed().flatMap(\.parts) where !unused.isEmpty && !part.base.stream.isWAL {
-            let reader = try SpaceReader(part.space, in: self) { _ in }
-            try reader.readChunkList { unused[ChunkKey($0, of: part.base.stream.group)] = nil }
-        }
-        for (key, batches) in unused {
-            for batch in batches where batch < first {
-                try self.store.delete("\(archive).\(key.text).\(batch)", in: .chunks)
-            }
         }
     }
 }

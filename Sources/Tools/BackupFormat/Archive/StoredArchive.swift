@@ -36,6 +36,8 @@ package struct StoredArchive {
     package let lastBatch: UInt64
     /// With the catalog's.
     package let spaces: [SpacePeriods]
+    /// Says so if its last batches are corrupt. No index tells what they held.
+    package let lostEnd: String?
 
     /// - Parameters:
     ///   - backups: of one archive.
@@ -50,6 +52,7 @@ package struct StoredArchive {
         self.backups = backups
         self.founding = try Founding(encoded: latest.bases.founding)
         self.lastBatch = end?.batch ?? 0
+        self.lostEnd = end?.damage.map { "\($0), so the archive may lack its last changes" }
         self.spaces = SpacePeriods.all(in: end?.index ?? ArchiveIndex(), bases: backups.flatMap(\.parts).map(\.base))
     }
 
@@ -66,6 +69,46 @@ package struct StoredArchive {
             (backups.lastIndex { $0.archive.series == own[0].archive.series } ?? 0, own[0].archive.recoveries)
         }
         return try archives.sorted { rank($0) > rank($1) }.map { try StoredArchive($0, in: repository) }
+    }
+
+    /// A phrase for each backup that may have held bases of this archive, and whose manifest is corrupt.
+    package func lostBases(in repository: Repository) throws -> [String] {
+        try Self.corruptBackups(besides: [self], in: repository) { $0 == self.name.series }.map {
+            "backup \($0.id) \(Manifest.Refusal.corrupt.rawValue), so its bases are lost"
+        }
+    }
+
+    /// A history without a sound manifest is not among the archives, and another must not be restored in its place.
+    package static func refuseIfOneIsHidden(
+        from archives: [StoredArchive], for own: HistoryName?, in repository: Repository
+    ) throws {
+        let names = archives.map(\.name)
+        guard !names.contains(where: { $0 == own }) else { return }
+        let advice = "To use another history, pass --id; `kintsugi backup list` shows them all"
+        for name in try Self.corruptBackups(besides: archives, in: repository, ofSeries: { _ in true }) {
+            let series = BackupName.stem(of: name.series)
+            guard try names.contains(HistoryName(series: series, recoveries: repository.lastHistory(of: series))) else {
+                throw BackupError(
+                    "backup \(name.id) \(Manifest.Refusal.corrupt.rawValue), and may be its history's only base. \(advice)"
+                )
+            }
+        }
+        if let own, !names.isEmpty, !names.contains(where: own.includes), try repository.hasArchiveObjects(of: own) {
+            throw BackupError("this cluster's archive has no base. \(advice)")
+        }
+    }
+
+    private static func corruptBackups(
+        besides archives: [StoredArchive], in repository: Repository, ofSeries isWanted: (String) -> Bool
+    ) throws -> [BackupName] {
+        let sound = Set(archives.flatMap(\.backups).map(\.name))
+        return try repository.backups().filter { name in
+            guard name.isBase, name.isFinished, isWanted(BackupName.stem(of: name.series)), !sound.contains(name) else {
+                return false
+            }
+            // The schedule may have deleted it meanwhile.
+            return try repository.intactManifest(of: name) == nil && repository.backups().contains(name)
+        }
     }
 
     package var catalog: SpacePeriods? { self.spaces.first { $0.parent == .system } }

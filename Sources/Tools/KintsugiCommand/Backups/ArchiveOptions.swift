@@ -51,6 +51,7 @@ struct ArchiveMoment: ParsableArguments {
         // A time such as '10m ago' must not move while the target is read.
         var moment = try self.time()
         var archives = try StoredArchive.all(in: repository, upTo: id)
+        if id == nil { try StoredArchive.refuseIfOneIsHidden(from: archives, for: own, in: repository) }
         if let moment { archives = try Self.wait(for: moment, of: spaces, in: archives, from: repository) }
         if id != nil, !self.isGiven, let archive = archives.first, let backup = archive.backups.last {
             let named = archive.spaces.filter { spaces.contains($0.name) }

@@ -39,7 +39,7 @@ struct ArchiveRecovery: ParsableArguments {
         let target = try BackupLocation.target(self.from ?? "", keyFile: self.keyFile)
         let repository = try target.open()
         var plan =
-            try self.moment.isGiven
+            try self.moment.isGiven || self.id == nil
             ? self.moment.plan(of: [], id: self.id, for: nil, in: repository)
             : ReplayPlan([], at: nil, from: StoredArchive.all(in: repository, upTo: self.id))
         guard self.acceptLoss, self.stopped || self.noFence else {
@@ -53,6 +53,7 @@ struct ArchiveRecovery: ParsableArguments {
         try Salvage.requireEmpty(directory)
         let fence = try self.noFence ? nil : self.fence(for: &plan, in: repository)
         let purpose = PastCluster.Purpose.recovery(target, history: fence?.next.recoveries)
+        let lostBases = try plan.archive.lostBases(in: repository)
         let (past, damage) = try target.whileReading(self.noFence ? [] : plan.backups) {
             try withInterruptibleProgress { progress -> (PastCluster, [String]) in
                 do {
@@ -66,10 +67,11 @@ struct ArchiveRecovery: ParsableArguments {
         if let fence { try repository.noteRecovery(of: plan.archive.name, through: fence.lastBatch) }
         var receipt = Receipt(
             node: past.node.rawValue, dir: directory, from: target.location, spaces: past.ends.map(SpaceMoment.init),
-            missing: past.missing, warnings: past.losses + past.caveats)
-        if !damage.isEmpty {
+            missing: past.missing, warnings: past.losses + past.caveats + lostBases)
+        let failures = damage + past.lostContents + (past.missing.isEmpty ? [] : lostBases)
+        if !failures.isEmpty {
             receipt.error = .init(
-                code: 1, message: "\(damage.joined(separator: "; ")). The other spaces are recovered.")
+                code: 1, message: "\(failures.joined(separator: "; ")). The rest is recovered.")
         }
         if plan.spaces.contains(where: { $0.kind == .postgres }) {
             note("Unlogged tables of PostgreSQL come back empty.")

@@ -89,26 +89,33 @@ struct BackupCommand: ParsableCommand {
         }
 
         private struct Archive: Encodable {
+            /// The two days that are kept by default. Listing a year would take an hour.
+            private static let depth = ArchiveAudit.Depth.names(ofLast: 200_000)
+
             var cluster: String
             var history: Int
             var name: String
             var last_base: String
             var spaces: [ArchiveStatus.Space]
+            var holes: [String]?
 
-            init(_ archive: StoredArchive) {
+            init(_ archive: StoredArchive, in repository: Repository) throws {
+                let holes = try ArchiveAudit(archive, in: repository).holes(by: Self.depth, leavesNotes: false)
+                self.holes = holes.isEmpty ? nil : holes.map(\.description)
                 self.cluster = "\(archive.founding.cluster)"
                 self.history = archive.name.recoveries
                 self.name = "\(archive.name)"
                 self.last_base = archive.backups.last.map { "\($0.name.id)" } ?? ""
-                self.spaces = archive.namedSpaces.filter { $0.isFollowed || !$0.periods.isEmpty }.map(
-                    ArchiveStatus.Space.init)
+                self.spaces = archive.namedSpaces.filter { $0.isFollowed || !$0.periods.isEmpty }.map {
+                    ArchiveStatus.Space($0, without: holes)
+                }
             }
         }
 
         func perform() throws {
             let repository = try self.location.existingRepository()
             let rows = try repository.backups().map { try Summary($0, in: repository) }
-            let archives = try StoredArchive.all(in: repository).reversed().map(Archive.init)
+            let archives = try StoredArchive.all(in: repository).reversed().map { try Archive($0, in: repository) }
             guard !self.target.json else {
                 return print(encoded(Listed(backups: rows, archives: archives.isEmpty ? nil : archives)))
             }
@@ -117,6 +124,7 @@ struct BackupCommand: ParsableCommand {
             for archive in archives {
                 print("\nThe archive of history \(archive.name), with bases up to \(archive.last_base), restores:")
                 for line in archive.spaces.lines { print(line) }
+                for hole in archive.holes ?? [] { print("  DAMAGED: \(hole)") }
             }
         }
     }

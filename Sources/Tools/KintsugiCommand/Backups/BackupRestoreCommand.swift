@@ -82,12 +82,20 @@ extension BackupCommand {
             let archives = try StoredArchive.all(in: repository)
             let ownArchive = archives.first { own?.includes($0.name) == true }
             let ownBackup = try own.flatMap(repository.latestBackup)
+            if ownBackup == nil { try StoredArchive.refuseIfOneIsHidden(from: archives, for: own, in: repository) }
             guard (ownArchive == nil) == (ownBackup == nil) else { return ownBackup == nil }
-            let backup = try ownBackup ?? repository.find(nil)
-            guard !backup.isBase, let end = (ownArchive ?? archives.first)?.catalog?.periods.last?.upperBound else {
-                return backup.isBase
+            guard try ownBackup != nil || !repository.find(nil).isBase else { return true }
+            guard let archive = ownArchive ?? archives.first, let end = archive.catalog?.periods.last?.upperBound,
+                let backup = try ownBackup ?? repository.latestBackup()
+            else { return false }
+            let manifest = try repository.intactManifest(of: backup)
+            // A site that went on after a recovery does not outrank its successor.
+            if let history = manifest?.history(as: backup), history.series == archive.name.series,
+                history != archive.name
+            {
+                return archive.name.includes(history)
             }
-            return try end.milliseconds / 1000 >= repository.intactManifest(of: backup)?.started ?? 0
+            return end.milliseconds / 1000 >= manifest?.started ?? 0
         }
 
         private func restoreBackup(

@@ -94,9 +94,12 @@ extension BackupCommand {
             try StoredArchive.all(in: repository).flatMap { archive in
                 try withBackupProgress { progress -> [String] in
                     let audit = ArchiveAudit(archive, in: repository)
-                    var failures = try audit.holes(readsAll: true) { try progress("checking batches", $0) }.map(
+                    var failures = try audit.holes(by: .contents) { try progress("checking batches", $0) }.map(
                         \.description)
-                    let corrupt = try audit.corruptChunks { try progress("checking chunks", $0) }
+                    if let loss = archive.lostEnd { failures.append(loss) }
+                    let corrupt = try StoredChunks(of: archive.name, in: repository).countCorrupt {
+                        try progress("checking chunks", $0)
+                    }
                     if corrupt > 0 {
                         failures.append("\(corrupt) of the chunks \(corrupt == 1 ? "is" : "are") corrupt")
                     }

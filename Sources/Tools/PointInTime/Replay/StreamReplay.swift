@@ -1,5 +1,6 @@
 import Archiving
 import BackupFormat
+import Catalog
 import Replication
 
 /// Brings one stream from its base towards a limit.
@@ -17,6 +18,8 @@ struct BatchWalk {
     /// A leader that was just replaced may have vouched for a time at which its successor has written. So the walk goes on for a
     /// while after an idle stream has reached its limit.
     private static let margin = Nanoseconds.seconds(10)
+    /// By so much a commit can be later than the catalog in the same batch, with right clocks.
+    private static let lead = Nanoseconds.seconds(5)
 
     struct Run {
         let part: ReplayPlan.Part
@@ -25,22 +28,45 @@ struct BatchWalk {
         fileprivate(set) var reached: WallTime
         fileprivate var isOver = false
         fileprivate var hasStopped = false
+        fileprivate var hasEnded = false
+        /// The catalog's time when the change that stopped it was archived.
+        fileprivate var stoppedAt: WallTime?
 
         /// False if the archive is damaged on the way.
         var isComplete: Bool {
-            guard self.part.stop == nil else { return self.hasStopped }
+            if let stop = self.part.stop { return self.hasStopped || self.replay.position.index + 1 == stop }
             return self.part.limit.map { self.reached >= $0 }
                 ?? (self.replay.position.index >= self.part.chain.tip.index)
         }
 
         /// The moment that its state is of.
         var moment: WallTime { min(self.reached, self.part.limit ?? self.reached) }
+
+        /// Says so if a clock that was ahead has stopped it early.
+        func caveat(in history: HistoryName) -> String? {
+            guard self.part.stop == nil, let limit = self.part.limit, let wal = self.replay as? WALReplay,
+                let time = wal.firstLeftOut
+            else { return nil }
+            let cause = "PostgreSQL's clock was wrong, so '\(self.part.chain.source.space)'"
+            if let end = wal.lastMissed {
+                let place = EventID.Place(
+                    chain: EventID.tag(of: self.part.chain, in: history), index: end + 1, isGuess: false)
+                return
+                    "\(cause) lacks transactions from before that moment: --before \(EventID(limit, place)) includes them"
+            }
+            guard let stoppedAt, stoppedAt < limit, stoppedAt.nanoseconds + BatchWalk.lead < time.nanoseconds else {
+                return nil
+            }
+            return
+                "\(cause) may lack transactions since \(timestamp(stoppedAt)): the next one has the time \(timestamp(time))"
+        }
     }
 
     private(set) var runs: [Run] = []
     /// The first batch that could not be read.
     private(set) var damage: BackupError?
     private var places: [StreamID: Int] = [:]
+    private var catalogTime = WallTime(nanoseconds: 0)
 
     /// At most one part of each stream.
     mutating func add(_ part: ReplayPlan.Part, _ replay: any StreamReplay) {
@@ -63,12 +89,20 @@ struct BatchWalk {
                 for chain in batch.index?.chains ?? [] { self.follow(chain) }
                 try progress(batch.stretches.reduce(0) { $0 + $1.body.count })
             }
-            return !self.runs.allSatisfy(\.isOver)
+            return !self.runs.allSatisfy(self.isDone)
         }
     }
 
+    /// WAL has the times of one machine's clock. The catalog's clock ignores brief errors, so it tells how far to read.
+    private func isDone(_ run: Run) -> Bool {
+        guard run.part.chain.source.stream.isWAL, run.part.stop == nil, !run.hasEnded, let limit = run.part.limit else {
+            return run.isOver
+        }
+        return run.isOver && self.catalogTime.nanoseconds >= limit.nanoseconds + Self.margin
+    }
+
     private mutating func take(_ stretch: Stretch) throws {
-        guard let at = self.places[stretch.stream], !self.runs[at].isOver else { return }
+        guard let at = self.places[stretch.stream], !self.isDone(self.runs[at]) else { return }
         let run = self.runs[at]
         let isWithinLimit: Bool
         do { isWithinLimit = try run.replay.take(stretch) } catch {
@@ -84,6 +118,12 @@ struct BatchWalk {
     }
 
     private mutating func follow(_ chain: Chain) {
+        if chain.source.stream == .system, chain.state == .open {
+            self.catalogTime = chain.until
+            for at in self.runs.indices where self.runs[at].hasStopped && self.runs[at].stoppedAt == nil {
+                self.runs[at].stoppedAt = chain.until
+            }
+        }
         guard let at = self.places[chain.source.stream], !self.runs[at].isOver,
             self.runs[at].replay.position == chain.tip,
             self.runs[at].part.chain.since == chain.since
@@ -98,6 +138,7 @@ struct BatchWalk {
         let hasEnded = chain.state != .open && run.replay.position == chain.tip
         let reached = max(run.reached, time, hasEnded ? chain.until : time)
         self.runs[at].reached = reached
+        self.runs[at].hasEnded = hasEnded
         self.runs[at].isOver =
             hasEnded
             || run.part.stop == nil
