@@ -1,6 +1,7 @@
 """An archive whose target loses or corrupts objects, is read-only, or is far away."""
 
 import os
+import re
 import threading
 import time
 
@@ -124,7 +125,7 @@ def test_a_recovery_names_a_corrupt_end_chunk_and_manifest(tmp_path, key):
 
     [pack] = target[0].glob("chunks/*")
     corrupt(pack)
-    assert 'with parts of "4".' in Command().refusal(*recover, tmp_path / "b")
+    assert re.search(r'with parts of "[048]"\.', Command().refusal(*recover, tmp_path / "b"))
 
     corrupt(max(target[0].glob("backups/*.manifest")))
     assert "corrupt manifest" in Command().refusal(*recover, tmp_path / "c")

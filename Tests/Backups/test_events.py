@@ -42,7 +42,8 @@ def test_an_emptied_table_comes_back_from_its_first_deleted_row(tmp_path, key):
         assert sum(event["count"] for event in deletions) == 4000
         assert column["description"] == "ALTER TABLE settings DROP COLUMN price"
         assert emptied["description"].startswith("TRUNCATE settings")
-        kintsugi("backup", "restore", *target, "--space", "shop", "--before", deletions[0]["id"], "--as", "old")
+        pasted = deletions[0]["id"] + " \r"
+        kintsugi("backup", "restore", *target, "--space", "shop", "--before", pasted, "--as", "old")
         assert Rows(kintsugi, "old").read(REDIS) == set(range(4000))
 
 

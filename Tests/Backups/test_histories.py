@@ -93,7 +93,7 @@ def test_an_empty_site_of_the_same_seed_keeps_the_backups_of_the_lost_one(tmp_pa
         kintsugi(*restore, "--id", lost)
         assert carts.read(REDIS) == {1}
 
-    prune = ("backup", "prune", *target, "--history", history)
+    prune = ("backup", "prune", *target, "--history", history + " \r")
     assert eventually("its silence", lambda: run(*prune, "--dry-run")[1].get("removed")) == [lost]
     assert Command()(*prune)["removed"] == [lost]
     assert "no history" in Command().refusal(*prune)

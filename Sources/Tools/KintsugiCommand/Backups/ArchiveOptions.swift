@@ -33,7 +33,7 @@ struct ArchiveMoment: ParsableArguments {
     /// Nil for the end of the archive.
     func time() throws -> WallTime? {
         if let before {
-            guard let event = EventID(before) else {
+            guard let event = EventID(before.trimmed) else {
                 throw ValidationError(
                     "'\(before.escapedForTerminal())' is no event: copy one from `kintsugi backup events`.")
             }
@@ -59,7 +59,7 @@ struct ArchiveMoment: ParsableArguments {
                 \.periods.last?.upperBound)
             moment = min(WallTime(nanoseconds: backup.bases.finished), ends.min() ?? WallTime(nanoseconds: .max))
         }
-        let event = self.before.flatMap { EventID($0) }
+        let event = self.before.flatMap { EventID($0.trimmed) }
         let holder = archives.first { event?.isIn($0) == true }?.name
         // The event tells which history is meant, unless the cluster has an archive and the event is a stranger's.
         let owned = archives.map(\.name).filter { own?.includes($0) == true }

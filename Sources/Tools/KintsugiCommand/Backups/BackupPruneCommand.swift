@@ -65,7 +65,7 @@ extension BackupCommand {
 
         /// An interrupted removal leaves only batches or chunks.
         private static func history(named text: String, in repository: Repository) throws -> HistoryName {
-            guard let history = HistoryName(text),
+            guard let history = HistoryName(text.trimmed),
                 try !repository.backups(of: history, withManual: true).isEmpty
                     || repository.hasArchiveObjects(of: history)
             else { throw BackupError("there is no history '\(text.escapedForTerminal())': see `kintsugi backup list`") }
