@@ -33,7 +33,7 @@ struct ArchiveMoment: ParsableArguments {
     /// Nil for the end of the archive.
     func time() throws -> WallTime? {
         if let before {
-            guard let event = EventID(before) else {
+            guard let event = EventID(before.trimmed) else {
                 throw ValidationError(
                     "'\(before.escapedForTerminal())' is no event: copy one from `kintsugi backup events`.")
             }
@@ -51,6 +51,7 @@ struct ArchiveMoment: ParsableArguments {
         // A time such as '10m ago' must not move while the target is read.
         var moment = try self.time()
         var archives = try StoredArchive.all(in: repository, upTo: id)
+        if id == nil { try StoredArchive.refuseIfOneIsHidden(from: archives, for: own, in: repository) }
         if let moment { archives = try Self.wait(for: moment, of: spaces, in: archives, from: repository) }
         if id != nil, !self.isGiven, let archive = archives.first, let backup = archive.backups.last {
             let named = archive.spaces.filter { spaces.contains($0.name) }
@@ -58,7 +59,7 @@ struct ArchiveMoment: ParsableArguments {
                 \.periods.last?.upperBound)
             moment = min(WallTime(nanoseconds: backup.bases.finished), ends.min() ?? WallTime(nanoseconds: .max))
         }
-        let event = self.before.flatMap { EventID($0) }
+        let event = self.before.flatMap { EventID($0.trimmed) }
         let holder = archives.first { event?.isIn($0) == true }?.name
         // The event tells which history is meant, unless the cluster has an archive and the event is a stranger's.
         let owned = archives.map(\.name).filter { own?.includes($0) == true }
