@@ -38,6 +38,17 @@ import Testing
         }
     }
 
+    @Test(arguments: [["CCOPY 1\0", "ZI"], ["Ebad row", "ZI"], ["Eearly", "ZI", "Nnotice", "ZI"]])
+    func aCopyIsOneRequestWhetherOrNotItsFirstSyncIsIgnored(ending: [String]) throws {
+        var conversation = Conversation()
+        try conversation.clientSent(self.bytes(["Pcopy", "B", "E", "S", "drow", "H", "c", "S", "Qcommit"]))
+        for reply in ["1", "2", "G"] + ending + ["CCOMMIT\0", "ZI"] {
+            #expect(!conversation.isIdle)
+            try conversation.serverSent(self.bytes([reply]))
+        }
+        #expect(conversation.isIdle)
+    }
+
     @Test func theOutcomeIsOpenUntilTheLastByteOfTheLastReply() throws {
         var conversation = Conversation()
         for byte in self.bytes(["Qcommit", "Pparse", "Eexecute", "S"]) { try conversation.clientSent([byte]) }

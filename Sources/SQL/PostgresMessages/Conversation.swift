@@ -3,9 +3,14 @@ package struct Conversation: Sendable {
     private var requests = MessageScanner()
     private var replies = MessageScanner()
     /// Requests whose `ReadyForQuery` has not come.
+    ///
+    /// A `Sync` with nothing before it does not count, and neither does a `ReadyForQuery` with nothing before it. Clients send
+    /// a `Sync` both before and after the data of `COPY FROM`, and the server ignores the first unless the copy has failed by then.
     private var unanswered = 0
     /// The client has sent messages of the extended protocol since its last `Sync`.
     private var isUnsynced = false
+    /// The server has replied to something since its last `ReadyForQuery`.
+    private var hasReplied = false
     package private(set) var isInTransaction = false
     package private(set) var hasFailed = false
     package private(set) var endsWithError = false
@@ -22,10 +27,11 @@ package struct Conversation: Sendable {
         var requests = self.requests
         try requests.scan(bytes) { kind, _ in
             switch kind {
+            case "S" where !self.isUnsynced: break
             case "Q", "S", "F":
                 self.unanswered += 1
                 self.isUnsynced = false
-            case "d", "c", "f", "X": break
+            case "d", "c", "f", "H", "X": break
             default: self.isUnsynced = true
             }
         }
@@ -42,9 +48,9 @@ package struct Conversation: Sendable {
         try replies.scan(bytes) { kind, body in
             self.endsWithError = kind == "E"
             endsOpen = kind == "Z" && body.first == UInt8(ascii: "T")
+            self.countReply(kind)
             switch kind {
             case "Z":
-                self.unanswered = max(0, self.unanswered - 1)
                 self.isInTransaction = body.first != UInt8(ascii: "I")
                 tells = tells || !endsOpen
             case "C": tells = tells || !Self.isProvisional(tag: body)
@@ -57,6 +63,17 @@ package struct Conversation: Sendable {
         }
         self.replies = replies
         return tells || !endsOpen || !replies.isBetweenMessages
+    }
+
+    private mutating func countReply(_ kind: Unicode.Scalar) {
+        switch kind {
+        case "Z":
+            if self.hasReplied { self.unanswered = max(0, self.unanswered - 1) }
+            self.hasReplied = false
+        // Notifications, notices and changed settings come at any time.
+        case "A", "N", "S": break
+        default: self.hasReplied = true
+        }
     }
 
     private static let provisionalTags = ["UPDATE ", "BEGIN", "INSERT ", "DELETE ", "SAVEPOINT", "RELEASE"].map {
