@@ -58,6 +58,13 @@ extension DiskBudget {
         #expect(StatementEffect(sql: Array(sql.utf8)[...]) == effect)
     }
 
+    @Test(arguments: ["begin;", "delete from t; commit;; begin;", "select ';' /* /* */ ; insert */;"])
+    func theStatementsBeforeARefusedOneStay(before: String) throws {
+        var session = GrowthGuard()
+        let passed = try session.clientSent(self.message("Q", before + " update t set a = 1; end\0"), isRefusing: true)
+        #expect(passed == self.message("Q", before + "\n;SELECT kintsugi_disk_full\0"))
+    }
+
     @Test(arguments: [1, 7, 1000])
     func onlyWhatAddsDataIsReplacedWhereverTheStreamIsCut(step: Int) throws {
         var session = GrowthGuard()
@@ -72,7 +79,8 @@ extension DiskBudget {
 
         let read = self.message("P", "\0table t\0\0\0") + self.message("B", "\0\0") + self.message("S", "")
         let marker = "kintsugi_disk_full\0"
-        let expected = self.message("Q", marker) + read + self.message("P", marker + marker + "\0\0") + read
+        let expected =
+            self.message("Q", "\n;SELECT " + marker) + read + self.message("P", marker + marker + "\0\0") + read
         #expect(try pass(insert + read + self.message("B", "\0add\0") + read, isRefusing: true) == expected)
 
         let other = self.message("E", "C22012\0\0")

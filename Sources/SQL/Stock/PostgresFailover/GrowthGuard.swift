@@ -3,15 +3,16 @@ package import PostgresMessages
 /// Refuses one session's statements that add data while the disk is down to its reserve, or the space is at its
 /// `max-disk`.
 ///
-/// Such a statement is replaced by a syntax error, so PostgreSQL aborts the transaction and skips the rest of a pipeline as it
-/// would for any error. That error is then replaced by `53100`.
+/// Such a statement is replaced by one that fails, so PostgreSQL runs those before it, aborts the transaction and skips the rest
+/// of a pipeline as it would for any error. That error is then replaced by `53100`.
 package struct GrowthGuard: Sendable {
     private static let marker = Array("kintsugi_disk_full".utf8)
     private static let cancellation = Array("Mcanceling statement due to user request\0".utf8)
     /// Further ones are refused only by cancelling them.
     private static let maxStatements = 10_000
 
-    private static let failingQuery = MessageEditor.message("Q", marker + [0])
+    /// An unknown column. A syntax error would also stop the earlier statements of its query, such as `BEGIN`.
+    private static let failingStatement = Array("\n;SELECT ".utf8) + marker + [0]
     /// Named, so that the unnamed statement stays.
     private static let failingParse = MessageEditor.message("P", marker + [0] + marker + [0, 0, 0])
     private static let refusal = MessageEditor.message(
@@ -59,7 +60,9 @@ package struct GrowthGuard: Sendable {
         let first = body.prefix { $0 != 0 }
         let rest = body.dropFirst(first.count + 1)
         switch kind {
-        case "Q": return StatementEffect(sql: first) == .grows ? Self.failingQuery : nil
+        case "Q":
+            guard let before = StatementEffect.statementsBeforeGrowth(in: first) else { return nil }
+            return MessageEditor.message("Q", Array(before) + Self.failingStatement)
         case "B": return self.growing.contains(Self.name(rest.prefix { $0 != 0 })) ? Self.failingParse : nil
         case "C" where first.first == UInt8(ascii: "S"): self.growing.remove(Self.name(first.dropFirst()))
         case "P" where StatementEffect(sql: rest, isSingle: true) != .grows: self.growing.remove(Self.name(first))

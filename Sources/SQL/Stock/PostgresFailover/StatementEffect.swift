@@ -29,6 +29,16 @@ package enum StatementEffect: Comparable, Sendable {
         }
     }
 
+    /// The statements before the first that adds data, if one does.
+    static func statementsBeforeGrowth(in sql: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
+        var lexer = KeywordLexer(rest: sql)
+        while case let before = sql.dropLast(lexer.rest.count), let token = lexer.next() {
+            guard case .word(let first, _) = token else { continue }
+            if Self.byKeyword[first] == .grows || Self.writes(after: first, &lexer) { return before }
+        }
+        return nil
+    }
+
     /// Reads to the end of the statement.
     private static func writes(after first: String, _ lexer: inout KeywordLexer) -> Bool {
         var previous = first
@@ -72,7 +82,7 @@ private struct KeywordLexer {
             case ")": self.depth -= 1
             case "'", "\"": self.skip(through: [byte])
             case "-" where self.rest.first == byte: self.skip(through: [UInt8(ascii: "\n")])
-            case "/" where self.rest.first == UInt8(ascii: "*"): self.skip(through: Array("*/".utf8))
+            case "/" where self.rest.first == UInt8(ascii: "*"): self.skipComment()
             case "$": self.skipDollarQuote()
             default: break
             }
@@ -98,6 +108,17 @@ private struct KeywordLexer {
             }
         }
         return nil
+    }
+
+    /// After its first byte. Comments nest.
+    private mutating func skipComment() {
+        var open = 1
+        self.rest.removeFirst()
+        while open > 0, !self.rest.isEmpty {
+            let change = self.rest.starts(with: "/*".utf8) ? 1 : self.rest.starts(with: "*/".utf8) ? -1 : 0
+            open += change
+            self.rest.removeFirst(change == 0 ? 1 : 2)
+        }
     }
 
     private mutating func skipDollarQuote() {
