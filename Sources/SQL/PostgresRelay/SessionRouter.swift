@@ -40,9 +40,9 @@ package struct RoutedClient {
     /// It has asked for reads that may be behind.
     package var readsStale = false
     /// The client has closed its side, or its node has ended the session.
-    private let isGone: () -> Bool
+    package let isGone: () -> Bool
     /// False once its user has lost a right.
-    private let hasRights: () -> Bool
+    package let hasRights: () -> Bool
 
     package init(
         connection: Connection, database: String, parameters: [String: String], isGone: @escaping () -> Bool,

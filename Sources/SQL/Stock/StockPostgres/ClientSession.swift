@@ -153,12 +153,15 @@ struct ClientSession {
         // A stream is one endless request.
         let monitor = self.isStream ? nil : self.space.node.context.configuration.monitor
         let source = RequestSource(.postgres, space: self.space.name)
+        var presence = ClientPresence(self.client)
         let isWanted = {
+            guard self.client.hasRights(), !presence.isOver(server: backend.wire, now: .now) else { return false }
             let isBusy = !self.isStream && (!conversation.isIdle || conversation.isInTransaction)
-            return self.space.shared.quietly { self.isRight(backend, $0, isBusy: isBusy) } && self.client.isWelcome()
+            return self.space.shared.quietly { self.isRight(backend, $0, isBusy: isBusy) }
         }
         var relay = Relay(client: wire, server: backend.wire, isWanted: isWanted)
         relay.onRequest = { bytes in
+            presence.requestPassed()
             if conversation.isIdle { arrival = monotonicNow() }
             try conversation.clientSent(bytes)
         }
