@@ -94,7 +94,7 @@ def old_server(programs):
     user = pwd.getpwnam("nobody").pw_uid if os.geteuid() == 0 else None
     if user:
         os.chown(folder, user, -1)
-    initdb = [programs / "initdb", "--no-sync", "--auth=trust", "--username=postgres", folder]
+    initdb = [programs / "initdb", "--no-sync", "--locale=C.UTF-8", "--auth=trust", "--username=postgres", folder]
     subprocess.run(initdb, user=user, cwd=folder, check=True, capture_output=True)
     words = [programs / "postgres", "-D", folder, "-h", HOST, "-p", str(OLD_PORT), "-k", "", "-F"]
 
@@ -113,6 +113,18 @@ def old_server(programs):
         finally:
             server.terminate()
     shutil.rmtree(folder)
+
+
+def test_an_import_changes_the_sort_order_only_on_request(cluster, old_server, create, refusal):
+    with old_server("postgres") as session:
+        for name in ("en-US", "sv"):
+            session.execute(f"""create database "{name}" template template0 locale_provider icu icu_locale '{name}'""")
+    create("--copies=1", "--locale=en_US.UTF-8").run("drop table t")
+    move, server = ["space", "import", "other"], f"postgresql://postgres@{HOST}:{OLD_PORT}"
+    assert "--locale sv," in refusal(*move, f"{server}/sv")
+    assert "--locale C," in refusal(*move, f"{server}/postgres")
+    cluster.ask(*move, f"{server}/en-US")
+    cluster.ask(*move, f"{server}/sv", "--change-locale")
 
 
 def test_roles_keep_their_abilities_through_the_move_a_failover_and_a_restore(

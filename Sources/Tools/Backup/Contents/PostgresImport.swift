@@ -49,7 +49,7 @@ package struct PostgresImport {
     }
 
     package func run() throws -> Outcome {
-        let header = try self.readHeader()
+        let header = try self.ask(DumpHeader.query())
         guard let summary = AdminJSON.decode(Summary.self, from: String(decoding: header, as: UTF8.self)) else {
             throw Failure(description: "The old server did not describe its roles. Nothing is imported.")
         }
@@ -72,16 +72,28 @@ package struct PostgresImport {
             omitted_memberships: summary.members.filter(\.isOmitted).map { "\($0.member) in \($0.role)" })
     }
 
-    private func readHeader() throws -> [UInt8] {
+    /// How the old database sorts text, as a space's locale. Nil if it does so by code point.
+    package func sourceLocale() throws -> String? {
+        // The column has had three names.
+        let query = """
+            SELECT replace(split_part(coalesce(d ->> 'datlocale', d ->> 'daticulocale', d ->> 'datcollate'), '.', 1), '_', '-')
+            FROM pg_database, to_jsonb(pg_database) d WHERE datname = current_database()
+            """
+        let tag = String(decoding: try self.ask(query), as: UTF8.self)
+        return ["C", "POSIX", "PG-UNICODE-FAST"].contains(tag) ? nil : tag
+    }
+
+    /// Returns the rows, joined.
+    private func ask(_ query: String) throws -> [UInt8] {
         let options = ["--no-psqlrc", "--quiet", "--no-align", "--tuples-only"]
-        let query = "SET client_encoding = 'UTF8'; SET search_path = pg_catalog"
+        let setup = "SET client_encoding = 'UTF8'; SET search_path = pg_catalog"
         let output = try ProgramOutput(
-            ["psql"] + options + ["-c", query, "-c", DumpHeader.query(), "--dbname", self.source])
-        var header: [UInt8] = []
-        while header.count <= DumpHeader.maxBytes, let bytes = try output.next() {
-            header += bytes.filter { $0 != UInt8(ascii: "\n") }
+            ["psql"] + options + ["-c", setup, "-c", query, "--dbname", self.source])
+        var answer: [UInt8] = []
+        while answer.count <= DumpHeader.maxBytes, let bytes = try output.next() {
+            answer += bytes.filter { $0 != UInt8(ascii: "\n") }
         }
-        return header
+        return answer
     }
 }
 

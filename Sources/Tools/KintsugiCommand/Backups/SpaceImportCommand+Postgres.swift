@@ -9,7 +9,7 @@ extension SpaceCommand.Import {
         guard !self.replace, self.shards == nil else {
             throw CommandFailure.usage("--replace and --shards are for caches. A database goes into an empty space.")
         }
-        guard try SpaceCommand.space(named: self.name, self.target)?.kind == "postgres" else {
+        guard let space = try SpaceCommand.space(named: self.name, self.target), space.kind == "postgres" else {
             throw CommandFailure(
                 code: 1,
                 message: "There is no space '\(self.name)' of kind postgres. Create it first, with the database's "
@@ -17,7 +17,9 @@ extension SpaceCommand.Import {
         }
         let outcome: PostgresImport.Outcome
         do {
-            outcome = try PostgresImport(from: self.file, into: self.name, of: self.target.backupClient()).run()
+            let move = try PostgresImport(from: self.file, into: self.name, of: self.target.backupClient())
+            if !self.changeLocale { try Self.expect(locale: move.sourceLocale() ?? "C", in: space) }
+            outcome = try move.run()
         } catch let failure as PostgresImport.Failure {
             throw CommandFailure(code: 1, message: failure.description)
         }
@@ -33,5 +35,15 @@ extension SpaceCommand.Import {
         note(
             "Add a user for each role that logs in: `kintsugi user add ROLE --space \(self.name) --can connect`. "
                 + "Users with the right write bypass grants and row security.")
+    }
+
+    private static func expect(locale: String, in space: SpaceInfo) throws {
+        let own = space.postgres?.locale ?? "C"
+        guard own.lowercased() != locale.lowercased() else { return }
+        let wanted = locale.escapedForTerminal()
+        throw CommandFailure(
+            code: 1,
+            message: "The database has the locale \(wanted) and the space has \(own), so text would sort differently. "
+                + "Create the space with --locale \(wanted), or pass --change-locale. Nothing is imported.")
     }
 }

@@ -26,6 +26,7 @@ extension SpaceCommand {
         @Argument(help: "The file, or the database's URL.") var file: String
         @Flag(help: "Delete the space's keys first.") var replace = false
         @Option(help: "Create the space with this many shards.") var shards: Int?
+        @Flag(help: "Import a database although the space sorts text by another locale.") var changeLocale = false
         @OptionGroup var target: Target
 
         /// Of a command that a node takes, with its head.
