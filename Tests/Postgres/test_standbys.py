@@ -118,3 +118,16 @@ def test_no_copy_is_rebuilt_that_a_commit_needs(cluster, shop, refusal):
     eventually("its absence", lambda: "down" in [copy["state"] for copy in shop.info()["postgres"]["copies"]])
     assert "a commit needs 2 copies" in refusal("space", "rebuild", "shop", "--node", str(standby))
     cluster.start(third)
+
+
+def test_a_report_may_hold_up_the_replay_for_as_long_as_is_set(shop):
+    shop.alter("--set", "max_standby_streaming_delay=60s", "--set", "hot_standby_feedback=on")
+    with shop.connect(options=STALE) as report:
+        assert report.execute("select pg_is_in_recovery(), current_setting('hot_standby_feedback')").fetchone() == (
+            True,
+            "on",
+        )
+        report.execute("begin; table t")
+        shop.run("truncate t")
+        report.execute("select pg_sleep(2); commit")
+    shop.alter("--set", "max_standby_streaming_delay=", "--set", "hot_standby_feedback=")

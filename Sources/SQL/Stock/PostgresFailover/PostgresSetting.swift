@@ -50,6 +50,7 @@ package struct PostgresSetting: Sendable {
         compute_query_id constraint_exclusion cpu_ cursor_tuple_fraction datestyle deadlock_timeout \
         default_statistics_target default_text_search_config default_toast_compression default_transaction_ \
         effective_ enable_ extra_float_digits from_collapse_limit geqo gin_ hash_mem_multiplier huge_page idle_ \
+        hot_standby_feedback max_standby_streaming_delay \
         intervalstyle io_ jit join_collapse_limit lc_monetary lc_numeric lc_time lock_timeout log_autovacuum_ \
         log_checkpoints log_connections log_disconnections log_duration log_error_verbosity log_line_prefix \
         log_lock_failures log_lock_waits log_min_ log_parameter_ log_statement log_temp_files log_timezone \

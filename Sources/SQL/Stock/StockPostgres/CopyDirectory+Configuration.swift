@@ -6,7 +6,7 @@ extension CopyDirectory {
     /// `--set` overrides these.
     private static let defaults = [
         "max_connections": "200", "jit": "off", "client_connection_check_interval": "2s",
-        "timezone": "UTC",
+        "max_standby_streaming_delay": "1s", "timezone": "UTC",
         "log_timezone": "UTC", "default_text_search_config": "pg_catalog.english",
     ]
 
@@ -19,8 +19,8 @@ extension CopyDirectory {
         "wal_receiver_status_interval": "1s", "wal_receiver_timeout": "15s", "wal_sender_timeout": "15s",
         // The primary keeps the WAL of a standby for as long as that is connected.
         "wal_receiver_create_temp_slot": "on", "max_replication_slots": "32",
-        // A client's query delays a standby's replay, and so a failover, by no more than this.
-        "max_standby_streaming_delay": "1s", "max_standby_archive_delay": "1s",
+        // A client's query delays the replay of a standby without a primary, and so a failover, by no more than this.
+        "max_standby_archive_delay": "1s",
     ]
 
     /// The files lie outside `data`, so neither a clone nor a rewind brings another node's.
