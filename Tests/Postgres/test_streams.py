@@ -83,6 +83,13 @@ def test_a_consumer_hears_no_change_that_is_lost_and_learns_of_a_lost_slot(clust
     eventually("the next change", lambda: hears(consumer, 3))
 
 
+def test_a_handover_warns_of_the_slots_that_it_loses(cluster, shop, consumer):
+    assert consumer.create().returncode == 0
+    eventually("the report", lambda: any(copy.get("slots") for copy in shop.info()["postgres"]["copies"]))
+    cluster.ask("transfer", "--group", "shop")
+    eventually("the warning", lambda: any("slots=feed" in cluster.log(node) for node in NODES))
+
+
 def test_an_abandoned_slot_is_dropped_before_it_fills_the_disk(shop, consumer):
     shop.alter("--set", "max_slot_wal_keep_size=8MB")
     assert consumer.create().returncode == 0

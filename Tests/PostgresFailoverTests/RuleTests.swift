@@ -39,6 +39,37 @@ import Testing
         return supervisor.next(self.record, copy, in: self.all, now: self.now)
     }
 
+    @Test(arguments: [29, 30, 31] as [LSN])
+    mutating func aReplayingStandbyTestifiesOnlyIfTheSuccessorHasAllThatItAcknowledged(lsn: LSN) {
+        self.record.apply(.handOver(term: 2, successor: c))
+        self.depose()
+        self.fence(c, at: 2, 30)
+        var supervisor = Supervisor(node: b)
+        let step = supervisor.next(
+            self.record, .replaying, acknowledged: WALPosition(timeline: 2, lsn: lsn), in: self.all, now: self.now)
+        if case .propose(let command) = step { self.record.apply(command) }
+        #expect(lsn > 30 ? step == .wait : self.record.primary == c)
+    }
+
+    @Test mutating func theSuccessorWithThePrimarysSlotsComesFirst() {
+        var report = CopyReport()
+        report.term = 2
+        report.slots = ["feed"]
+        self.record.nodes = [a: report, b: report, c: report]
+        #expect(self.record.successors(in: self.all) == [b, c])
+        self.record.nodes[b]?.slots = nil
+        #expect(self.record.successors(in: self.all) == [c, b])
+    }
+
+    @Test func onlyCrashesWithoutProgressLeadToAClone() {
+        var loop = CrashLoop()
+        let answers = ([1, 2, 3, 4, 4, 4, 4, 4] as [LSN]).map { lsn in
+            defer { loop.failedWhileFollowing() }
+            return loop.mayFollow(from: WALPosition(timeline: 2, lsn: lsn))
+        }
+        #expect(answers == [true, true, true, true, true, true, false, true])
+    }
+
     @Test func aStandbyMovesToAnotherZoneOnlyWithRoomAndAllCopiesUp() {
         var view = self.all
         view.zones = [a: "x", b: "x", c: "y", d: "z"].mapValues { Zone($0)! }

@@ -10,6 +10,7 @@ import itertools
 import json
 import os
 import random
+import re
 import shutil
 import signal
 import statistics
@@ -18,7 +19,7 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -36,6 +37,7 @@ ACCOUNTS = 20
 TUNNEL_PORT = 7800
 DEATHS = ["kill", "freeze", "stop", "kill-two", "kill-all", "isolate", "cut", "deafen", "cut-votes", "cut-wal"]
 SICKNESSES = ["lose-tail", "hang-server", "hang-replay", "hang-disk", "fill-disk", "fill-all", "savepoints"]
+SICKNESSES += ["bulk-write", "kill-backend", "slow-replay"]
 FAULTS = [*DEATHS, *SICKNESSES, "rebuild"]
 DISK_MEGABYTES = 1000
 SCHEMA = f"""
@@ -44,6 +46,8 @@ SCHEMA = f"""
     create table imported (id int);
     create table list (key int primary key, items int[])"""
 APPEND = "insert into list values (%s, array[%s]) on conflict (key) do update set items = list.items || excluded.items"
+BULK_WRITE = b"""begin; insert into imported select generate_series(1, 1000);
+    select pg_logical_emit_message(true, '', repeat('x', 5000000)) from generate_series(1, 8)"""
 UNBALANCED = """select id from account a where balance <>
     (select count(*) from transfer where target = a.id) - (select count(*) from transfer where source = a.id)"""
 
@@ -310,6 +314,30 @@ class Sickness:
             with connect(self.third) as connection:
                 connection.execute("truncate imported")
 
+    @contextlib.contextmanager
+    def writing_in_bulk(self) -> Iterator[int]:
+        """Yields the backend. Its records are longer than a segment, so the flushed WAL mostly ends within one."""
+        with contextlib.closing(connect(self.primary)) as importer:
+            importer.pgconn.send_query(BULK_WRITE)
+            time.sleep(random.uniform(0.05, 0.3))
+            yield importer.info.backend_pid
+
+    def bulk_write(self) -> None:
+        with self.writing_in_bulk():
+            self.cluster.kill(self.primary)
+        self.workload.await_commits()
+        self.cluster.start(self.primary, waits=False)
+
+    def kill_backend(self) -> None:
+        with self.writing_in_bulk() as backend:
+            os.kill(backend, signal.SIGKILL)
+
+    def slow_replay(self) -> None:
+        with stopped(replayer(self.copy(self.standby))):
+            self.workload.await_commits()
+            self.cluster.insist("transfer", "--group", "bank", "--to", str(self.third))
+            self.await_handover()
+
     def savepoints(self) -> None:
         with contextlib.closing(connect(self.primary)) as importer:
             importer.execute("begin;" + "savepoint s; insert into imported values (1);" * 100)
@@ -349,6 +377,9 @@ def soak(cluster: RoutedCluster, strategy: str, faults: list[str], rounds: int) 
         print(
             f"{fault}: {len(seen)} times, write downtime median {statistics.median(seen):.3f} s, worst {max(seen):.3f} s"
         )
+    logs = "".join(path.read_text() for path in cluster.folder.glob("?.log*"))
+    forks = set(re.findall(r"dropping a torn WAL record.*?(\w+/\w+)", logs))
+    print(f"{len(forks)} forks lay across a segment's end")
     groups = [group for incident in cluster.ask("incidents")["incidents"] for group in incident["groups"]]
     reported = sum(group.get("wal_bytes_lost") or 0 for group in groups)
     is_admitted = any(group["writes_lost"] != 0 for group in groups)

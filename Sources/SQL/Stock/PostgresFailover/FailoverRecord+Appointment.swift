@@ -22,6 +22,13 @@ extension FailoverRecord {
         self.successor = nil
     }
 
+    /// If so, a standby that has acknowledged no more need not replay before it testifies: the successor wins a tie, and has every
+    /// commit that the standby vouches for. Should the standby be appointed all the same, it gives up the term.
+    func hasSuccessor(besides node: Int, reaching position: WALPosition) -> Bool {
+        guard self.phase == .fencing, let successor, successor != node else { return false }
+        return self.fenced[successor].map { $0 >= position } ?? false
+    }
+
     /// No witness has all that is known to be acknowledged, and these members may (rule 10).
     package var awaitedForCommits: [Int] {
         guard self.phase == .fencing, let acknowledged, self.fenced.values.allSatisfy({ $0 < acknowledged }) else {

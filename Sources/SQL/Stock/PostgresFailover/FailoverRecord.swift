@@ -46,6 +46,7 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
     /// A copy that is more timelines behind is cloned.
     package static let maxAncestors = 64
     package static let maxLosses = 1000
+    private static let toleratedReplayLag: LSN = 64 << 20
 
     /// Counts the commands that took effect.
     package var revision = 0
@@ -120,12 +121,33 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
 
     package func condition(of node: Int) -> Condition { self.conditions?[node] ?? Condition() }
 
-    /// The standbys that could take over, those with the most room first.
+    /// The standbys that could take over, the best first: by their room, then their slots, and then their replay.
     package func successors(in surroundings: Surroundings) -> [Int] {
         let standbys = self.holders.filter {
             $0 != self.primary && self.isInService($0) && surroundings.available.contains($0)
         }
-        return [Room.ample, .tight, .scarce].flatMap { room in standbys.filter { self.condition(of: $0).room == room } }
+        func rank(_ node: Int) -> (Int, LSN, Int) {
+            (self.slots(missingAt: node).count, self.replayBacklog(of: node) ?? 0, node)
+        }
+        let ranked = standbys.sorted { rank($0) < rank($1) }
+        return [Room.ample, .tight, .scarce].flatMap { room in ranked.filter { self.condition(of: $0).room == room } }
+    }
+
+    /// Whether a handover to this standby would gain nothing by waiting.
+    package func isReadyToLead(_ node: Int) -> Bool {
+        let awaitsSlots = self.specification?.syncsSlots == true && !self.slots(missingAt: node).isEmpty
+        return !awaitsSlots && self.replayBacklog(of: node) == nil
+    }
+
+    /// The primary's logical slots that a handover to this standby would lose.
+    package func slots(missingAt node: Int) -> [String] {
+        (self.nodes[self.primary]?.slots ?? []).filter { self.nodes[node]?.slots?.contains($0) != true }
+    }
+
+    /// The bytes of WAL that a standby has yet to replay, if they are enough to delay a failover.
+    package func replayBacklog(of node: Int) -> LSN? {
+        guard self.hasPrimary, let lag = self.nodes[self.primary]?.lags?[node]?.replay else { return nil }
+        return lag >= Self.toleratedReplayLag ? lag : nil
     }
 
     /// Why that copy cannot be cloned again now. The others must be able to commit meanwhile.

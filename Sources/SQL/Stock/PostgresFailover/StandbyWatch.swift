@@ -3,6 +3,8 @@ package import Replication
 /// What a standby's connections to one primary have shown so far.
 package struct StandbyProgress: Equatable, Sendable {
     package var flushed: LSN = 0
+    /// `flushed` goes back when the standby fetches WAL again.
+    package private(set) var mostFlushed: LSN = 0
     package var replayed: LSN = 0
     package var keepsUp = false
     package var hasCaughtUp = false
@@ -20,6 +22,7 @@ package struct StandbyProgress: Equatable, Sendable {
         self.hasCaughtUp = self.hasCaughtUp || stream.hasCaughtUp
         guard let status = stream.status else { return }
         self.flushed = status.flushed
+        self.mostFlushed = max(self.mostFlushed, status.flushed)
         self.replayed = status.replayed
     }
 }

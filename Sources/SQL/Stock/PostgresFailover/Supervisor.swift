@@ -66,8 +66,10 @@ package struct Supervisor: Sendable {
         self.witness = Witness(node: node)
     }
 
+    /// - Parameter acknowledged: the copy receives no more WAL, has run throughout, and has acknowledged none beyond this.
     package mutating func next(
-        _ record: FailoverRecord, _ copy: CopyState, needs: Needs = Needs(), in surroundings: Surroundings, now: Instant
+        _ record: FailoverRecord, _ copy: CopyState, needs: Needs = Needs(), acknowledged: WALPosition? = nil,
+        in surroundings: Surroundings, now: Instant
     ) -> SupervisorStep {
         self.witness.noteRunning(now)
         guard record.keeps(self.me) else { return copy != .missing && record.phase == .serving ? .delete : .wait }
@@ -84,7 +86,10 @@ package struct Supervisor: Sendable {
         case .missing, .stalled: return record.hasPrimary ? rebuild() : .wait
         case .unusable: return record.hasPrimary ? rebuild() : .start
         case .stopped: return .start
-        case .replaying: return .wait
+        case .replaying:
+            guard let acknowledged, record.hasSuccessor(besides: self.me, reaching: acknowledged) else { return .wait }
+            let testimony = self.witness.testify(record, acknowledged, isContinuous: true, in: surroundings, now: now)
+            return testimony.map { .propose($0) } ?? .wait
         case .primary: return .kill
         case .fenced(let end, let isContinuous) where record.phase == .fencing:
             let testimony = self.witness.testify(record, end, isContinuous: isContinuous, in: surroundings, now: now)

@@ -9,7 +9,8 @@ extension FailoverWorld {
         let view = copy.view
         var needs = copy.needs
         needs.repair = needs.repair || view.rebuilding == node
-        let step = self.copies[node].supervisor.next(view, copy.state, needs: needs, in: surroundings, now: now)
+        let step = self.copies[node].supervisor.next(
+            view, copy.state, needs: needs, acknowledged: copy.run.acknowledged, in: surroundings, now: now)
         self.copies[node].report.isWithdrawn = step == .withdraw ? true : nil
         self.report(node)
         switch step {
@@ -27,13 +28,15 @@ extension FailoverWorld {
         case .withdraw: if self.bug == .deletesWhileCounted { try self.delete(node) }
         case .delete: try self.delete(node)
         case .fence:
-            self.replay(node, for: 0)
+            self.replay(node, for: copy.run.backlog)
+            self.copies[node].run.backlog = 0
             if self.bug != .reportsWhileReceiving { self.copies[node].upstream = nil }
         case .follow:
             self.copies[node].state = .following(term: view.term)
             self.copies[node].upstream = (view.primary, view.term)
             self.copies[node].run.watch = StandbyWatch()
             self.copies[node].run.target = nil
+            self.copies[node].run.acknowledged = nil
         case .promote: try self.promote(node)
         case .lead: self.lead(node)
         case .clone:
@@ -169,6 +172,7 @@ extension FailoverWorld {
         let target = run.target ?? source.count
         run.target = target
         run.isContinuous = run.isContinuous || end >= target
+        if end >= target { run.acknowledged = self.copies[node].end }
         run.progress.flushed = LSN(end)
         run.progress.statuses += 1
         if !run.isReplayHung { run.progress.replayed = LSN(end) }

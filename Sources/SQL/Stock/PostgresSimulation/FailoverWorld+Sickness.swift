@@ -5,7 +5,7 @@ import Replication
 extension FailoverWorld {
     private enum Sickness: CaseIterable {
         case powerCut, powerCutWithAbsentee, damagedRestart, hungPrimary, hungReplay, fullPrimary, allFull,
-            noRoomForClone
+            noRoomForClone, slowReplay, slowReplayWithDamage
     }
 
     private static let handOverLimit = Nanoseconds.seconds(15)
@@ -52,6 +52,8 @@ extension FailoverWorld {
             guard self.record.term == term, self.record.refusesGrowth(primaryRoom: .scarce) else {
                 throw Violation(description: "a full primary gave way to a full standby", isOfSafety: false)
             }
+        case .slowReplay: try self.handOver(to: standby, despite: self.pick(standbys))
+        case .slowReplayWithDamage: try self.botchHandOver(to: standby, despite: self.pick(standbys))
         case .noRoomForClone:
             self.copies[standby].needs.repair = true
             self.copies[standby].needs.roomForClone = .instead
@@ -62,6 +64,28 @@ extension FailoverWorld {
     private mutating func expectHandOver(from primary: Int) throws(Violation) {
         try self.expect("a sick primary kept its role") { $0.record.phase != .serving }
         try self.expect("no standby took over") { $0.record.phase == .serving && $0.record.primary != primary }
+    }
+
+    private mutating func handOver(to successor: Int, despite slow: Int) throws(Violation) {
+        guard slow != successor, self.copies[slow].run.acknowledged != nil else { return }
+        let term = self.record.term
+        self.copies[slow].run.backlog = 2 * Self.handOverLimit
+        self.record.apply(.handOver(term: term, successor: successor))
+        try self.expect("a slow standby held up a handover") { $0.record.term > term && $0.record.hasPrimary }
+        self.copies[slow].run.backlog = 0
+        self.copies[slow].run.replaysUntil = self.now
+    }
+
+    /// The successor may be behind, and it or the primary loses the end of its WAL in the middle of the handover.
+    private mutating func botchHandOver(to successor: Int, despite slow: Int) throws(Violation) {
+        let victim = self.pick([self.record.primary, successor])
+        if self.random.chance(1, in: 2) { self.lagging = [successor] }
+        try self.run(for: .milliseconds(self.random.below(600)))
+        guard self.survivesLoss else { return }
+        self.copies[slow].run.backlog = .milliseconds(self.random.below(4000))
+        self.record.apply(.handOver(term: self.record.term, successor: successor))
+        try self.run(for: .milliseconds(self.random.below(300)))
+        self.damage(victim)
     }
 
     /// One copy loses the end of its WAL, and so has the least to replay.

@@ -38,6 +38,10 @@ struct ModelCopy {
         /// The primary's end when it connected.
         var target: Int?
         var isContinuous = false
+        /// To its latest primary, once it has caught up with that.
+        var acknowledged: WALPosition?
+        /// What its replay takes when it is fenced.
+        var backlog: Nanoseconds = 0
     }
 
     // On disk.

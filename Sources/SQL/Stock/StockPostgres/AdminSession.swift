@@ -71,3 +71,8 @@ final class AdminSession {
         }
     }
 }
+
+extension Failure {
+    /// The server has answered, but its clients have used up its locks, memory or connections.
+    var isShortage: Bool { self.code == "53200" || self.code == "53300" }
+}

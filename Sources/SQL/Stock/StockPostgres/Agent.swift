@@ -66,7 +66,9 @@ final class Agent {
         needs.relief = shared.isStopping
         needs.soundDisk = !shared.view.isDiskWell
         needs.roomForClone = self.budget.roomForClone(of: record.primaryBytes, replacing: self.ownBytes)
-        let step = self.supervisor.next(record, copy, needs: needs, in: shared.view.surroundings, now: .now)
+        let step = self.supervisor.next(
+            record, copy, needs: needs, acknowledged: server.running?.acknowledged, in: shared.view.surroundings,
+            now: .now)
         if step != .wait, step != .lead { self.steppedAt = .now }
         let reusable = step == .awaitRoom ? self.ownBytes : 0
         let missing = self.budget.neededForClone(of: record.primaryBytes) - self.budget.free - reusable
@@ -87,6 +89,10 @@ final class Agent {
         case .lead:
             if let command = server.gate?.next(record, in: shared.view.surroundings) { return self.propose(command) }
             self.rest()
+        case .propose(.handOver(_, let successor))
+        where successor != self.me && shared.view.isDiskWell && !self.reporter.isDamaged:
+            PlannedHandover(space: self.space, record: record, successor: successor).begin()
+            try self.take(.lead, server, copy, shared)
         case .propose(let command):
             if self.space.propose(command) != true { return self.pause() }
             if case .promoted = command { self.reportUntraceableLoss() }

@@ -86,10 +86,14 @@ struct CopyDirectory: Sendable {
 
     /// Replaces a file in one step, and gives it to PostgreSQL's user.
     func write(_ text: String, to name: String, durably: Bool = true) throws {
+        try self.write(bytes: Array(text.utf8), to: name, durably: durably)
+    }
+
+    func write(bytes: [UInt8], to name: String, durably: Bool) throws {
         let (temporary, file) = (self.path + "/writing", "\(self.path)/\(name)")
         let descriptor = try Files.open(temporary, O_WRONLY | O_CREAT | O_TRUNC)
         defer { close(descriptor) }
-        try Files.write(descriptor, Array(text.utf8), at: 0, path: file)
+        try Files.write(descriptor, bytes, at: 0, path: file)
         fchown(descriptor, ChildProcess.user.id, ChildProcess.user.group)
         if durably { try Files.sync(descriptor, path: file) }
         guard Glibc.rename(temporary, file) == 0 else { throw Failure(call: "rename \(file)") }

@@ -15,6 +15,8 @@ final class FlushQuery {
     private var scanner = MessageScanner()
     private var input: [UInt8] = []
     private var askedAt: Instant?
+    /// The server lacked the locks or the memory to answer, so it has to be asked again.
+    private(set) var wasRefused = false
 
     init(_ session: AdminSession) throws {
         let row = try session.run("SELECT 'pg_current_wal_flush_lsn'::regproc::oid")
@@ -29,19 +31,23 @@ final class FlushQuery {
 
     func ask(now: Instant) throws {
         self.askedAt = now
+        self.wasRefused = false
         try self.session.wire.send(self.request)
     }
 
     /// When the socket is readable. Nil if the answer is not complete yet.
     func answer() throws -> LSN? {
         var position: LSN?
-        var hasFailed = false
+        var failure: Failure?
         try self.session.wire.receive(into: &self.input)
         try self.scanner.scan(self.input) { kind, body in
             if kind == "V", body.count == Self.resultBytes { position = body.dropFirst(4).bigEndian }
-            if kind == "E" { hasFailed = true }
+            if kind == "E" { failure = PostgresMessage(kind: kind, body: Array(body)).failure }
         }
-        guard !hasFailed else { throw Failure("PostgreSQL returned no WAL position") }
+        if let failure {
+            guard failure.isShortage else { throw failure }
+            self.wasRefused = true
+        }
         if position != nil { self.askedAt = nil }
         return position
     }

@@ -136,7 +136,10 @@ final class GateLoop: @unchecked Sendable {
 
     private func ask() {
         if self.queue.asksForTerm() { self.confirmTerm() }
-        guard self.queue.asksForPosition() else { return }
+        if self.queue.asksForPosition() { self.askForPosition() }
+    }
+
+    private func askForPosition() {
         do { try self.flushQuery?.ask(now: self.now) } catch { self.closeGate() }
     }
 
@@ -174,6 +177,7 @@ final class GateLoop: @unchecked Sendable {
 
     private func look() {
         self.lookedAt = self.now
+        if self.flushQuery?.wasRefused == true { self.askForPosition() }
         if let flushQuery, flushQuery.isOverdue(now: self.now) || !self.gate.isOpen { self.closeGate() }
         for (socket, relay) in self.relays where socket == relay.relay.client.socket {
             if !relay.isEnded, !relay.relay.isWanted() { self.end(relay) }

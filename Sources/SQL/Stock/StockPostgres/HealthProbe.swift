@@ -15,7 +15,6 @@ final class HealthProbe {
     }
 
     private static let interval = Nanoseconds.seconds(3)
-    private static let tooManyConnections = "53300"
 
     private let space: PostgresSpace
     /// It stays open, so that a primary without free connections can still be tested.
@@ -28,7 +27,9 @@ final class HealthProbe {
         while !self.space.isEnded {
             let subject = self.space.shared.quietly { $0.probed }
             do {
-                try self.probe(subject)
+                do { try self.probe(subject) } catch let failure as Failure where failure.isShortage {
+                    try self.writeToDisk()
+                }
                 self.succeed()
             } catch {
                 self.writer = nil
@@ -52,7 +53,7 @@ final class HealthProbe {
         var login: AdminSession?
         do {
             login = try AdminSession(self.space.directory.connect(), keepWaiting)
-        } catch let failure as Failure where failure.code == Self.tooManyConnections {}
+        } catch let failure as Failure where failure.isShortage {}
 
         guard let term = subject.term else {
             if !self.hasAdvanced(to: self.space.shared.quietly { $0.flushed }) { try self.writeToDisk() }

@@ -94,11 +94,11 @@ extension LocalServer {
         // `pg_rewind` copies all of the primary's WAL, which can be more than its data.
         let walBytes = self.directory.bytes(in: "data/pg_wal")
         guard walBytes < self.directory.bytes(in: "data/base"), !self.directory.budget.isCritical else {
-            return self.giveUpRewind()
+            return self.giveUpCopy()
         }
         self.shutDown(keepWaiting)
         // It judges both timelines by their last checkpoints.
-        guard try self.controlFile(keepWaiting).timeline == end.timeline else { return self.giveUpRewind() }
+        guard try self.controlFile(keepWaiting).timeline == end.timeline else { return self.giveUpCopy() }
         try AdminSession(self.space.connect(.direct, record)).run("CHECKPOINT", keepWaiting)
         let uplink = try Uplink(self.space, .direct, record)
         defer { uplink.close() }
@@ -106,7 +106,7 @@ extension LocalServer {
         let source = "--source-server=\(uplink.connectionString)"
         try self.run("pg_rewind", ["-D", Self.data, source, "--no-ensure-shutdown"], keepWaiting)
         // If no page had gone beyond the fork, it has done nothing, and left the WAL that has.
-        guard self.directory.has("data/backup_label") else { return self.giveUpRewind() }
+        guard self.directory.has("data/backup_label") else { return self.giveUpCopy() }
         let consistentAt = try self.controlFile(keepWaiting).consistentAt
         try self.directory.writeHistory(after: end.timeline, from: record)
         try self.start(uplink: uplink, keepWaiting)
@@ -117,11 +117,6 @@ extension LocalServer {
         }
         try self.directory.clear(.rewinding)
         try self.fence()
-    }
-
-    private func giveUpRewind() {
-        self.kill()
-        self.needsClone = true
     }
 
     /// Deletes the timelines of which the copy has no record. Otherwise:

@@ -1,4 +1,5 @@
 import Glibc
+import Logging
 import Platform
 import PostgresFailover
 import PostgresRelay
@@ -18,6 +19,7 @@ final class LocalServer {
     private(set) var settingsVersion = (effective: 0, written: 0)
     private(set) var running: ServerRun?
     private var runs = 0
+    private var crashLoop = CrashLoop()
     /// From the `DiskBudget`, as they stand in the file.
     private var limits: [String: String] = [:]
 
@@ -47,6 +49,9 @@ final class LocalServer {
                 ($0.contains("FATAL") || $0.contains("PANIC")) && !$0.contains("database system is")
             }
             self.failedStarts += 1
+            if case .following = running.state, !self.directory.budget.isCritical {
+                self.crashLoop.failedWhileFollowing()
+            }
             self.kill()
             throw Failure("PostgreSQL failed: \(reason ?? "\(error)"); see \(self.directory.log)")
         }
@@ -136,6 +141,12 @@ final class LocalServer {
 
     func kill() { self.running.take()?.close() }
 
+    /// Its data stays until a clone replaces it.
+    func giveUpCopy() {
+        self.kill()
+        self.needsClone = true
+    }
+
     func shutDown(_ keepWaiting: @escaping KeepWaiting) {
         defer { self.kill() }
         guard let running else { return }
@@ -154,6 +165,12 @@ final class LocalServer {
 
     func follow(_ record: FailoverRecord, from end: WALPosition) throws {
         guard let running else { return }
+        guard self.crashLoop.mayFollow(from: end) else { return self.giveUpCopy() }
+        if record.fork(of: end.timeline) == end.lsn, let torn = try TornRecord(at: end, in: self.directory) {
+            self.space.logger.notice("dropping a torn WAL record", metadata: ["at": "\(end.lsn.postgresText)"])
+            // A restart does it too, but replays all WAL since the last checkpoint.
+            guard try running.forget(torn) else { return self.kill() }
+        }
         let logOffset = self.directory.logBytes
         try self.directory.writeHistory(after: end.timeline, from: record)
         if end.timeline < record.term { running.findTimeline(record.term, writtenAfter: logOffset) }

@@ -70,7 +70,8 @@ extension RunningPostgres: SupervisingService {
 
     func transfer(_ group: GroupID, to node: Int?) -> Result<AdminResponse, AdminError> {
         let name = self.host.name(of: group)
-        guard let shared = self.spaces[group]?.shared.value, case let record = shared.record, record.phase == .serving
+        guard let space = self.spaces[group], case let shared = space.shared.value, case let record = shared.record,
+            record.phase == .serving
         else {
             return .failure(AdminError(.noQuorum, "'\(name)' has no primary"))
         }
@@ -79,9 +80,12 @@ extension RunningPostgres: SupervisingService {
             else {
                 return .failure(.refused("'\(name)' has no current standby\(node.map { " on node \($0)" } ?? "")"))
             }
-            self.host.gateway.write(
-                FailoverMachine.encode(.handOver(term: record.term, successor: successor)), to: group
-            ) { _ in }
+            if let backlog = record.replayBacklog(of: successor) {
+                return .failure(.refused("node \(successor) has yet to replay \(backlog >> 20) MiB: try again later"))
+            }
+            guard PlannedHandover(space: space, record: record, successor: successor).begin() else {
+                return .failure(.refused("another transfer of '\(name)' is under way"))
+            }
         }
         return .success(.transfer(TransferOutcome(group: name, from: record.primary, to: node)))
     }
@@ -252,7 +256,9 @@ extension FailoverRecord {
         {
             return "its data is missing, and there is no primary to copy it from"
         }
-        guard condition.room == .scarce else { return nil }
+        guard condition.room == .scarce else {
+            return self.replayBacklog(of: node).map { "its replay is \($0 >> 20) MiB behind, which delays a failover" }
+        }
         let refusal = node == self.primary ? ", so statements that add data are refused" : ""
         return "its disk is almost full\(refusal): drop or truncate a table, or make room"
     }

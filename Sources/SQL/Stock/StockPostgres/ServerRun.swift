@@ -1,3 +1,4 @@
+import ByteText
 import Glibc
 import PostgresAccess
 import PostgresFailover
@@ -36,6 +37,8 @@ final class ServerRun {
     /// Before it takes connections it syncs all its files, and one of them may take long.
     private static let startTimeout = Nanoseconds.seconds(30)
     private static let timelineTimeout = Nanoseconds.milliseconds(40)
+    private static let retryTimeout = Nanoseconds.seconds(3)
+    private static let starvationNotice = "waiting for WAL to become available"
 
     let process: ChildProcess
     let logOffset: Int
@@ -49,6 +52,8 @@ final class ServerRun {
     private(set) var isStreaming = false
     /// It was lately seen to work on its replay.
     private(set) var isAdvancing = true
+    /// Once it has left a primary with which it had caught up: it has acknowledged nothing beyond this, in any run.
+    private(set) var acknowledged: WALPosition?
     var needsRestart = false
     /// A failover waits for this standby's first segment of the new timeline, so that is not filled with zeros first.
     var isHurried = false
@@ -78,6 +83,7 @@ final class ServerRun {
 
     func follow(_ uplink: Uplink) {
         self.uplink = uplink
+        self.acknowledged = nil
         self.enter(.following(term: uplink.term))
     }
 
@@ -90,6 +96,26 @@ final class ServerRun {
             self.directory.logTail(after: logOffset).contains { $0.hasSuffix("new target timeline is \(timeline)") }
         }
         while !hasFound(), keepWaiting() { usleep(1000) }
+    }
+
+    /// Returns whether the server was seen to let go of the record, which is erased in any case.
+    func forget(_ torn: TornRecord) throws -> Bool {
+        try torn.erase()
+        guard let awaited = self.nextAwaitedPosition(atMost: .max) else { return false }
+        if awaited <= torn.boundary { return true }
+        return try torn.withEmptySegment(at: awaited) { self.nextAwaitedPosition(atMost: torn.boundary) != nil }
+    }
+
+    /// Without a primary, it logs every `wal_retrieve_retry_interval` up to where it wants to read.
+    private func nextAwaitedPosition(atMost limit: LSN) -> LSN? {
+        let logOffset = self.directory.logBytes
+        let keepWaiting = within(Self.retryTimeout) { self.process.isRunning }
+        while keepWaiting() {
+            let line = self.directory.logTail(after: logOffset).last { $0.contains(Self.starvationNotice) }
+            if let text = line?.fields(" ").last, let lsn = LSN(postgres: text), lsn <= limit { return lsn }
+            usleep(2000)
+        }
+        return nil
     }
 
     func fence() {
@@ -159,7 +185,9 @@ final class ServerRun {
         uplink.close()
         let progress = uplink.progress
         self.received = progress.flushed
-        if progress.hasCaughtUp { self.isContinuous = true }
+        guard progress.hasCaughtUp else { return }
+        self.isContinuous = true
+        self.acknowledged = WALPosition(timeline: uplink.term, lsn: progress.mostFlushed)
     }
 
     // MARK: Looking
@@ -168,16 +196,18 @@ final class ServerRun {
     func look(controlFile: () throws -> ControlFile) throws -> Finding {
         guard self.process.isRunning, self.gate?.isOpen ?? true else { throw Failure("it has ended") }
         guard self.space.shared.quietly({ $0.hungRun }) != self.number else { throw Failure("it hangs") }
-        var isStarved = false
+        var isStarved: Bool?
         if self.state == .replaying || .now - self.probedAt >= .seconds(1) {
             self.probedAt = .now
-            if self.sql == nil { try self.connect() }
-            if let sql { isStarved = try self.probe(sql) }
+            do {
+                if self.sql == nil { try self.connect() }
+                if let sql { isStarved = try self.probe(sql) }
+            } catch let failure as Failure where failure.isShortage {}
         }
         switch self.state {
         case .replaying:
             try self.expectActivity()
-            if let replication { return isStarved ? try self.settle(asking: replication) : .nothing }
+            if let replication, let isStarved { return isStarved ? try self.settle(asking: replication) : .nothing }
             return try self.settleWithoutSQL(controlFile)
         case .following(let term): return try self.watchStream(term)
         case .missing, .stopped, .unusable, .fenced, .stalled, .primary: return .nothing
@@ -255,7 +285,7 @@ final class ServerRun {
 
     private func settleWithoutSQL(_ controlFile: () throws -> ControlFile) throws -> Finding {
         // It says so only when it has no receiver. Mostly it takes connections a moment later.
-        guard self.directory.logTail(after: self.fencedAt).contains(where: { $0.contains("waiting for WAL") }),
+        guard self.directory.logTail(after: self.fencedAt).contains(where: { $0.contains(Self.starvationNotice) }),
             self.watch.starvation.note(0, now: .now) >= .milliseconds(150)
         else { return .nothing }
         guard let control = try? controlFile() else { return try self.expectControlFile() }

@@ -72,7 +72,12 @@ final class Uplink: Sendable {
             relay.onRequest = { bytes in
                 let before = stream
                 try stream.standbySent(bytes)
-                self.state.quietly { $0.progress.add(stream, since: before) }
+                // The progress at `close` covers every acknowledgement that the primary gets.
+                let isOpen = self.state.quietly { state in
+                    state.progress.add(stream, since: before)
+                    return state.isOpen
+                }
+                guard isOpen else { throw Failure("the standby has left this primary") }
             }
             relay.run()
             self.state.quietly { $0.progress.keepsUp = false }

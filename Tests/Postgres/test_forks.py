@@ -1,0 +1,99 @@
+"""Standbys whose WAL ends within a record, that replay slowly, or that keep crashing."""
+
+import re
+import subprocess
+
+import pytest
+
+from harness.nodes import NODES, eventually
+from harness.sickness import SEGMENT_BYTES, lose_wal
+
+POSITION = "select (pg_current_wal_insert_lsn() - '0/0')::bigint"
+
+
+def segment(space, position):
+    number = position // SEGMENT_BYTES
+    return "{:08X}{:08X}{:08X}".format(
+        space.info()["postgres"]["timeline"], *divmod(number, (1 << 32) // SEGMENT_BYTES)
+    )
+
+
+def inode(space, node):
+    return (space.path(node) / "data").stat().st_ino
+
+
+@pytest.mark.parametrize(("segments", "surplus"), [(1, 0), (2, 0), (1, 8192)])
+def test_all_copies_follow_a_fork_in_a_record_that_crosses_segments(cluster, shop, segments, surplus):
+    a, b, c = shop.roles()
+    shop.run("insert into t values (1)")
+    inodes = [inode(shop, node) for node in NODES]
+    servers = [shop.postmaster(node) for node in (b, c)]
+    with shop.without_wal(a, b, c):
+        (start,) = shop.run_directly(a, POSITION)
+        names = [segment(shop, start + n * SEGMENT_BYTES) for n in range(segments + 1)]
+        shop.run_directly(
+            a, f"select pg_logical_emit_message(true, '', repeat('x', {segments * SEGMENT_BYTES + 9000}))"
+        )
+        # As if the primary had written and sent only so much.
+        for name, length in zip(names, [SEGMENT_BYTES] * segments + [surplus], strict=True):
+            for node in (b, c) if length else ():
+                path = shop.path(node) / "data/pg_wal" / name
+                path.touch()
+                path.chmod(0o666)
+                with path.open("r+b") as file:
+                    file.write((shop.path(a) / "data/pg_wal" / name).read_bytes()[:length].ljust(SEGMENT_BYTES, b"\0"))
+        cluster.kill(a)
+    subprocess.run(["flock", shop.path(a), "true"], check=True)
+    lose_wal(shop.path(a), names[-1], surplus)
+    try:
+        shop.run("insert into t values (2)", b)
+    finally:
+        cluster.start(a)
+    shop.roles()
+    for node in NODES:
+        eventually("the rows", lambda node=node: shop.run_directly(node, "table t") == [1, 2])
+    assert [inode(shop, node) for node in NODES] == inodes
+    assert [shop.postmaster(node) for node in (b, c)] == servers
+
+
+def test_a_handover_does_not_wait_for_another_standbys_replay(cluster, shop):
+    _, slow, successor = shop.roles()
+    shop.run("insert into t values (1)")
+    eventually("the replay", lambda: shop.run_directly(slow, "table t"))
+    server = shop.postmaster(slow)
+    # A paused replay still shows signs of life, as a slow one does.
+    shop.run_directly(slow, "select pg_wal_replay_pause()")
+    shop.run("insert into t values (2)")
+    cluster.ask("transfer", "--group", "shop", "--to", str(successor))
+    eventually("the handover", lambda: shop.info()["leader"] == successor)
+    shop.run("insert into t values (3)")
+    assert shop.postmaster(slow) == server
+    shop.run_directly(slow, "select pg_wal_replay_resume()")
+    eventually("the rows", lambda: shop.run_directly(slow, "table t") == [1, 2, 3])
+
+
+def test_a_standby_that_is_far_behind_is_named_and_passed_over(cluster, shop, refusal):
+    primary, slow, current = shop.roles()
+    log = shop.path(primary) / "postgres.log"
+    shop.run_directly(slow, "select pg_wal_replay_pause()")
+    for _ in range(18):
+        shop.run_directly(primary, "select pg_logical_emit_message(true, '', ''), pg_switch_wal()")
+    eventually("the warning", lambda: "MiB behind" in str(shop.info()["postgres"]["copies"]))
+    # After ten seconds without progress it is no longer a standby at all.
+    assert re.search("yet to replay|no current standby", refusal("transfer", "--group", "shop", "--to", str(slow)))
+    offset = log.stat().st_size
+    assert cluster.ask("transfer", "--group", "shop")["to"] == current
+    assert b"checkpoint starting" in log.read_bytes()[offset:].partition(b"shutdown request")[0]
+    shop.run_directly(slow, "select pg_wal_replay_resume()")
+
+
+def test_a_standby_that_keeps_crashing_at_one_position_is_cloned(shop):
+    a, b, _ = shop.roles()
+    unwritable = shop.path(b) / "data/pg_wal" / segment(shop, shop.run_directly(a, POSITION)[0] + SEGMENT_BYTES)
+    unwritable.unlink(missing_ok=True)
+    unwritable.symlink_to("/dev/full")
+    shop.run_directly(a, "select pg_switch_wal()")
+    shop.run("insert into t values (1)")
+    eventually("the clone", lambda: not unwritable.is_symlink())
+    shop.roles()
+    eventually("the row", lambda: shop.run_directly(b, "table t") == [1])
