@@ -188,8 +188,10 @@ extension BackupCommand {
             guard let lag = status.archiveLag(at: Self.now) else { return lines }
             guard let archive = status.archive else { return lines + ["archive    starting"] }
             let label = status.isArchiveFailing(at: Self.now) ? "FAILING" : "archive"
+            let exception =
+                archive.spaces.contains { $0.state == .awaitingBase } ? ", except for spaces that await a base" : ""
             lines.append(
-                "\(label)    at most \(lag / 1000 + 1) s behind, on node \(archive.node)\(archive.error.map { ": \($0)" } ?? "")"
+                "\(label)    at most \(lag / 1000 + 1) s behind, on node \(archive.node)\(exception)\(archive.error.map { ": \($0)" } ?? "")"
             )
             return lines + archive.spaces.lines
                 + (archive.more_spaces.map { ["  and \($0) more: see `kintsugi backup list`"] } ?? [])
