@@ -198,6 +198,15 @@ struct PathTests {
         #expect(notices == [.contents(node: self.file), .end(node: self.file, offset: 4, byte: 0)])
     }
 
+    @Test(arguments: [O_RDONLY, O_RDWR])
+    func anInodeThatTheKernelTakesForUnlinkedIsNotGivenAgain(flags: Int32) throws {
+        _ = try OpenFile("f", in: self.one, flags: flags)
+        try self.one.put("g", [2])
+        try self.other.rename("f", to: "g")
+        try self.one.rename("g", to: "f")
+        #expect(try self.one.find("f").nodeid != self.file)
+    }
+
     @Test func theNamesOfAShortenedInodeExpire() throws {
         try self.other.resize(self.other.find("f").nodeid, 0)
         _ = try self.one.find("f")

@@ -473,6 +473,26 @@ def test_a_link_finds_the_successor_of_an_open_file(mounts, s3):
         assert (one / f"link{turn}").read_text() == "new"
 
 
+def test_readers_of_a_growing_log_get_no_zeros(mounts):
+    path = mounts[0] / "log"
+    path.write_bytes(b"x")
+
+    def append():
+        with path.open("ab", buffering=0) as file:
+            for _ in range(4000):
+                file.write(b"x")
+
+    def follow():
+        with path.open("rb", buffering=0) as file:
+            while not writer.done():
+                assert os.pread(file.fileno(), 4096, 0).strip(b"x") == b""
+
+    with ThreadPoolExecutor(5) as pool:
+        writer = pool.submit(append)
+        for program in [writer, *(pool.submit(follow) for _ in range(4))]:
+            program.result()
+
+
 def is_refused(file):
     try:
         os.pwrite(file.fileno(), b"x", 0)

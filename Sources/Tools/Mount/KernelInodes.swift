@@ -64,6 +64,7 @@ struct KernelInodes {
         /// One of them has written through a mapping.
         var isMapped = false
         var unseen = UnseenWrites()
+        var shortPages = ShortPages()
         /// The node's `foreignChanges` that its pages include.
         var includedChanges: Int
 
@@ -146,6 +147,12 @@ struct KernelInodes {
         {
             self.retire(id)
         }
+        // The kernel may count no link, and can ignore the count in this reply.
+        if let id = self.current(of: node), let inode = self.inodes[id], now < inode.unlinkingUntil,
+            inode.names.isEmpty, inode.pageWriters == 0
+        {
+            self.retire(id)
+        }
         let id = self.current(of: node) ?? (self.ids[node.id] == nil ? node.id : newID())
         if self.inodes[id] == nil { self.ids[node.id, default: []].append(id) }
         var inode = self.inodes[id] ?? Inode(node: node, includedChanges: node.foreignChanges)
@@ -210,6 +217,8 @@ struct KernelInodes {
                 self.contest(name, at: now)
             }
             guard var new else { continue }
+            // The file that has moved may be the very one that the kernel takes for replaced.
+            if old.losses > 1 { self.contest(new, at: now) }
             new.isKept = old.isKept
             self.add(new, to: id)
         }

@@ -213,7 +213,10 @@ extension MountedSpace {
             let (file, isWhole, pieces, memory) = try node.lock.withLock { () throws(PosixError) in
                 guard let image = node.image else { throw PosixError(EBADF) }
                 let pieces = image.pieces(in: offset..<offset &+ UInt64(size))
-                self.kernel.with { $0[id]?.unseen.see(offset..<offset &+ UInt64(size)) }
+                self.kernel.with { inodes in
+                    inodes[id]?.unseen.see(offset..<offset &+ UInt64(size))
+                    if offset &+ UInt64(size) > image.size { inodes[id]?.shortPages.noteRead(endingAt: image.size) }
+                }
                 return (node.file, !image.isChanged, pieces, pieces.map { self.bytes(of: $0, node) })
             }
             do throws(PosixError) {

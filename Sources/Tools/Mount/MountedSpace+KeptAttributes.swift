@@ -10,20 +10,21 @@ import Glibc
 extension MountedSpace {
     func answerGetattr(of node: Node, _ id: UInt64) throws(PosixError) -> FuseReply {
         let out = try self.getattr(node, id)
-        guard self.feed.isFollowing, let inode = self.kernel[id] else { return .value(out) }
+        let reply = self.announcing(size: out.attr.size, of: id, in: .value(out))
+        guard self.feed.isFollowing, let inode = self.kernel[id] else { return reply }
         guard inode.permissions == Permissions(out.attr) else {
             self.notePermissions(in: out.attr, of: id)
-            return .value(out)
+            return reply
         }
         if inode.isGrowingUnderReaders {
             node.lock.withLock { self.prepareSize(of: node, id) }
-            return self.refreshingPages(of: node, id, then: .value(out))
+            return self.refreshingPages(of: node, id, then: reply)
         }
         let needsSize = inode.openCount > 0 && !inode.size.isRight
         if !needsSize, out.attr.nlink < inode.leastLinks(isNamed: out.attr.nlink > 0, at: self.clock.uptime()) {
             self.notify(.attributes(node: id))
         }
-        return .value(out)
+        return reply
     }
 
     /// For the replies to other requests.

@@ -57,6 +57,28 @@ extension MountedSpace {
         }
     }
 
+    /// Gives a reply from which the kernel takes the file's size, once it has no page that ends earlier. Otherwise:
+    ///
+    /// 1. A read is answered with the last page, and a program appends a line past the cache.
+    /// 2. The reply to a `stat` overtakes both. The kernel takes its size, and only then drops the page.
+    /// 3. The reader gets zeros for the line.
+    ///
+    /// Not for a request during which the kernel locks pages or holds back their writing.
+    func announcing(size: UInt64, of id: UInt64, in reply: FuseReply) -> FuseReply {
+        guard let inode = self.kernel[id], inode.openCount > 0, inode.shortPages.lackBytes(before: size) else {
+            return reply
+        }
+        let reads = inode.shortPages.reads
+        return .after(.contents(node: id)) {
+            self.kernel.with { $0[id]?.shortPages.noteDropped(at: size, reads: reads) }
+            return reply
+        }
+    }
+
+    func announcing(_ entry: fuse_entry_out) -> FuseReply {
+        self.announcing(size: entry.attr.size, of: entry.nodeid, in: .value(entry))
+    }
+
     /// Fetches what `refreshingPages` extends a short inode with; with the node's lock.
     func prepareSize(of node: Node, _ id: UInt64) {
         guard case .short? = self.kernel[id]?.size else { return }

@@ -218,14 +218,15 @@ package final class MountedSpace: Sendable {
     private func carryOut(_ request: FuseRequest, on node: Node) throws(PosixError) -> FuseReply {
         let (id, owner) = (request.node, (request.user, request.group))
         switch request.operation {
-        case .lookup(let name): return .value(try self.lookupNotingRepeat(name, in: node))
+        case .lookup(let name): return self.announcing(try self.lookupNotingRepeat(name, in: node))
         case .getattr: return try self.answerGetattr(of: node, id)
         case .setattr(let change):
             try self.checkWritable()
             if change.valid & UInt32(FATTR_SIZE) == 0 { try self.confirmPathUnlessOpen(to: node, id) }
             var out = try self.setattr(node, id, change)
             if !self.adjust(&out.attr, for: id, isEntry: false) { (out.attr_valid, out.attr_valid_nsec) = (0, 0) }
-            return .value(out)
+            guard change.valid & UInt32(FATTR_SIZE) == 0 else { return .value(out) }
+            return self.announcing(size: out.attr.size, of: id, in: .value(out))
         case .readlink: return .bytes(try self.readlink(node, id))
         case .symlink(let name, let target):
             try self.checkWritable()
@@ -234,7 +235,7 @@ package final class MountedSpace: Sendable {
             try self.checkWritable()
             let file = try self.node(target)
             try file.lock.withLock { () throws(PosixError) in try self.confirmPath(to: file, target) }
-            return .value(try self.link(file, as: name, in: node))
+            return self.announcing(try self.link(file, as: name, in: node))
         case .getxattr(let name, let room): return try self.getxattr(name, of: node, id, room: room)
         case .setxattr(let name, let value, let flags):
             try self.checkWritable()
@@ -267,14 +268,18 @@ package final class MountedSpace: Sendable {
             try self.checkWritable()
             let (entry, opened) = try self.create(name, in: node, mode: mode, flags, owner)
             let reply = FuseReply.bytes([UInt8](value: entry) + [UInt8](value: opened))
-            return self.refreshingPages(of: try self.node(entry.nodeid), entry.nodeid, then: reply)
+            return self.refreshingPages(
+                of: try self.node(entry.nodeid), entry.nodeid,
+                then: self.announcing(size: entry.attr.size, of: entry.nodeid, in: reply))
         case .read(let handle, let offset, let size):
             return .bytes(try self.read(node, id, try self.handles.file(handle), offset, min(size, Self.maxWrite)))
         case .write(let handle, let offset, let appends, let dropsPrivileges, let bytes):
-            return try self.answerWrite(of: bytes.count, to: node, by: handle) { () throws(PosixError) in
+            let reply = try self.answerWrite(of: bytes.count, to: node, by: handle) { () throws(PosixError) in
                 if dropsPrivileges { self.dropSetIDBits(of: node, id) }
                 try self.write(node, id, appends ? nil : offset, expected: offset, bytes)
             }
+            if try self.handles.file(handle).writesPages { return reply }
+            return self.announcing(size: offset &+ UInt64(bytes.count), of: id, in: reply)
         case .writeBack(let handle, let offset, let bytes):
             return try self.answerWrite(of: bytes.count, to: node, by: handle) { () throws(PosixError) in
                 try self.writeBack(node, id, offset, bytes)
