@@ -89,6 +89,31 @@ def test_a_missing_batch_and_a_corrupt_chunk_are_found_and_the_present_is_stored
         assert hole in kintsugi.refusal("backup", "verify", *target, "--replay")
         eventually("the hole in the status", lambda: not is_listed(kintsugi.status()["archive"], "photos", at))
 
+        # Later damage is mended too, although the hole still fails every test.
+        base = eventually("no base in progress", lambda: not (now := kintsugi.status()).get("running") and now)
+        for path in target[0].glob("chunks/*"):
+            path.unlink()
+        assert re.search("chunks (is|are) missing", kintsugi.refusal("backup", "verify", *target))
+        eventually("another base", lambda: kintsugi.status()["last_written"] != base["last_written"])
+        archived(kintsugi, "photos")
+        kintsugi("backup", "restore", *target, "--space", "photos", "--as", "again")
+        assert Objects(kintsugi, "again").read(REDIS) == {0, 1}
+
+
+@pytest.mark.long
+def test_a_recovered_cluster_prunes_no_corrupt_backup_of_the_lost_site(tmp_path, key):
+    target = (tmp_path / "vault", *key)
+    with one_node(tmp_path / "old", PORT) as kintsugi:
+        kintsugi("backup", "schedule", *target, "--continuous", "--every", "3s", "--keep", 2)
+        archived(kintsugi, "default")
+    manifests = [path for path in target[0].glob("backups/0*") if path.stat().st_size > 300]
+    _, receipt = run("recover", "--dir", tmp_path / "new", "--from", *target, "--accept-loss", "--stopped")
+    corrupt(manifests[0])
+    with serving(tmp_path, receipt, REDIS):
+        new, bases = Command("--connect", f"{HOST}:{REDIS}"), set()
+        eventually("several bases", lambda: bases.add(new.status().get("last_written")) or len(bases) > 4)
+    assert all(path.exists() for path in manifests)
+
 
 @pytest.mark.long
 def test_a_corrupt_batch_that_is_found_elsewhere_shows_in_the_status(tmp_path, key):

@@ -64,11 +64,13 @@ extension BackupStatus {
         return abs(Int(now) - Int(last.started)) >= (last.error == nil ? day : 3600)
     }
 
-    /// The status with a test's outcome. When an archive's test begins to fail, a base is due at once.
-    package func verified(by test: Attempt) -> BackupStatus {
+    /// The status with a test's outcome. When an archive's test fails, a base is due at once.
+    ///
+    /// - Parameter isRoutine: the schedule repeats its own test hourly, and a base each time would push the older ones out.
+    package func verified(by test: Attempt, isRoutine: Bool = false) -> BackupStatus {
         var status = self
         status.last_verified = test
-        if self.isContinuous, test.error != nil, self.last_verified?.error == nil { status.next_due = nil }
+        if self.isContinuous, test.error != nil, !(isRoutine && self.needsRepair) { status.next_due = nil }
         return status
     }
 

@@ -22,6 +22,10 @@ extension Repository {
         let members = listing.backups.filter { $0.series == series || $0.series == extras }
         let readable = try self.readable(among: members)
         var kept = Set(readable.map(\.name.id))
+        // A recovered cluster shares its series, and a corrupt manifest does not say whose it is.
+        if let owner, try owner.recoveries > 0 || self.lastHistory(of: owner.series) > 0 {
+            kept.formUnion(members.filter(\.isFinished).map(\.id))
+        }
         var horizons: [BackupID] = []
         for (history, own) in Dictionary(grouping: readable, by: { $0.manifest.history(as: $0.name) })
         where owner == nil || history == owner {

@@ -80,7 +80,7 @@ struct ArchiveKeeper: Sendable {
             self.logger.error("the test of the archive failed", metadata: ["reason": "\(error)"])
         }
         _ = try? ClusterClient(self.view(nil)).changeStatus { stored in
-            stored.schedule == schedule ? .report(stored.verified(by: attempt)) : nil
+            stored.schedule == schedule ? .report(stored.verified(by: attempt, isRoutine: true)) : nil
         }
     }
 }

@@ -52,7 +52,8 @@ final class ChunkUploader: Sendable {
         let known = self.jobs.withLock { $0.mapValues(\.end) }
         var new: [StreamID: Job] = [:]
         for stretch in stretches where known[stretch.stream] != stretch.to {
-            new[stretch.stream] = Job(end: stretch.to, chunks: try Self.chunks(in: stretch, key: key), batch: batch)
+            new[stretch.stream] = Job(
+                end: stretch.to, chunks: try Self.chunks(in: stretch.entries(key: key)), batch: batch)
         }
         let streams = Set(stretches.map(\.stream))
         defer { if !new.isEmpty { self.added.raise() } }
@@ -64,9 +65,9 @@ final class ChunkUploader: Sendable {
         }
     }
 
-    private static func chunks(in stretch: Stretch, key: HashKey) throws -> [ContentsID] {
+    static func chunks(in entries: [Entry]) -> [ContentsID] {
         var chunks: Set<Chunk> = []
-        for entry in try stretch.entries(key: key) {
+        for entry in entries {
             entry.forEachCommand { chunks.formUnion((try? FilesCommand($0))?.newChunks ?? []) }
         }
         return chunks.map(ContentsID.init)

@@ -21,23 +21,27 @@ struct HoleWatch {
         while !self.context.isCancelled {
             let bases = (self.progress.value.bases ?? []).map(\.time).sorted()
             let notes = try repository.damageNotes(of: self.context.name)
-            if (bases, notes) != audited { try self.audit(repository) }
+            if (bases, notes) != audited {
+                try self.audit(repository, hasNewDamage: !notes.allSatisfy(audited.notes.contains))
+            }
             audited = (bases, notes)
             self.context.pause(Self.interval)
         }
     }
 
-    private func audit(_ repository: Repository) throws {
+    private func audit(_ repository: Repository, hasNewDamage: Bool) throws {
         var test = BackupStatus.Attempt(
             node: self.context.node, target: self.context.schedule.target, started: secondsSince1970())
         let archive = try StoredArchive.all(in: repository).first { $0.name == self.context.name }
         let holes = try archive.map { try ArchiveAudit($0, in: repository).holes(by: Self.depth) } ?? []
         self.progress.state.withLock { $0.holes = holes }
-        guard let hole = holes.first else { return }
+        guard let hole = holes.last(where: { $0.until == nil }) ?? holes.first else { return }
+        let needsBase = hasNewDamage && hole.until == nil
         test.error = hole.description
         test.ended = secondsSince1970()
         try self.context.connect().cluster.changeStatus { stored in
-            stored.schedule == self.context.schedule && !stored.needsRepair ? .report(stored.verified(by: test)) : nil
+            stored.schedule == self.context.schedule && (needsBase || !stored.needsRepair)
+                ? .report(stored.verified(by: test)) : nil
         }
     }
 }

@@ -100,8 +100,9 @@ extension BackupCommand {
                     let corrupt = try StoredChunks(of: archive.name, in: repository).countCorrupt {
                         try progress("checking chunks", $0)
                     }
-                    if corrupt > 0 {
-                        failures.append("\(corrupt) of the chunks \(corrupt == 1 ? "is" : "are") corrupt")
+                    let missing = try archive.countMissingChunks(in: repository) { try progress("listing chunks", $0) }
+                    for (count, state) in [(corrupt, "corrupt"), (missing, "missing")] where count > 0 {
+                        failures.append("\(count) of the chunks \(count == 1 ? "is" : "are") \(state)")
                     }
                     return failures.map { "in history \(archive.name), \($0)" }
                 }
