@@ -160,8 +160,10 @@ def test_a_request_that_has_killed_two_nodes_is_refused_by_all(cluster, kind, wo
     assert cluster.deaths == {1: 1, 2: 1}
 
 
-@pytest.mark.parametrize("kind", ["database", "files"])
-def test_a_retried_write_is_refused_although_it_makes_another_command(cluster, kind):
+@pytest.mark.parametrize(("kind", "place"), [("database", 0), ("files", 0), ("files", 1), ("files", 2)])
+def test_a_retried_write_is_refused_although_it_makes_another_command(cluster, kind, place):
+    """The place counts from the leader. The last node to live gives up on its client before it crashes."""
+
     def write(node, word):
         if kind == "files":
             space.client(node).put_object(Bucket=space.name, Key=word, Body=body)
@@ -172,7 +174,7 @@ def test_a_retried_write_is_refused_although_it_makes_another_command(cluster, k
     cluster.start(*NODES)
     space, body = cluster.space(kind), os.urandom(300_000)
     with pytest.raises(FAILURES):
-        write(leader(cluster), COMMAND)
+        write((leader(cluster) - 1 + place) % 3 + 1, COMMAND)
     cluster.until("the skip", lambda: quarantine(cluster))
     cluster.serves(space)
     for node in NODES:

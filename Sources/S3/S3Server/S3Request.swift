@@ -125,7 +125,10 @@ struct S3Request {
     var identity: [UInt8] {
         var bytes = Array("\(self.method.rawValue) \(self.bucket)/".utf8) + self.key
         for name in self.parameters { bytes += Array("&\(name)=".utf8) + (self.bytes(name) ?? []) }
-        for name in ["content-length", "range", "x-amz-content-sha256", "x-amz-copy-source"] {
+        for name in [
+            "content-length", "content-md5", "range", "x-amz-checksum-crc32", "x-amz-content-sha256",
+            "x-amz-copy-source",
+        ] {
             bytes += " \(self.headers.first(name: name) ?? "")".utf8
         }
         return bytes

@@ -33,6 +33,8 @@ struct OriginStream {
         /// Leaders that went with it under way.
         var leadersLost = 0
         var answeredUnknown = false
+        /// Who got that answer, by sequence. A crash note still names them.
+        var formerClients: [UInt64: ClientID] = [:]
         /// What its commands' replies are expected to have, where they may be large.
         var replyBytes = 0
     }
@@ -71,7 +73,10 @@ struct OriginStream {
     var hasSent: Bool { self.blocks.contains(where: \.isSent) }
     var isEmpty: Bool { self.waiting.isEmpty }
     /// Who waits for this command, if it is the next to be applied; else 0.
-    func client(ofNext sequence: UInt64) -> ClientID { sequence == self.firstUnapplied ? self.waiting.first ?? 0 : 0 }
+    func client(ofNext sequence: UInt64) -> ClientID {
+        guard sequence == self.firstUnapplied, let client = self.waiting.first else { return 0 }
+        return client != 0 ? client : self.blocks.first?.formerClients[sequence] ?? 0
+    }
     /// When the oldest command arrived whose client has no answer yet.
     var waitingSince: Instant? { self.blocks.first { !$0.answeredUnknown }?.created }
     var hasAttachedReads: Bool { !self.reads.isEmpty }
@@ -252,6 +257,7 @@ struct OriginStream {
                     let at = Int(sequence - self.firstUnapplied)
                     let reads = self.takeReads(before: sequence)
                     if self.waiting[at] != 0 { body(self.waiting[at], true, reads?.commands.count ?? 0) }
+                    self.blocks[position].formerClients[sequence] = self.waiting[at]
                     self.waiting[at] = 0
                 }
             }

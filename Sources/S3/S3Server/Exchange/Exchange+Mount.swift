@@ -27,6 +27,12 @@ extension Exchange {
         guard !request.isWrite || (self.mayWrite && bucket.snapshot == 0) else { throw S3Error.accessDenied }
         if case .read(.inode) = request, bucket.snapshot != 0 { throw S3Error(.malformed) }
         if case .ask(.changes) = request, bucket.snapshot != 0 { throw S3Error(.malformed) }
+        // The headers of a mount's requests differ only in the length.
+        let identity = self.request.identity + bytes.prefix(256) + bytes.dropFirst(256).suffix(256)
+        try await self.watch("mount", identity) { try await self.answer(request, in: bucket) }
+    }
+
+    private func answer(_ request: MountRequest, in bucket: Bucket) async throws {
         var reply: FilesReply
         do {
             reply = try await self.carryOut(request.of(snapshot: bucket.snapshot), in: bucket.group)

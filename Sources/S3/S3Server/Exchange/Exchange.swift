@@ -101,11 +101,15 @@ final class Exchange {
             operation = try await self.admitPublic(to: bucket)
         }
         try self.request.checkTarget()
-        try await RequestWatch(in: self.space, user: self.key?.login?.account.name).runInTask(
-            self.request.method.rawValue, self.request.identity
-        ) {
+        if self.isMount { return try await self.serve(operation, in: bucket, of: buckets) }
+        try await self.watch(self.request.method.rawValue, self.request.identity) {
             try await self.serve(operation, in: bucket, of: buckets)
         }
+    }
+
+    /// Blames a crash on the request with this identity, and refuses it once that has happened twice.
+    func watch(_ name: String, _ identity: [UInt8], _ body: () async throws -> Void) async throws {
+        try await RequestWatch(in: self.space, user: self.key?.login?.account.name).runInTask(name, identity, body)
     }
 
     /// Verifies the signature, and that its key may use this method on the bucket.

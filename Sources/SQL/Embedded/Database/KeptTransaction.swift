@@ -126,7 +126,9 @@ extension KeptTransaction {
                 \.written, name: { printable(SQLText.quoted($0)) },
                 isSame: { "\(printable(SQLText.quoted($0))) \($1 == .null ? "IS" : "=") \($1.written)" }) + ";"
         }
-            ?? ["-- not kept: it changed the schema, or more than \(Self.maxBytes >> 20) MiB of rows"]
+            ?? [
+                "-- not kept: it changed the schema, or more than \(Self.maxBytes >> 20) MiB of rows, or the strategy is not primary-backup"
+            ]
     }
 }
 

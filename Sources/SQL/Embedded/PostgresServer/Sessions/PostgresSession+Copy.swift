@@ -1,5 +1,6 @@
 import Database
 import PostgresLanguage
+import Replication
 import SQLText
 
 /// COPY … FROM STDIN and TO STDOUT, as text, CSV and in binary.
@@ -141,6 +142,7 @@ extension PostgresSession {
             switch message.kind {
             case UInt8(ascii: "d"):
                 guard failure == nil else { continue }
+                self.transactionHash = Fingerprint(of: Self.identity(of: message.body), in: self.transactionHash).hash
                 do {
                     try isBinary ? binary.add(message.body, takeBinary) : parser.add(message.body, takeText)
                 } catch {
