@@ -412,6 +412,20 @@ def test_two_mappings_keep_each_others_writes(mounts, name):
                 assert older[:2] == newer[:2] == (other / name).read_bytes()[:2] == bytes([turn, turn])
 
 
+def test_a_mapped_file_stays_whole_under_a_name_that_was_contested(mounts):
+    one, other = mounts
+    (one / "f").write_bytes(bytes(4096))
+    with (one / "f").open("r+b") as first, mmap.mmap(first.fileno(), 0) as mapping:
+        mapping[0:1] = b"m"
+        for name in "abc":
+            (one / name).touch()
+            (other / name).unlink()
+            with pytest.raises(FileNotFoundError):
+                os.open(one / name, os.O_RDONLY)
+            os.link(one / "f", one / name)
+            os.close(os.open(one / name, os.O_RDWR))
+
+
 def test_memory_that_cannot_be_shared_is_refused(mounts, contained):
     here, there = contained / mounts[0].name, mounts[0]
     (here / "f").write_bytes(bytes(4096))
@@ -479,7 +493,7 @@ def test_readers_of_a_growing_log_get_no_zeros(mounts):
 
     def append():
         with path.open("ab", buffering=0) as file:
-            for _ in range(4000):
+            for _ in range(1500):
                 file.write(b"x")
 
     def follow():

@@ -124,10 +124,10 @@ struct KernelInodes {
         self.ids(of: node).filter { $0 != id && self.inodes[$0]?.pageWriters != 0 }
     }
 
-    /// Whether the file is open for writing, and this name has led to it all along.
-    func mayBeMapped(_ node: Node, as name: Name) -> Bool {
+    /// Whether the file is open for writing, and this name, or else any, has led to it all along.
+    func mayBeMapped(_ node: Node, as name: Name? = nil) -> Bool {
         guard let id = self.current(of: node), let inode = self.inodes[id], inode.pageWriters > 0 else { return false }
-        return inode.keptNames.contains { $0.place == name.place && $0.losses == 0 }
+        return inode.keptNames.contains { $0.place == name?.place ?? $0.place && $0.losses == 0 }
     }
 
     // MARK: Lookups

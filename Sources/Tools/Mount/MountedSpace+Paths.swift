@@ -18,7 +18,8 @@ extension MountedSpace {
     /// `RepeatedCalls` can recognize the caller.
     func give(_ node: Node, as name: Name, asked: UInt64) -> (id: UInt64, isKept: Bool) {
         let isFollowing = self.feed.isFollowing
-        let staysWhole = isFollowing && Caller.thread != 0 && self.kernel.with { $0.mayBeMapped(node, as: name) }
+        let knowsCaller = isFollowing && Caller.thread != 0
+        let staysWhole = knowsCaller && self.kernel.with { $0.mayBeMapped(node, as: name) }
         if isFollowing, !staysWhole, let id = self.kernel.with({ $0.current(of: node) }) {
             let others = (self.kernel[id]?.names ?? []).filter { !$0.isSame(as: name) }
             let moved = others.filter { self.isOtherPath($0.parent, to: name.parent) }
@@ -38,7 +39,8 @@ extension MountedSpace {
             return self.kernel.with { inodes in
                 let given = inodes.give(
                     node, as: isWatched || node.lostName < asked ? name : nil,
-                    mayKeep: mayKeep && (isWatched || !isFollowing), staysWhole: staysWhole, at: now,
+                    mayKeep: mayKeep && (isWatched || !isFollowing),
+                    staysWhole: staysWhole || knowsCaller && inodes.mayBeMapped(node), at: now,
                     newID: self.tree.newID)
                 if isWatched { inodes.watch(name, of: given.id) }
                 return given
