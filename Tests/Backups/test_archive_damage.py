@@ -111,7 +111,7 @@ def test_a_recovered_cluster_prunes_no_corrupt_backup_of_the_lost_site(tmp_path,
     corrupt(manifests[0])
     with serving(tmp_path, receipt, REDIS):
         new, bases = Command("--connect", f"{HOST}:{REDIS}"), set()
-        eventually("several bases", lambda: bases.add(new.status().get("last_written")) or len(bases) > 4)
+        eventually("several bases", lambda: bases.add(new.status().get("last_written")) or len(bases) > 7)
     assert all(path.exists() for path in manifests)
 
 

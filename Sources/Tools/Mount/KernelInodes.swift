@@ -22,7 +22,8 @@ struct KernelInodes {
             self.shownName = shownName
         }
 
-        var isInDoubt: Bool { !self.wasWatched || self.losses > 0 }
+        var wasLost: Bool { self.losses > 0 }
+        var isInDoubt: Bool { !self.wasWatched || self.wasLost }
         var notice: FuseNotice.Name { FuseNotice.Name(parent: self.parent.id, name: self.shownName) }
         fileprivate var place: Place { Place(directory: self.parent.number, shownName: self.shownName) }
 

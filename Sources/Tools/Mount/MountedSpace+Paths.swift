@@ -21,9 +21,7 @@ extension MountedSpace {
         let knowsCaller = isFollowing && Caller.thread != 0
         let staysWhole = knowsCaller && self.kernel.with { $0.mayBeMapped(node, as: name) }
         if isFollowing, !staysWhole, let id = self.kernel.with({ $0.current(of: node) }) {
-            let others = (self.kernel[id]?.names ?? []).filter { !$0.isSame(as: name) }
-            let moved = others.filter { self.isOtherPath($0.parent, to: name.parent) }
-            do throws(PosixError) { try self.confirm(moved + self.inDoubt(others), of: node) } catch {
+            do throws(PosixError) { try self.confirmNames(of: node, id, beside: name) } catch {
                 self.kernel.with { $0.retire(id) }
             }
         }
@@ -46,6 +44,15 @@ extension MountedSpace {
                 return given
             }
         }
+    }
+
+    /// They must all lead to the file at one moment. One that is renamed there and back has each of them in turn.
+    private func confirmNames(of node: Node, _ id: UInt64, beside name: Name) throws(PosixError) {
+        func others() -> [Name] { (self.kernel[id]?.names ?? []).filter { !$0.isSame(as: name) } }
+        guard case let known = others(), !known.isEmpty else { return }
+        try self.confirm(known.filter { self.isOtherPath($0.parent, to: name.parent) } + self.inDoubt(known), of: node)
+        if !self.feed.inspect({ $0.leads(name, to: node) }) { try self.confirm([name], of: node) }
+        try self.confirm(others().filter(\.wasLost), of: node)
     }
 
     /// Whether the kernel may know the directory by two paths, because it was renamed elsewhere.
