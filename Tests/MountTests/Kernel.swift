@@ -25,6 +25,8 @@ final class LocalStore: MountStore, @unchecked Sendable {
     private var unanswered: FileDescription?
     /// Runs once, before the next contents are stored.
     var beforeStore: (() -> Void)?
+    /// Runs once, between the next answer and its arrival.
+    var afterAnswer: (() -> Void)?
 
     let version: UInt16
 
@@ -76,6 +78,7 @@ final class LocalStore: MountStore, @unchecked Sendable {
         _ request: MountRequest, _ contents: [UInt8]
     ) throws(PosixError) -> (reply: FilesReply, isRepeated: Bool) {
         if request.hasContents { self.lock.withLock { self.beforeStore.take() }?() }
+        defer { self.lock.withLock { self.afterAnswer.take() }?() }
         self.lock.lock()
         defer { self.lock.unlock() }
         if let failure { throw failure }

@@ -207,6 +207,12 @@ struct PathTests {
         #expect(try self.one.find("f").nodeid != self.file)
     }
 
+    @Test func namesThatAFileHasInTurnDoNotShareAnInode() throws {
+        try self.other.rename("f", to: "g")
+        self.store.afterAnswer = { #expect(throws: Never.self) { try self.other.rename("g", to: "f") } }
+        #expect(try self.one.find("g").nodeid != self.file)
+    }
+
     @Test func theNamesOfAShortenedInodeExpire() throws {
         try self.other.resize(self.other.find("f").nodeid, 0)
         _ = try self.one.find("f")
