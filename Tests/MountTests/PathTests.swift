@@ -213,6 +213,13 @@ struct PathTests {
         #expect(try self.one.find("g").nodeid != self.file)
     }
 
+    @Test func anOpenThatOvertakesARemovalGetsNoOldSize() throws {
+        _ = try OpenFile("f", in: self.one)
+        try self.other.resize(self.other.find("f").nodeid, 5)
+        try self.one.unlink("f")
+        for _ in 0..<2 { #expect(throws: PosixError(ESTALE)) { try self.one.open(self.file, O_RDONLY) } }
+    }
+
     @Test func theNamesOfAShortenedInodeExpire() throws {
         try self.other.resize(self.other.find("f").nodeid, 0)
         _ = try self.one.find("f")

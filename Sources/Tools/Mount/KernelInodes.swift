@@ -54,6 +54,8 @@ struct KernelInodes {
         fileprivate(set) var wasMisnamed = false
         /// Until then the kernel may have yet to subtract a link that this mount has removed.
         fileprivate(set) var unlinkingUntil: Nanoseconds = 0
+        /// Until then a call can still come by a kept name that this mount has removed.
+        fileprivate var lingersUntil: Nanoseconds = 0
         /// Those that the kernel was given last.
         var permissions: Permissions?
         var size = Size.right
@@ -70,6 +72,10 @@ struct KernelInodes {
         var includedChanges: Int
 
         var keptNames: [Name] { self.names.filter(\.isKept) }
+
+        func lingersWithWrongSize(at now: Nanoseconds) -> Bool {
+            if case .wrong = self.size { now < self.lingersUntil } else { false }
+        }
 
         var isGrowingUnderReaders: Bool {
             if case .short = self.size { self.openCount > 0 && self.pageWriters == 0 } else { false }
@@ -212,6 +218,7 @@ struct KernelInodes {
                 self.departures[name.place] = (earlier + [id], now + Self.contestLength)
             }
             if new == nil { self.inodes[id]?.unlinkingUntil = now + Self.contestLength }
+            if new == nil, old.isKept { self.inodes[id]?.lingersUntil = now + Self.contestLength }
             if old.losses > 1 { self.retire(id) }
             if old.losses > 1, old.isKept {
                 self.inodes[id]?.wasMisnamed = true

@@ -88,7 +88,8 @@ extension MountedSpace {
         guard reads else { return }
         self.prepareSize(of: node, id)
         let now = self.clock.uptime()
-        if self.kernel.with({ $0.refuseForSize(id, mayHaveName: !kept.isEmpty, at: now) }) {
+        let lingers = self.kernel[id]?.lingersWithWrongSize(at: now) == true && !self.repeatedCalls.isRepeated(on: id)
+        if lingers || self.kernel.with({ $0.refuseForSize(id, mayHaveName: !kept.isEmpty, at: now) }) {
             self.notify(.attributes(node: id))
             throw PosixError(ESTALE)
         }
