@@ -234,6 +234,7 @@ package final class MountedSpace: Sendable {
         case .link(let target, let name):
             try self.checkWritable()
             let file = try self.node(target)
+            self.repeatedCalls.noteLink()
             try file.lock.withLock { () throws(PosixError) in try self.confirmPath(to: file, target) }
             return self.announcing(try self.link(file, as: name, in: node))
         case .getxattr(let name, let room): return try self.getxattr(name, of: node, id, room: room)

@@ -37,6 +37,12 @@ final class RepeatedCalls: Sendable {
         }
     }
 
+    /// The kernel ignores a failed `getattr` of a link's source, and goes on with its first attempt. A second one would
+    /// have looked the new name up.
+    func noteLink() {
+        self.attempts.withLock { if $0[Caller.thread]?.endsAtLookup == true { $0[Caller.thread] = nil } }
+    }
+
     func isRepeated(on id: UInt64) -> Bool { self.attempts.withLock { $0[Caller.thread]?.inode == id } }
 
     func end() { self.attempts.withLock { $0[Caller.thread] = nil } }
