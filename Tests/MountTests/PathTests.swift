@@ -116,6 +116,16 @@ struct PathTests {
         }
     }
 
+    @Test func aLinkIsCheckedAlthoughItsGetattrHasFailed() throws {
+        try self.rotate(to: "old", 2)
+        self.one.files.catchUp()
+        let link = [UInt8](value: self.file) + Array("g\0".utf8)
+        Caller.$thread.withValue(.max) {
+            #expect(throws: PosixError(ESTALE)) { try self.one.call(FUSE_GETATTR, self.file, []) }
+            #expect(throws: PosixError(ESTALE)) { try self.one.call(FUSE_LINK, 1, link) }
+        }
+    }
+
     @Test func anOpenDropsThePagesAndThenGivesTheSize() throws {
         try self.other.resize(self.other.find("f").nodeid, 5)
         _ = try self.one.open(self.file, O_RDONLY)
