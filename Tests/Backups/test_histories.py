@@ -41,6 +41,17 @@ def listed(target):
     return {backup["id"]: backup["history"] for backup in backups if backup["state"] == "complete"}
 
 
+def test_a_schedule_does_not_go_by_the_address_of_an_earlier_run(tmp_path, key):
+    """Until a recovered copy serves, its directory has the address of the original."""
+    with site(tmp_path / "k") as (cluster, kintsugi):
+        eventually("the saved settings", (cluster.data(1) / "serve.settings.copy").exists)
+        for path in cluster.data(1).glob("serve.settings*"):
+            path.unlink()
+        (cluster.data(1) / "serve.settings").write_text(f"redis.listen {HOST}:{COPY}\n")
+        kintsugi("backup", "schedule", tmp_path / "vault", *key, "--continuous")
+        archived(kintsugi, "default")
+
+
 def test_a_rehearsal_leaves_the_archive_of_production_alone(tmp_path, key):
     target = (tmp_path / "vault", *key)
     with site(tmp_path / "k") as (cluster, kintsugi):

@@ -61,9 +61,7 @@ extension ClusterView {
     init(dir: String?, connect: String?) throws {
         switch (dir, connect) {
         case (let dir?, nil) where LocalCluster.isNodeDirectory(dir):
-            let address = try Self.address(ofNodeIn: dir)
-            self.init(addresses: [(0, address)], access: Access(nodeDirectory: dir))
-            self.access.tls?.localHost = address.host
+            self.init(ofNodeIn: dir, listeningAt: try Self.address(ofNodeIn: dir))
         case (let dir?, nil):
             self.init(try withLocalCluster { try LocalCluster.load(dir) })
         case (nil, let connect?):
@@ -87,18 +85,24 @@ extension ClusterView {
         }
     }
 
+    init(ofNodeIn directory: String, listeningAt listener: HostPort) {
+        var address = listener
+        address.host = ["0.0.0.0": "127.0.0.1", "::": "::1"][address.host] ?? address.host
+        self.init(addresses: [(0, address)], access: Access(nodeDirectory: directory))
+        self.access.tls?.localHost = address.host
+    }
+
     /// Where the node of a data directory last served. Never a guess: another cluster may have the default port.
     private static func address(ofNodeIn directory: String) throws(CommandFailure) -> HostPort {
         let kept = KeptSettings.read(directory)
         let fallback = kept[.node].flatMap { UInt16($0) }.map { ServeCommand.defaultRedisAddress(ofNode: Int($0)) }
-        guard var address = (kept[.redisListen] ?? fallback).flatMap(HostPort.init), address.port != 0 else {
+        guard let address = (kept[.redisListen] ?? fallback).flatMap(HostPort.init), address.port != 0 else {
             throw CommandFailure(
                 code: 69,
                 message:
                     "The node of \(directory) has saved no address, which it does when it starts: use --connect HOST:PORT."
             )
         }
-        address.host = ["0.0.0.0": "127.0.0.1", "::": "::1"][address.host] ?? address.host
         return address
     }
 

@@ -226,7 +226,7 @@ struct ServeCommand: AsyncParsableCommand {
         try configuration.addTLS(settings, founding: founding)
         try configuration.addConsole(
             at: listener(.consoleListen, ConsoleOptions.portOffset), isRequired: settings.text(.consoleListen) != nil)
-        configuration.addBackupScheduler()
+        configuration.addBackupScheduler(redis: redis)
         configuration.peersElsewhere = settings.text(.peerFind).flatMap(Setting.nodes) ?? [:]
         return configuration
     }

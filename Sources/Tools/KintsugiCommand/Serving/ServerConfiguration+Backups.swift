@@ -9,13 +9,16 @@ import Telemetry
 
 extension ServerConfiguration {
     /// After `addConsole`, which makes the monitor.
-    mutating func addBackupScheduler() {
+    ///
+    /// - Parameter redis: where this node listens. Until it serves, its directory has the address of an earlier run, which in
+    ///   a recovered copy is that of the original.
+    mutating func addBackupScheduler(redis: HostPort) {
         guard let monitor = self.monitor else { return }
         let (openConsole, directory, password, hasTLS) = (self.onOpen, self.directory, self.password, self.tls != nil)
         self.onOpen = { logger in
             try await openConsole?(logger)
             BackupScheduler(monitor: monitor, logger: logger) { authority in
-                var view = try ClusterView(dir: directory, connect: nil)
+                var view = ClusterView(ofNodeIn: directory, listeningAt: redis)
                 let tls = hasTLS ? try Self.trust(directory, authority, usually: view.access.tls) : nil
                 view.access = Access(password: password, tls: tls)
                 return view
