@@ -50,6 +50,7 @@ def test_a_schedule_does_not_go_by_the_address_of_an_earlier_run(tmp_path, key):
         (cluster.data(1) / "serve.settings").write_text(f"redis.listen {HOST}:{COPY}\n")
         kintsugi("backup", "schedule", tmp_path / "vault", *key, "--continuous")
         archived(kintsugi, "default")
+        assert "no node answers" not in cluster.log(1)
 
 
 def test_a_rehearsal_leaves_the_archive_of_production_alone(tmp_path, key):
