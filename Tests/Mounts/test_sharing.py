@@ -507,6 +507,16 @@ def test_readers_of_a_growing_log_get_no_zeros(mounts):
             program.result()
 
 
+def test_the_holder_of_a_lock_reads_all_of_a_file_that_has_grown(mounts):
+    (mounts[0] / "f").touch()
+    with (mounts[0] / "f").open("r+b") as first, (mounts[1] / "f").open("r+b") as second:
+        for turn, file in enumerate([first, second] * 10):
+            fcntl.flock(file, fcntl.LOCK_EX)
+            assert os.pread(file.fileno(), 99, 0) == b"x" * turn
+            os.pwrite(file.fileno(), b"x", turn)
+            fcntl.flock(file, fcntl.LOCK_UN)
+
+
 def is_refused(file):
     try:
         os.pwrite(file.fileno(), b"x", 0)

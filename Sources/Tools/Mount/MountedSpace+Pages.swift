@@ -63,9 +63,12 @@ extension MountedSpace {
     /// 2. The reply to a `stat` overtakes both. The kernel takes its size, and only then drops the page.
     /// 3. The reader gets zeros for the line.
     ///
+    /// The notice makes the kernel ignore the reply's attributes, so this is only for a size that it gets anyway.
     /// Not for a request during which the kernel locks pages or holds back their writing.
     func announcing(size: UInt64, of id: UInt64, in reply: FuseReply) -> FuseReply {
-        guard let inode = self.kernel[id], inode.openCount > 0, inode.shortPages.lackBytes(before: size) else {
+        guard self.feed.isFollowing, let inode = self.kernel[id], inode.size.isRight, inode.openCount > 0,
+            inode.shortPages.lackBytes(before: size)
+        else {
             return reply
         }
         let reads = inode.shortPages.reads
