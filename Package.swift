@@ -41,7 +41,7 @@ let base = folder(
         layer("SQLText", []),
         layer("Digests", ["COpenSSL"]),
         layer("TLS", ["COpenSSL"]),
-        layer("Listening", ["TLS"] + nio),
+        layer("Listening", ["CKintsugi", "TLS"] + nio),
         layer("Terminal", ["ByteText"]),
         .target(name: "CKintsugi", exclude: ["commands.txt"]),
         .systemLibrary(name: "COpenSSL", providers: [.apt(["libssl-dev"])]),

@@ -49,7 +49,8 @@ final class MemoryDisk: PageDirectory {
     private(set) lazy var shelves = self.restart()
     var shelf: PageShelf { get throws { try self.shelves.shelf(of: .default) } }
 
-    var names: [String] { Array(self.files.keys) }
+    func names(_ prefix: String) -> [String] { Array(self.files.keys).filter { $0.hasPrefix(prefix) } }
+    func has(_ name: String) -> Bool { Array(self.files.keys).contains(name) }
     func read(_ name: String) -> [UInt8]? { self.files[name] }
     func replace(_ name: String, with bytes: [UInt8]) { self.files[name] = bytes }
     func remove(_ name: String) { self.files[name] = nil }

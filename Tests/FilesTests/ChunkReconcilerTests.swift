@@ -33,6 +33,8 @@ private final class Rig: ChunkInventory {
         }
     }
 
+    func changes(in group: GroupID) -> UInt64 { self.changes }
+
     func stored(in group: GroupID) -> [ChunkName]? { self.disks[3]!.sorted().map { ChunkName(writer: 1, number: $0) } }
     func lacking(_ chunks: [Chunk], in group: GroupID) -> [Chunk] {
         chunks.filter { !self.disks[3]!.contains($0.name.number) }

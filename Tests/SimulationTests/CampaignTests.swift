@@ -15,7 +15,8 @@ struct CampaignTests {
         }
         let left: Set<FaultKind> = [
             .tornSector, .deletedChunks, .disksInTurn, .drain, .audited, .rotAfterLag, .sharedTail, .pauseAtRestore,
-            .cutAtSeal, .lateGrants, .forgetfulVoter, .pauseInTurn, .readsChange,
+            .cutAtSeal, .lateGrants, .forgetfulVoter, .pauseInTurn, .readsChange, .narrowLink, .lastingSlowDisk,
+            .catchUp, .oneSickDisk, .allDisksSlow,
         ]
         #expect(seen.count == 3 * Strategy.allCases.count * (FaultKind.allCases.count - left.count))
     }

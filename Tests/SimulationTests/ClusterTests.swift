@@ -193,6 +193,8 @@ import Testing
         case .leasesFromTheAnswer: [.revocationsHold]
         case .confirmsUnsavedKeys: [.nodesShareAKey]
         case .fillsTheMargin, .remembersFullDisks: [.deletionMakesRoom]
+        case .keepsLittleLog: [.catchesUpOnce]
+        case .overlooksSickDisks: [.oneDiskStopsNothing]
         case .evictsLocally: [.equalStates]
         case .evictsChangedKeys: [.evictionsFollowPolicy]
         case .evictsByAmounts, .outrunsEviction: [.cachesStayNearLimit]

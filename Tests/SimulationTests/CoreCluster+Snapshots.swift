@@ -49,7 +49,7 @@ extension CoreCluster {
             core.snapshotDurable(group, index: file.mark.index, digest: file.digest)
         case .abandon(let group):
             self.disks[node]!.files[group]?.removeAll { !$0.isWhole }
-        case .read(let group, let index, let offset, let member, _):
+        case .read(let group, let index, let offset, let member, _, _):
             let bytes = at(group, index).map { self.disks[node]!.files[group]![$0].bytes }
             core.snapshotRead(
                 group, index: index, offset: offset, size: UInt64(bytes?.count ?? 0),

@@ -10,7 +10,8 @@ package enum AdminRequirement: Equatable, Sendable {
 extension AdminRequest {
     package var requirement: AdminRequirement {
         switch self {
-        case .status, .report, .reports, .incidents, .latestIncidents, .scrub(now: false), .space(.list), .node(.list),
+        case .status, .report, .reports, .incidents, .latestIncidents, .scrub(now: false), .space(.list), .space(.find),
+            .node(.list),
             .files(.usage):
             .anyUser
         case .backup, .space(.swap), .space(.protect): .administrator
@@ -36,6 +37,7 @@ extension AdminRequest {
     package var isAudited: Bool {
         switch self {
         case .status, .report, .reports, .incidents, .latestIncidents, .scrub(now: false), .audit, .space(.list),
+            .space(.find),
             .space(.copy),
             .node(.list), .quarantine(.list), .files(.usage), .files(.check), .files(.listKeys), .files(.listSnapshots),
             .user(.list):

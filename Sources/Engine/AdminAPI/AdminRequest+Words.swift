@@ -71,6 +71,7 @@ extension SpaceRequest {
         case ("SWAP", 2...): self = .swap(staged: Array(words.dropFirst()))
         case ("PROTECT", 2): self = .protect(name: words[1], isOn: true)
         case ("UNPROTECT", 2): self = .protect(name: words[1], isOn: false)
+        case ("LIST", 2): self = .find(name: words[1])
         case ("COPY", 2): self = .copy(name: words[1])
         case ("RECOVER", 3):
             self = .recover(name: words[1], compared: words[2].split(separator: ",").compactMap { Int($0) })
@@ -138,6 +139,7 @@ extension SpaceRequest {
         case .forceDrop(let name): ["DROP", name, "FORCE"]
         case .swap(let staged): ["SWAP"] + staged
         case .protect(let name, let isOn): [isOn ? "PROTECT" : "UNPROTECT", name]
+        case .find(let name): ["LIST", name]
         case .copy(let name): ["COPY", name]
         case .recover(let name, let compared): ["RECOVER", name, compared.map { "\($0)" }.joined(separator: ",")]
         case .skip(let name): ["SKIP", name, "ACCEPT-LOSS"]

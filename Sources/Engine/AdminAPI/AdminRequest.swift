@@ -41,6 +41,8 @@ package enum SpaceRequest: Codable, Equatable, Sendable {
     case protect(name: String, isOn: Bool)
     /// How far the asked node's copy has come.
     case copy(name: String)
+    /// As `list`, with that space alone. From release 0.9.0 on.
+    case find(name: String)
     /// Continue with the asked node's copy, which the caller has compared with those of `compared`.
     case recover(name: String, compared: [Int])
     /// Clones that node's copy of a space of kind `postgres` again.

@@ -31,12 +31,44 @@ package struct NodeStatus: Codable, Equatable, Sendable {
         @Nullable package var encrypted: Bool?
         /// Why the two nodes refuse each other's connections, if only an operator can change that.
         package var refusal: String?
+        /// Missing unless it is behind in groups that this node leads.
+        package var catch_up: CatchUp?
 
         package init(id: Int, redis: String, up: Bool, encrypted: Bool? = nil) {
             self.id = id
             self.redis = redis
             self.up = up
             self.encrypted = encrypted
+        }
+    }
+
+    package struct CatchUp: Codable, Equatable, Sendable {
+        package var spaces: Int
+        package var bytes_sent: Int
+        package var bytes_left: Int
+        /// Missing while the gap does not close.
+        package var seconds_left: Int?
+        /// Clients write too fast for it to end.
+        package var is_outrun: Bool
+
+        package init(spaces: Int, bytes_sent: Int, bytes_left: Int, seconds_left: Int?, is_outrun: Bool) {
+            self.spaces = spaces
+            self.bytes_sent = bytes_sent
+            self.bytes_left = bytes_left
+            self.seconds_left = seconds_left
+            self.is_outrun = is_outrun
+        }
+
+        /// Of one node, from all that send to it.
+        package init?(of node: Int, by statuses: [NodeStatus]) {
+            let parts = statuses.compactMap { $0.peers?.first { $0.id == node }?.catch_up }
+            guard !parts.isEmpty else { return nil }
+            let seconds = parts.compactMap(\.seconds_left)
+            func sum(_ field: (CatchUp) -> Int) -> Int { parts.reduce(0) { $0 &+ field($1) } }
+            self.init(
+                spaces: sum(\.spaces), bytes_sent: sum(\.bytes_sent), bytes_left: sum(\.bytes_left),
+                seconds_left: seconds.count == parts.count ? seconds.max() : nil,
+                is_outrun: parts.contains(where: \.is_outrun))
         }
     }
 
@@ -81,6 +113,8 @@ package struct NodeStatus: Codable, Equatable, Sendable {
     package var state: String
     /// well, or the disk's fault.
     package var disk: String?
+    /// True if the disk works, but much more slowly than its peers'. Otherwise missing.
+    package var is_disk_slow: Bool?
     package var run: UInt64?
     package var groups: [Group]
     /// All of the cluster's, including those without a copy here.

@@ -63,7 +63,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
             switch opcode {
             case .report: self.take(command)
             case .retire: self.retire(&reader)
-            case .changeGroups: self.records.apply(GroupRecords.decode(body) ?? [], at: call.time)
+            case .changeGroups: self.records.apply(GroupRecords.decode(body) ?? [], at: call.time, agreed: self.version)
             case .raise: self.raise(&reader)
             case .place: self.place(&reader)
             case .layout: self.changeLayout(&reader)
@@ -276,7 +276,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
             guard record.strategy == before else {
                 throw CatalogRefusal("its strategy is being changed already: try again when that is done")
             }
-            guard record.isComplete else {
+            guard record.isComplete(agreed: self.version) else {
                 throw CatalogRefusal(
                     "not all copies of '\(space.name)' \(CatalogRefusal.copiesBehind)",
                     formerly:
@@ -470,7 +470,9 @@ package final class CatalogMachine: StateMachine, DigestedState {
     /// What a change of leader cost: writes that had been acknowledged, or may have been.
     private func loss(_ group: GroupID, _ term: Term) -> DiagnosedFault.Loss {
         let item = self.tails.item(of: group, term)
-        let record = self.records[group].flatMap { $0.strategy.fateOfTail == .quarantined ? $0 : nil }
+        let record = self.records[group].flatMap {
+            $0.strategy.fateOfTail == .quarantined || !$0.isSettled(term) ? $0 : nil
+        }
         guard record != nil || item != nil else {
             // A change of strategy waits until all is accounted for, and a drop does not.
             return self.spaces.hasDropped(group) ? .forgotten : .none

@@ -152,7 +152,7 @@ struct LedgerRecord {
             return isSameRun && [.killed, .restarted, .stopped].contains(other.cause)
                 && self.span.starts(with: other.span) && self.span.gap(to: other.span) < .milliseconds(100)
         case .silent, .rot, .diverged, .rolledBack, .diskReadOnly, .diskError, .clock, .noAnswer, .slowLink, .chunkPort,
-            .postgresFailed, .corruptPage, .archiveGap, .restored, .halted:
+            .postgresFailed, .corruptPage, .archiveGap, .restored, .halted, .diskSlow:
             return false
         }
     }

@@ -119,8 +119,9 @@ package struct GroupRecord: Sendable, Hashable {
         self.minCopies = minCopies
     }
 
+    /// - Parameter agreed: the catalog's protocol version.
     /// - Returns: whether it took effect.
-    package mutating func apply(_ change: Change, madeOf version: UInt64) -> Bool {
+    package mutating func apply(_ change: Change, madeOf version: UInt64, agreed: UInt16 = 0) -> Bool {
         guard version == self.version else { return false }
         switch change {
         case .vacate:
@@ -141,7 +142,9 @@ package struct GroupRecord: Sendable, Hashable {
             self.history.begin(self.term, after: end.index, of: end.term)
             // Of a term that came to nothing the next one takes the place.
             for at in self.silent.indices
-            where !self.history.beginnings.contains(where: { $0.term == self.silent[at].term }) {
+            where self.silent[at].term.era == self.term.era
+                && !self.history.beginnings.contains(where: { $0.term == self.silent[at].term })
+            {
                 self.silent[at].term = self.term
             }
             if isBlind, let former { self.silent.append(Silent(term: self.term, member: former)) }
@@ -150,7 +153,8 @@ package struct GroupRecord: Sendable, Hashable {
             self.remove(lost.filter { $0 != primary.member })
         case .convert(let strategy, let primary, let end, let members):
             // Who leads a group that votes its own log says. Were it another one by now, its seal would have been answered.
-            guard strategy != self.strategy, !self.strategy.isAppointed || (primary == self.primary && self.isComplete)
+            guard strategy != self.strategy,
+                !self.strategy.isAppointed || (primary == self.primary && self.isComplete(agreed: agreed))
             else { return false }
             if !self.strategy.isAppointed {
                 self.primary = primary
@@ -221,7 +225,11 @@ package struct GroupRecord: Sendable, Hashable {
     }
 
     /// Every copy counts, and nobody comes back with more than the others know of. Where the group votes it is for its leader to say.
-    package var isComplete: Bool { self.counting == self.copies && self.silent.isEmpty }
+    /// A disk that is no copy any more will never report. It stays `silent`, so its loss stays unknown.
+    package func isComplete(agreed: UInt16) -> Bool {
+        self.counting == self.copies
+            && self.silent.allSatisfy { agreed >= Feature.slowDisks.version && !self.copies.contains($0.member) }
+    }
 
     private static let maxSilent = 16
 

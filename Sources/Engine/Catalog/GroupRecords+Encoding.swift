@@ -135,7 +135,7 @@ extension GroupRecords {
                 out.put(UInt8(record.minCopies))
                 guard
                     record.strategy.fateOfTail == .quarantined || !record.history.beginnings.isEmpty
-                        || record.former != nil
+                        || record.former != nil || !record.silent.isEmpty
                 else { return }
                 out.put(UInt8(record.history.beginnings.count))
                 for beginning in record.history.beginnings {

@@ -55,9 +55,10 @@ package struct GroupRecords: Sendable {
         self.all.place(of: group) { $0.group }
     }
 
-    package mutating func apply(_ changes: [Change], at time: WallTime) {
+    package mutating func apply(_ changes: [Change], at time: WallTime, agreed: UInt16 = 0) {
         for change in changes {
-            guard var record = self[change.group], record.apply(change.change, madeOf: change.version) else { continue }
+            guard var record = self[change.group], record.apply(change.change, madeOf: change.version, agreed: agreed)
+            else { continue }
             if case .succeed(let primary, _, _, _) = change.change, let old = self[change.group],
                 let former = old.primary?.member ?? old.former
             {

@@ -84,6 +84,7 @@ extension Incident.Cause {
         case .diskReadOnly: "read-only"
         case .diskError: "i/o error"
         case .diskStuck: "stuck disk"
+        case .diskSlow: "slow disk"
         case .clock: "wrong clock"
         case .postgresFailed: "postgres failed"
         case .corruptPage: "corrupt page"

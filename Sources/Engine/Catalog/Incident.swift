@@ -41,6 +41,8 @@ package struct Incident: Sendable, Equatable {
         case diskStuck = 35
         /// Its machine's clock is not what a majority's are.
         case clock = 36
+        /// Its disk is much slower than its peers'. From version 9 on.
+        case diskSlow = 37
         // Of its copy of a space of kind `postgres`.
         case postgresFailed = 40
         case corruptPage = 41

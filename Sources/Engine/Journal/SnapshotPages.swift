@@ -12,7 +12,9 @@ struct SnapshotDirectory: PageDirectory {
     /// (docs/decisions/0009-sockets-first.md).
     let close: @Sendable (Int32) -> Void
 
-    var names: [String] { Files.list(self.path) }
+    func names(_ prefix: String) -> [String] { Files.list(self.path, prefix: prefix) }
+    /// True in doubt: what belongs to a file that is gone is deleted.
+    func has(_ name: String) -> Bool { access(self.path + "/" + name, F_OK) == 0 || errno != ENOENT }
 
     func read(_ name: String) throws -> [UInt8]? {
         do { return try Files.read(self.path + "/" + name) } catch  where error.isOfFile { return nil }

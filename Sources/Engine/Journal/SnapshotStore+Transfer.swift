@@ -11,7 +11,7 @@ extension SnapshotStore {
 
     /// - Returns: bytes nil where they are bad, or beyond the end.
     func piece(
-        _ group: GroupID, _ index: LogIndex, at offset: UInt64, _ shelves: PageShelves
+        _ group: GroupID, _ index: LogIndex, at offset: UInt64, atMost limit: Int = .max, _ shelves: PageShelves
     ) throws(FileError) -> (bytes: [UInt8]?, size: Int) {
         let path = self.path(group, index)
         let fd = try Files.open(path, O_RDONLY)
@@ -19,14 +19,17 @@ extension SnapshotStore {
         let (end, pages) = (Files.size(fd), shelves.pages(of: group, at: index))
         let bytes =
             offset < UInt64(end)
-            ? try Files.read(fd, at: Int(offset), count: Self.pieceBytes, path: path)
-            : pages?.bytes(at: offset - UInt64(end), atMost: Self.pieceBytes)
+            ? try Files.read(fd, at: Int(offset), count: min(limit, Self.pieceBytes), path: path)
+            : pages?.bytes(at: offset - UInt64(end), atMost: min(limit, Self.pieceBytes))
         return (bytes, end + (pages?.count ?? 0) * PageName.pageBytes)
     }
 
-    func read(_ group: GroupID, _ index: LogIndex, _ offset: UInt64, _ member: MemberID, _ shelves: PageShelves) {
+    func read(
+        _ group: GroupID, _ index: LogIndex, _ offset: UInt64, atMost limit: Int, _ member: MemberID,
+        _ shelves: PageShelves
+    ) {
         var piece: (bytes: [UInt8]?, size: Int) = (nil, 0)
-        do { piece = try self.piece(group, index, at: offset, shelves) } catch {
+        do { piece = try self.piece(group, index, at: offset, atMost: limit, shelves) } catch {
             // Not now: nothing is said of the file. The core asks again in a while, or gives the transfer up.
             guard error.isOfFile else { return }
         }

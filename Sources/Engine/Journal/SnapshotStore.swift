@@ -156,8 +156,8 @@ package final class SnapshotStore: Sendable {
                 case .doubt(let group, let places, let answer): answer(shelves.doubt(places, of: group))
                 case .request(.finish(let group)): self.finish(group, &writing)
                 case .request(.abandon(let group)): Self.drop(group, &writing)
-                case .request(.read(let group, let index, let offset, let member, _)):
-                    self.read(group, index, offset, member, shelves)
+                case .request(.read(let group, let index, let offset, let member, _, let limit)):
+                    self.read(group, index, offset, atMost: limit, member, shelves)
                 case .request(.stage(let piece)):
                     if spare.take() != nil { unlink(self.sparePath) }
                     self.stage(piece, &staging, shelves)
@@ -309,7 +309,7 @@ package final class SnapshotStore: Sendable {
         _ group: GroupID, than index: LogIndex, keeping kept: [LogIndex], _ spare: inout Spare?
     ) {
         let prefix = "\(group.rawValue)-"
-        for name in Files.list(self.directory) where name.hasPrefix(prefix) && name.hasSuffix(".snapshot") {
+        for name in Files.list(self.directory, prefix: prefix) where name.hasSuffix(".snapshot") {
             if let other = LogIndex(name.dropFirst(prefix.count).dropLast(".snapshot".count)), other < index,
                 !kept.contains(other)
             {
@@ -354,7 +354,7 @@ package final class SnapshotStore: Sendable {
 
     private func setAside(_ group: GroupID, _ index: LogIndex) {
         let prefix = "\(group.rawValue)-"
-        for name in Files.list(self.directory) where name.hasPrefix(prefix) && name.hasSuffix(".diverged") {
+        for name in Files.list(self.directory, prefix: prefix) where name.hasSuffix(".diverged") {
             unlink(self.directory + "/" + name)
         }
         try? Files.rename(

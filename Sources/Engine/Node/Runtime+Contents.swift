@@ -7,6 +7,22 @@ extension Runtime {
 
     func appliedState(of group: GroupID) -> (any StateMachine)? { self.core.appliedState(of: group) }
 
+    func awaitFetch(
+        of bytes: Int, from node: NodeID, for group: GroupID, atMost limit: Nanoseconds,
+        _ body: @escaping (UInt64) -> Void
+    ) {
+        self.begin()
+        self.scheduleTurn()
+        let ticket = self.core.bulk.wantFetch(of: bytes, from: node, for: group)
+        self.when({ [core] in core.bulk.mayFetch(ticket, from: node) }, atMost: limit) { _ in body(ticket) }
+    }
+
+    func endFetch(_ ticket: UInt64, from node: NodeID, isTimed: Bool) {
+        self.begin()
+        self.scheduleTurn()
+        self.core.bulk.endFetch(ticket, from: node, isTimed: isTimed)
+    }
+
     /// The core acts on it at its next tick.
     func contentsChanged(_ progress: ContentsProgress, of group: GroupID) {
         self.core.contentsChanged(progress, of: group)

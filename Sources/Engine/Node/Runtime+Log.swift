@@ -155,6 +155,8 @@ extension Runtime {
                 metadata: self.about(group, ["index": "\(index)"]))
         case .bansChanged(let bans):
             self.logger.notice("requests that have crashed nodes are refused", metadata: ["requests": "\(bans.count)"])
+        case .diskSlow(true): self.logger.warning("the disk is much slower than the other nodes': they take over")
+        case .diskSlow(false): self.logger.notice("the disk is no longer slow")
         case .diskRecovered:
             self.logger.notice("the disk is healthy again")
         case .diverged(let group, let index, let node):

@@ -8,7 +8,7 @@ import Replication
 
 extension Runtime {
     func perform(_ request: SnapshotRequest) {
-        guard case .read(_, _, _, _, let delay) = request, delay > 0 else { return self.snapshots.submit(request) }
+        guard case .read(_, _, _, _, let delay, _) = request, delay > 0 else { return self.snapshots.submit(request) }
         self.loop.scheduleTask(in: .nanoseconds(Int64(delay))) { [snapshots] in snapshots.submit(request) }
     }
 

@@ -64,6 +64,12 @@ extension Runtime: SpaceDirectory {
 
     func mayLoseWrites(_ group: GroupID) -> Bool { self.core.mayLoseWrites(group) }
 
+    func groups(of kind: SpaceKind) -> [(name: String, group: GroupID)] {
+        self.core.spaces.lazy.filter { $0.kind == kind }.map { (name: $0.name, group: $0.group.id) }.sorted {
+            $0.name < $1.name
+        }
+    }
+
     func names(of kind: SpaceKind) -> [String] {
         self.core.spaces.filter { $0.kind == kind }.map(\.name).sorted()
     }
@@ -149,6 +155,6 @@ extension Runtime: SpaceDirectory {
 extension Runtime {
     /// What a group is called: its space's name.
     func name(of group: GroupID) -> String {
-        self.core.spaces.first { $0.group.id == group }?.name ?? "\(group)"
+        self.core.space(of: group)?.name ?? "\(group)"
     }
 }

@@ -150,6 +150,8 @@ final class Runtime {
         core.memoryCeiling = parts.configuration.memoryCeiling
         core.leaseLength = ReadLease.standardLength
         core.zone = parts.configuration.zone
+        core.failoverAfter = .milliseconds(UInt64(parts.configuration.failoverAfterMilliseconds))
+        core.maxRebuildRate = parts.configuration.maxRebuildRate
         core.balance = BalanceRules(patience: .milliseconds(UInt64(parts.configuration.balanceAfterMilliseconds)))
         if parts.configuration.replaceAfterMilliseconds > 0 {
             core.replaceAfter = .milliseconds(UInt64(parts.configuration.replaceAfterMilliseconds))
@@ -166,6 +168,8 @@ final class Runtime {
         self.core.room = parts.room
         self.transport = PeerTransport(loop: loop, local: parts.local, peers: parts.peers, logger: parts.logger)
         self.releases[parts.identity.node] = parts.configuration.release
+        // The kernel repeats at doubling intervals, so a paused machine's first answer can come twice as late.
+        self.transport.maxUnacknowledgedMilliseconds += 2 * parts.configuration.failoverAfterMilliseconds
         self.transport.setDelegate(self)
         self.attach(parts.services)
     }

@@ -51,6 +51,10 @@ package struct ServerConfiguration: Sendable {
     package var zone = Zone.unnamed
     /// For how long nodes must be well before leaders or copies move to them.
     package var balanceAfterMilliseconds = 30_000
+    /// The least time for which a silent node is waited for.
+    package var failoverAfterMilliseconds = 0
+    /// Bytes a second between two nodes.
+    package var maxRebuildRate: Int?
     /// Within which everything at rest is read once; 0: only on demand.
     package var scrubIntervalMilliseconds: Int
     /// trace, debug, info, notice, warning, error, critical.

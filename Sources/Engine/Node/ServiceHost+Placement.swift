@@ -3,6 +3,9 @@ package import NodeCore
 package import Replication
 
 extension ServiceHost {
+    /// Otherwise every node has a copy of every space.
+    package var hasPlacedSpaces: Bool { self.node.core.hasPlacedSpaces }
+
     /// The shards of each sharded cache, in the order of their slots.
     package var shardedCaches: [[Space]] {
         self.node.core.spaces.filter { $0.shard != nil && !$0.isHidden }.map(self.node.core.parts)

@@ -71,7 +71,7 @@ package struct ServiceHost {
     package func supports(_ feature: Feature) -> Bool { self.node.core.supports(feature) }
     package func hasAgreed(on feature: Feature) -> Bool { self.node.core.hasAgreed(on: feature) }
     package var peakMemory: Int { self.node.core.peakMemory }
-    package var isDiskWell: Bool { self.node.core.disk.isWell }
+    package var isDiskWell: Bool { self.node.core.disk.isWell && !self.node.core.hasOnlySlowDisk }
     package var metrics: NodeMetrics { self.node.metrics }
     /// Lines of the form `name:value`.
     package var scrubLines: [String] { self.node.scrubLines }

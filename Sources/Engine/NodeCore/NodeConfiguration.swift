@@ -93,6 +93,10 @@ package struct NodeConfiguration: Sendable {
     /// The system group's leader replaces a primary that it alone has not reached for so long, plus some round trips.
     package var primaryTimeout: Nanoseconds = .milliseconds(1500)
 
+    /// A peer that is silent, or does not answer, is waited for at least so long.
+    package var failoverAfter: Nanoseconds = 0
+    /// Bytes of snapshots, chunks and clones that go from one node to another in a second.
+    package var maxRebuildRate: Int?
     /// The same on all nodes. With 0 this one neither takes nor grants a `ReadLease`.
     package var leaseLength: Nanoseconds = 0
 

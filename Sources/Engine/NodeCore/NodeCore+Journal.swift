@@ -58,6 +58,7 @@ extension NodeCore {
     /// times what is in them.
     package func journalCompleted(_ ticket: UInt64, bytes: Int) {
         self.journal.wrote(bytes, now: self.now)
+        self.noteSync(of: bytes)
         defer { self.rotJournalled(ticket) }
         while let first = self.journal.takeCompleted(through: ticket) {
             for mark in first.marks {

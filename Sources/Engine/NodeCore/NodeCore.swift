@@ -43,7 +43,7 @@ package final class NodeCore {
     var recovered: [GroupID: RecoveredGroup] = [:]
     /// What `groups` and `guests` follow.
     var followed = CatalogSeen()
-    var hasPlacedSpaces = false
+    package internal(set) var hasPlacedSpaces = false
     /// Kept here, because a shard's state may be made anew while the catalog's is.
     var slots: [GroupID: Range<Int>] = [:]
     var givenUpCopies = GivenUpCopies()
@@ -90,6 +90,11 @@ package final class NodeCore {
     var isolation = Isolation()
     /// Age of this node's oldest unfinished sync, at the last look.
     var ownSyncAge: Nanoseconds = 0
+    var ownSyncTime = SyncTime()
+    /// How long the quickest majority of the disks take for a sync, at the last tick. Waits for a disk follow it.
+    var syncTime: Nanoseconds = 0
+    package internal(set) var slowDisk = SlowDiskWatch()
+    package private(set) lazy var bulk: BulkTraffic = BulkTraffic(in: self)
     package internal(set) var disk = DiskHealth()
     package internal(set) var lacksFreeSpace = false
     var hadFreeSpaceAt: Instant
@@ -186,12 +191,14 @@ package final class NodeCore {
     package func tick() {
         self.takeOffPause()
         self.superviseAnswers()
+        self.superviseSyncs()
         self.superviseContents()
         self.superviseOutage()
         self.ticks &+= 1
         for group in self.groups where self.isDueForTick(group) {
             group.isDue = true
             group.replica.roundTrip = self.roundTrip
+            group.replica.syncTime = self.syncTime
             if let deadline = group.replica.deadline, deadline <= self.now {
                 group.replica.wake(now: self.now, into: &group.effects)
             }
@@ -237,6 +244,7 @@ package final class NodeCore {
         self.tickIncidents()
         self.reportTails()
         self.copyTails()
+        self.bulk.tick()
         #if DEBUG
             self.clients.checkInvariants()
         #endif
@@ -275,6 +283,7 @@ package final class NodeCore {
         self.admitQueued()
         self.considerWaits()
         self.settleRuns()
+        self.bulk.endTurn()
         self.gatherJournal()
         self.awaitAnswers()
         if self.isStopping { self.continueStop() }
@@ -304,7 +313,13 @@ package final class NodeCore {
         if group.appliedIndex > applied, group.awaitsRoom || group.evicts, group.isLeader {
             self.effects.wantsTurn = true
         }
+        if group.id == .system {
+            self.slowDisk.applied(before: group.origin.isEmpty ? .max : group.origin.firstUnapplied, now: self.now)
+        }
         self.giveTurns(in: group)
+        if group.isBucket, case let shown = group.isSound ? group.appliedIndex : nil, shown != group.shownIndex {
+            (group.shownIndex, self.contents.hasApplied) = (shown, true)
+        }
         self.serveReads(group)
         self.pumpCheckpoint(group)
         if let host = group.host {
@@ -345,6 +360,8 @@ package final class NodeCore {
         }
         for member in group.effects.snapshotsNeeded { self.beginSending(group, to: member, isBehind: true) }
         group.effects.snapshotsNeeded.empty()
+        for member in group.effects.backlogs { self.bulk.want(.log(group.id), of: group.id, to: member.node) }
+        group.effects.backlogs.empty()
     }
 
     /// Finds a group, and schedules it for this turn. O(log groups).

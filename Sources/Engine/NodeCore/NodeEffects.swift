@@ -149,6 +149,8 @@ package enum NodeEvent: Sendable {
     /// Our own disk.
     case diskFailed(DiskHealth.Fault)
     case diskRecovered
+    /// This node's disk has become much slower than its peers', or is so no longer.
+    case diskSlow(Bool)
     /// This machine's clock is so far ahead of a majority's, in nanoseconds; nil: it is right again.
     case clock(ahead: Int64?)
     /// A snapshot file of this node is bad.

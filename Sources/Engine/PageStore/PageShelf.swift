@@ -3,7 +3,9 @@ package import Replication
 
 /// The directory of a node's snapshots.
 package protocol PageDirectory {
-    var names: [String] { get }
+    /// Those that begin with the prefix.
+    func names(_ prefix: String) -> [String]
+    func has(_ name: String) -> Bool
     /// Nil: it is gone, or the disk cannot read it. Throws where the system could not look.
     func read(_ name: String) throws -> [UInt8]?
     /// Both are durable when they return.
@@ -62,7 +64,7 @@ package final class PageShelves {
     }
 
     private func hasHeap(_ group: GroupID) -> Bool {
-        self.shelves[group] != nil || self.directory.names.contains(PageList.heapName(group))
+        self.shelves[group] != nil || self.directory.has(PageList.heapName(group))
     }
 }
 
@@ -100,7 +102,7 @@ package final class PageShelf {
         self.key = key
         self.heap = PageHeap(try directory.open(PageList.heapName(group)))
         let prefix = "\(group.rawValue)-"
-        for name in directory.names where name.hasPrefix(prefix) && name.hasSuffix(".slots") {
+        for name in directory.names(prefix) where name.hasSuffix(".slots") {
             guard let index = LogIndex(name.dropFirst(prefix.count).dropLast(".slots".count)) else { continue }
             self.filed[index] = Filed(slots: try directory.read(name).flatMap { try? PageList.read($0).slots } ?? [])
         }
@@ -168,8 +170,7 @@ package final class PageShelf {
     /// 1. A snapshot's files are removed, and its slots written over. The power goes, and the files are back.
     /// 2. The next checkpoint finds a page's name in them, and would take that slot for it.
     fileprivate func tidy() throws {
-        let names = self.directory.names
-        for index in self.filed.keys.sorted() where !names.contains(SnapshotFormat.name(self.group, index)) {
+        for index in self.filed.keys.sorted() where !self.directory.has(SnapshotFormat.name(self.group, index)) {
             try self.directory.remove(PageList.slotsName(self.group, index))
             self.filed[index] = nil
         }

@@ -15,7 +15,7 @@ package enum SnapshotRequest: Sendable {
     case abandon(GroupID)
     /// Read a stretch of a finished file for a peer: answered by `read`.
     /// `delay`: the shell waits this long first.
-    case read(GroupID, index: LogIndex, offset: UInt64, to: MemberID, delay: Nanoseconds = 0)
+    case read(GroupID, index: LogIndex, offset: UInt64, to: MemberID, delay: Nanoseconds = 0, atMost: Int = .max)
     /// Append a received stretch to a file that is not yet whole: answered by `staged`.
     case stage(SnapshotPiece)
     /// Read all blocks of the finished file of this very snapshot: each answered by `loaded`; with a failure

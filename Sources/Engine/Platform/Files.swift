@@ -171,7 +171,9 @@ package enum Files {
     }
 
     /// Names in a directory, sorted; empty where it cannot be read.
-    package static func list(_ path: String) -> [String] { (try? Self.names(in: path)) ?? [] }
+    package static func list(_ path: String, prefix: String = "") -> [String] {
+        (try? Self.names(in: path, prefix: prefix)) ?? []
+    }
 
     /// What is in a directory, and in those within it, that this process may not read and write.
     ///
@@ -194,7 +196,7 @@ package enum Files {
     }
 
     /// Names in a directory, sorted.
-    package static func names(in path: String) throws(FileError) -> [String] {
+    package static func names(in path: String, prefix: String = "") throws(FileError) -> [String] {
         guard let directory = opendir(path) else { throw FileError(call: "opendir", path: path, code: errno) }
         defer { closedir(directory) }
         var names: [String] = []
@@ -202,9 +204,11 @@ package enum Files {
             errno = 0
             guard let entry = readdir(directory) else { break }
             let name = withUnsafePointer(to: &entry.pointee.d_name) {
-                $0.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
+                $0.withMemoryRebound(to: CChar.self, capacity: 256) {
+                    strncmp($0, prefix, prefix.utf8.count) == 0 ? String(cString: $0) : nil
+                }
             }
-            if name != ".", name != ".." { names.append(name) }
+            if let name, name != ".", name != ".." { names.append(name) }
         }
         guard errno == 0 else { throw FileError(call: "readdir", path: path, code: errno) }
         return names.sorted()

@@ -1,5 +1,5 @@
 /// What a node's core tells the service that keeps a space's contents beside the log.
-package struct ContentsView: Sendable {
+package struct ContentsView: Equatable, Sendable {
     /// Grows whenever the node has to show that it holds everything that is named.
     package var round: UInt64
     /// The voters of the cluster, and a number that grows with each change of them.

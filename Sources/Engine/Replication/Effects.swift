@@ -14,6 +14,8 @@ public struct Effects: ~Copyable {
     public var failedReads: [UInt64] = []
     /// Peers whose next entry is gone from the log: to be sent a snapshot.
     public var snapshotsNeeded: [MemberID] = []
+    /// Peers that wait for `Replica.sendBacklog`.
+    package var backlogs: [MemberID] = []
     /// A peer of the same term showed another entry where this log has one: one of the two is damaged.
     public var divergences: [(index: LogIndex, with: MemberID)] = []
     /// Holes that have their entry again, by the number of their payload's bytes. Durable with this turn's writes.

@@ -58,6 +58,8 @@ package enum Feature: Sendable {
     case histories
     /// A mount's request names the bucket that it was meant for, and its edits drop checksums that they outdate.
     case boundMounts
+    /// Nodes tell each other of a slow disk, and the ledger records it. A change of strategy waits for no retired disk.
+    case slowDisks
 
     /// The protocol version that introduced it.
     @inlinable
@@ -76,7 +78,7 @@ package enum Feature: Sendable {
             .chunkRooms, .relocations, .archives, .authority, .redis74, .orderedDefinitions, .emptyRecovery,
             .postgresRoles, .readLeases, .mountFeed, .agreeingFiles:
             8
-        case .crashContainment, .meteredScripts, .histories, .boundMounts: 9
+        case .crashContainment, .meteredScripts, .histories, .boundMounts, .slowDisks: 9
         }
     }
 }

@@ -38,6 +38,8 @@ struct Progress {
     var holdsUpSince: Instant?
     /// The last sign of movement, or when the first append under way left.
     var lastProgress = Instant(nanoseconds: 0)
+    /// When it was last asked whether it has the appends under way.
+    var askedAt = Instant(nanoseconds: 0)
 
     init(member: MemberID, next: LogIndex, isConnected: Bool) {
         self.member = member
@@ -45,6 +47,7 @@ struct Progress {
         self.isConnected = isConnected
     }
 
+    var silentSince: Instant { max(self.lastProgress, self.askedAt) }
     var awaitsSnapshot: Bool { self.state == .snapshot }
 
     mutating func probe(from next: LogIndex) {

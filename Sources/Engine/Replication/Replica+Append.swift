@@ -34,11 +34,12 @@ extension Replica {
             self.round += 1
             self.sendEmpty(to: at, into: &effects)
         case .replicate:
-            while self.peers[at].next <= self.log.lastIndex, self.restsUntil(at) == nil,
-                self.peers[at].inflight.count < self.configuration.maxInflightAppends,
-                self.peers[at].inflightBytes < self.configuration.maxInflightBytes
-            {
-                self.sendEntries(to: at, now: now, into: &effects)
+            while self.maySendEntries(to: at) {
+                if self.configuration.pacesBacklog, self.peers[at].next <= self.agreedIndex {
+                    effects.backlogs.append(self.peers[at].member)
+                    break
+                }
+                self.sendEntries(to: at, atMost: self.configuration.maxAppendBytes, now: now, into: &effects)
             }
             let commit = min(self.commitIndex, self.peers[at].next - 1)
             // What is agreed goes with whatever is said; alone only when nothing more is to come.
@@ -49,12 +50,43 @@ extension Replica {
         }
     }
 
-    private mutating func sendEntries(to at: Int, now: Instant, into effects: inout Effects) {
+    private func maySendEntries(to at: Int) -> Bool {
+        self.peers[at].next <= self.log.lastIndex && self.restsUntil(at) == nil
+            && self.peers[at].inflight.count < self.configuration.maxInflightAppends
+            && self.peers[at].inflightBytes < self.configuration.maxInflightBytes
+    }
+
+    /// Sends a peer in `Effects.backlogs` its next entries, up to the one that reaches the limit. Returns their bytes.
+    package mutating func sendBacklog(to member: MemberID, atMost limit: Int, now: Instant, into effects: inout Effects)
+        -> Int
+    {
+        guard self.role == .leader, !self.isRecovering, let at = self.peers.firstIndex(where: { $0.member == member }),
+            self.peers[at].state == .replicate, self.peers[at].next > self.log.baseIndex, self.maySendEntries(to: at)
+        else { return 0 }
+        let before = self.peers[at].inflightBytes
+        self.sendEntries(to: at, atMost: limit, now: now, into: &effects)
+        self.sendAppends(to: at, now: now, into: &effects)
+        return self.peers[at].inflightBytes - before
+    }
+
+    /// At the leader: the member has yet to be sent a snapshot, or entries that are agreed.
+    package func isBehind(_ member: MemberID) -> Bool {
+        self.role == .leader
+            && self.peers.contains { $0.member == member && ($0.awaitsSnapshot || $0.next <= self.agreedIndex) }
+    }
+
+    /// Of the log, taking all entries for equal. O(1).
+    package func estimatedBytes(after index: LogIndex) -> Int {
+        let (base, last) = (self.log.baseIndex, self.log.lastIndex)
+        return self.logBytes / max(1, Int(last - base)) * Int(last - min(last, max(index, base)))
+    }
+
+    private mutating func sendEntries(to at: Int, atMost limit: Int, now: Instant, into effects: inout Effects) {
         let first = self.peers[at].next
         var entries: [Entry] = []
         var bytes = 0
         var index = first
-        while index <= self.log.lastIndex, entries.isEmpty || bytes < self.configuration.maxAppendBytes {
+        while index <= self.log.lastIndex, entries.isEmpty || bytes < limit {
             let entry = self.log.entry(at: index)
             entries.append(entry)
             bytes += entry.payload.count + 128

@@ -112,7 +112,7 @@ extension Replica {
             self.becomeFollower(of: nil, term: self.term, now: now, into: &effects)
             return
         }
-        if let transfer = self.transfer, now >= transfer.deadline {
+        if let transfer = self.transfer, now >= transfer.deadline + self.timeForSyncs {
             // It may be as sick as we are: next time another one is asked, where there is one.
             self.lastFailedSuccessor = transfer.to
             self.transfer = nil
@@ -120,7 +120,13 @@ extension Replica {
         let resendAfter = self.resendAfter
         for at in self.peers.indices where self.peers[at].isConnected {
             let waits = self.peers[at].isProbing || !self.peers[at].inflight.isEmpty
-            guard waits, now >= self.peers[at].lastProgress + resendAfter else { continue }
+            guard waits, now >= self.peers[at].silentSince + resendAfter else { continue }
+            guard self.peers[at].isProbing else {
+                // The link or the peer's disk may be slow. An empty append follows them, which the peer rejects if they are lost.
+                self.peers[at].askedAt = now
+                self.round += 1
+                continue
+            }
             self.probeAnew(at)
             self.peers[at].lastProgress = now
         }

@@ -1,7 +1,7 @@
 /// Whether a replica would lead.
 public enum Readiness: UInt8, Sendable, Comparable, BitwiseCopyable {
     case ready = 1
-    /// It has nothing to serve from, or holes in its log: better than none.
+    /// It has nothing to serve from, holes in its log or a slow disk: better than none.
     case reluctant = 2
     /// Its disk is sick, or it does not know who the members are: it does not stand.
     case unable = 3
@@ -21,7 +21,7 @@ public enum Readiness: UInt8, Sendable, Comparable, BitwiseCopyable {
 extension Replica {
     var readiness: Readiness {
         if self.fitness != .fit || self.isMembershipHidden { return .unable }
-        return self.isReluctant || !self.isWhole ? .reluctant : .ready
+        return self.isReluctant || self.isSlow || !self.isWhole ? .reluctant : .ready
     }
 
     /// Tells the leader what has changed since it was told. Sent at once, and not with what waits for the disk, so that it
@@ -46,6 +46,11 @@ extension Replica {
     /// At the leader: whether the member is connected, and has not said that it is unready.
     package func isReadyToLead(_ member: MemberID) -> Bool {
         self.peers.contains { $0.member == member && $0.isConnected && $0.readiness == .ready }
+    }
+
+    /// At the leader: the member has said that its disk takes no entries.
+    package func cannotWrite(_ member: MemberID) -> Bool {
+        self.peers.contains { $0.member == member && $0.readiness == .unable }
     }
 
     /// The voter to hand over to: the one that is named, or, of those within reach that would do better, the one with the

@@ -7,5 +7,8 @@ extension Replica {
     /// A primary's confirmation may wait for an earlier one, and each takes up to three round trips.
     var resendAfter: Nanoseconds { max(self.configuration.resendAfter, 8 * self.roundTrip) }
 
+    /// A vote takes a sync on each side, and each may wait behind another.
+    var timeForSyncs: Nanoseconds { 4 * self.syncTime }
+
     var heldVote: Nanoseconds { max(self.configuration.heldVote, self.roundTrip) }
 }

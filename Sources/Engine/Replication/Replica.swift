@@ -8,13 +8,15 @@ public struct ReplicaConfiguration: Sendable {
     public var seed: UInt64
     /// While no trusted leader is known, a candidacy begins after a time drawn from [this, twice this).
     public var electionTimeout: Nanoseconds = .milliseconds(300)
-    /// Appends without an answer for this long are sent again.
+    /// A peer that leaves appends without an answer for this long is asked whether it has them.
     public var resendAfter: Nanoseconds = .seconds(1)
     /// How long a candidate's request waits for this replica to come to suspect the leader too.
     public var heldVote: Nanoseconds = .milliseconds(100)
     public var maxInflightAppends = 256
     public var maxInflightBytes = 8 << 20
     public var maxAppendBytes = 1 << 20
+    /// Entries that are agreed already go to a peer only by `sendBacklog`.
+    package var pacesBacklog = false
     /// Proposals beyond this many bytes not yet committed are refused.
     public var maxUncommittedBytes = 64 << 20
     /// A replica on a sick disk takes in entries up to so many bytes. Its leader waits then.
@@ -94,6 +96,10 @@ public struct Replica: ~Copyable {
 
     /// The longest round trip to a reachable node, as the node measures it.
     package var roundTrip: Nanoseconds = 0
+    /// How long the disks of a majority of the nodes take for a sync, if that is noteworthy.
+    package var syncTime: Nanoseconds = 0
+    /// Its own disk is much slower: any other replica would lead better.
+    package var isSlow = false
 
     var random: Random
     var hardStateVersion: UInt64 = 0
@@ -287,7 +293,7 @@ public struct Replica: ~Copyable {
 
     /// The earliest instant at which time alone changes something; nil where nothing is waited for.
     public var deadline: Instant? {
-        var earliest = self.role == .leader ? nil : self.electionDeadline
+        var earliest = self.role == .leader ? nil : self.electionDeadline.map { $0 + self.timeForSyncs }
         func consider(_ instant: Instant) { earliest = min(earliest ?? instant, instant) }
         if !self.log.isWhole { consider(self.filling.deadline) }
         for request in self.held { consider(request.until) }
@@ -295,13 +301,13 @@ public struct Replica: ~Copyable {
         if self.isVacant, let toldStanding { consider(toldStanding.at + Self.standingInterval) }
         if self.role == .leader {
             if let quorumLostAt { consider(quorumLostAt + self.electionTimeout) }
-            if let transfer { consider(transfer.deadline) }
+            if let transfer { consider(transfer.deadline + self.timeForSyncs) }
             if let question { consider(question.asked + self.resendAfter) }
             if !self.readsOfRound.isEmpty, self.strategy.authority == .vote {
                 consider(self.roundStarted + self.resendAfter)
             }
             for peer in self.peers where peer.isConnected && (peer.isProbing || !peer.inflight.isEmpty) {
-                consider(peer.lastProgress + self.resendAfter)
+                consider(peer.silentSince + self.resendAfter)
             }
             if self.strategy.fateOfTail == .quarantined {
                 for at in self.peers.indices where self.peers[at].isConnected && self.peers[at].state == .replicate {
@@ -370,7 +376,7 @@ public struct Replica: ~Copyable {
         self.releaseHeld(now: now, into: &effects)
         if self.role == .leader {
             self.superviseLeadership(now: now, into: &effects)
-        } else if let deadline = self.electionDeadline, now >= deadline {
+        } else if let deadline = self.electionDeadline, now >= deadline + self.timeForSyncs {
             self.beginCandidacy(now: now, into: &effects)
         }
     }

@@ -31,6 +31,7 @@ package protocol SpaceDirectory: AnyObject {
     func catchUp(_ answer: @escaping (Bool) -> Void)
     /// Sorted.
     func names(of kind: SpaceKind) -> [String]
+    func groups(of kind: SpaceKind) -> [(name: String, group: GroupID)]
     /// Answers once the space serves, or with one sentence that says why there is none.
     func create(_ name: String, _ kind: SpaceKind, _ answer: @escaping (Result<GroupID, SpaceRefusal>) -> Void)
     func drop(_ name: String, _ kind: SpaceKind, _ answer: @escaping (SpaceRefusal?) -> Void)
@@ -48,6 +49,13 @@ package protocol SpaceDirectory: AnyObject {
     func appliedState(of group: GroupID) -> (any StateMachine)?
     func contentsChanged(_ progress: ContentsProgress, of group: GroupID)
     func probedChunkPort(of node: NodeID, isOpen: Bool)
+    /// Calls `body` when it is a rebuild's turn to fetch so many bytes from the node, or at the limit. It gets a ticket for
+    /// `endFetch`.
+    func awaitFetch(
+        of bytes: Int, from node: NodeID, for group: GroupID, atMost limit: Nanoseconds,
+        _ body: @escaping (UInt64) -> Void)
+    /// - Parameter isTimed: the bytes have taken from their turn until now.
+    func endFetch(_ ticket: UInt64, from node: NodeID, isTimed: Bool)
     /// Calls `body` with whether the condition was met in time: at once, or at the end of a turn. Never after the node's end.
     func when(_ isMet: @escaping () -> Bool, atMost limit: Nanoseconds, _ body: @escaping (Bool) -> Void)
 }
@@ -59,6 +67,14 @@ extension SpaceDirectory {
     package func contentsChanged(_ progress: ContentsProgress, of group: GroupID) {}
     package func probedChunkPort(of node: NodeID, isOpen: Bool) {}
 
+    package func groups(of kind: SpaceKind) -> [(name: String, group: GroupID)] {
+        self.names(of: kind).compactMap { name in self.group(of: name, kind).map { (name, $0) } }
+    }
+    package func awaitFetch(
+        of bytes: Int, from node: NodeID, for group: GroupID, atMost limit: Nanoseconds,
+        _ body: @escaping (UInt64) -> Void
+    ) { body(0) }
+    package func endFetch(_ ticket: UInt64, from node: NodeID, isTimed: Bool) {}
     /// A directory without turns has nothing to wait for.
     package func when(_ isMet: @escaping () -> Bool, atMost limit: Nanoseconds, _ body: @escaping (Bool) -> Void) {
         body(isMet())

@@ -1,4 +1,3 @@
-import CKintsugi
 import Digests
 import Formats
 import Glibc
@@ -67,19 +66,9 @@ final class PeerLink: ChannelInboundHandler {
         self.close()
     }
 
-    /// Whether the kernel has begun to repeat what was sent, as nobody acknowledges it; and the bytes that have arrived so far,
-    /// there and here.
-    var progress: (repeats: Bool, bytes: UInt64) {
-        guard let options = self.context?.channel as? any SocketOptionProvider else { return (false, 0) }
-        var progress = (repeats: false, bytes: UInt64(0))
-        let information: EventLoopFuture<kintsugi_tcp_info> = options.unsafeGetSocketOption(
-            level: .tcp, name: NIOBSDSocket.Option(rawValue: TCP_INFO))
-        // On the loop the answer is there at once.
-        information.assumeIsolated().whenSuccess {
-            progress = ($0.retransmits > 0, $0.bytes_acked &+ $0.bytes_received)
-        }
-        return progress
-    }
+    var progress: SocketProgress { self.context.map { SocketProgress(of: $0.channel) } ?? SocketProgress() }
+    /// A frame has begun to arrive.
+    var isMidFrame: Bool { self.input.readableBytes > 0 }
 
     // MARK: Channel
 

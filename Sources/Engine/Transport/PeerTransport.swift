@@ -94,7 +94,7 @@ package final class PeerTransport {
     static let maxOutboxBytes = 64 << 20
     /// What was sent and is not acknowledged for so long ends the connection. Without it the kernel goes on for a quarter of
     /// an hour, at longer and longer intervals, so that after a cut a node stayed out about as long again.
-    static let maxUnacknowledged = 2000
+    package var maxUnacknowledgedMilliseconds = 2000
     /// How often connections are looked at, and names looked up again.
     static let supervision = Nanoseconds.milliseconds(50)
     /// A node that is refused dials again each second.
@@ -123,8 +123,8 @@ package final class PeerTransport {
         var linkedAt = Instant(nanoseconds: 0)
         /// Since when the kernel repeats what was sent on `link`, and nothing of it arrives.
         var repeatsSince: Instant?
-        /// That had gone over `link`, both ways, at the last look.
-        var bytesMoved: UInt64 = 0
+        /// Of `link`, at the last look.
+        var progress = SocketProgress()
         var outbox: [UInt8] = []
         var lastRefusal: HandshakeRefusal?
         var refusedAt = Instant(nanoseconds: 0)
@@ -158,7 +158,7 @@ package final class PeerTransport {
             .childChannelOption(
                 .recvAllocator, value: AdaptiveRecvByteBufferAllocator(minimum: 4096, initial: 65536, maximum: 1 << 20)
             )
-            .childChannelOption(Self.userTimeout, value: Self.maxUnacknowledged)
+            .childChannelOption(Self.userTimeout, value: SocketOptionValue(self.maxUnacknowledgedMilliseconds))
             .serverChannelInitializer { channel in channel.eventLoop.makeCompletedFuture { try channel.closeOnExec() } }
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
@@ -268,11 +268,16 @@ package final class PeerTransport {
             if self.peers[at].isNamed, now - self.peers[at].lookedUpAt >= Self.lookUps {
                 self.lookUp(at)
             }
-            guard let progress = self.peers[at].link?.progress else { continue }
-            if progress.bytes &- self.peers[at].bytesMoved >= Self.busyBytes {
+            guard let link = self.peers[at].link else { continue }
+            let (progress, before) = (link.progress, self.peers[at].progress)
+            // A narrow link is busy with few bytes.
+            let isWorkingOff =
+                progress.hasBacklog && progress.delivered > before.delivered
+                || link.isMidFrame && progress.received > before.received
+            if isWorkingOff || progress.bytes(since: before) >= Self.busyBytes {
                 self.delegate?.isBusy(self.peers[at].address.member.node, for: late)
             }
-            self.peers[at].bytesMoved = progress.bytes
+            self.peers[at].progress = progress
             guard progress.repeats else {
                 self.peers[at].repeatsSince = nil
                 // Where large packets are lost each new connection is well for a moment.
@@ -310,7 +315,7 @@ package final class PeerTransport {
             .channelOption(
                 .recvAllocator, value: AdaptiveRecvByteBufferAllocator(minimum: 4096, initial: 65536, maximum: 1 << 20)
             )
-            .channelOption(Self.userTimeout, value: Self.maxUnacknowledged)
+            .channelOption(Self.userTimeout, value: SocketOptionValue(self.maxUnacknowledgedMilliseconds))
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try channel.closeOnExec()
@@ -423,7 +428,7 @@ package final class PeerTransport {
         self.peers[at].member = hello.member
         self.peers[at].run = hello.run
         self.peers[at].linkedAt = bootTime
-        self.peers[at].bytesMoved = 0
+        self.peers[at].progress = SocketProgress()
         self.peers[at].repeatsSince = nil
         self.learnAddress(at, hello.peerAddress)
         self.delegate?.peerConnected(hello)

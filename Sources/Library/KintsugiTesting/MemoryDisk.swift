@@ -71,7 +71,7 @@ final class MemoryDisk {
             let snapshot = self.unfinished.removeValue(forKey: group)!
             self.snapshots[group, default: [:]][snapshot.mark.index] = snapshot
             core.snapshotDurable(group, index: snapshot.mark.index, digest: snapshot.digest)
-        case .read(let group, let index, let offset, let member, _):
+        case .read(let group, let index, let offset, let member, _, _):
             let file = self.snapshots[group]![index]!.file
             core.snapshotRead(
                 group, index: index, offset: offset, size: UInt64(file.count), bytes: Array(file[Int(offset)...]),

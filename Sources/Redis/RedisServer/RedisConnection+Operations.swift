@@ -68,7 +68,7 @@ extension RedisConnection {
             self.refuse("BUSY nothing was written: the log is full until a snapshot can be written; try again", command)
         case .disksFull:
             self.refuse(
-                "MISCONF nothing was written: the disks of a majority of the nodes are full or failing; reads still work",
+                "MISCONF nothing was written: too many of the space's disks are full or failing; reads still work",
                 command)
         case .tooFewCopies:
             self.refuse(

@@ -46,7 +46,8 @@ extension RedisFrontEnd {
         }
         copy.keepAlive()
         let bound = NIOLoopBound(self, eventLoop: self.context.loop)
-        self.context.loop.scheduleTask(in: .milliseconds(100)) {
+        // A small snapshot takes milliseconds, and a backup may ask for a thousand.
+        self.context.loop.scheduleTask(in: .milliseconds(NIODeadline.now() - since < .milliseconds(200) ? 5 : 100)) {
             bound.value.awaitSnapshot(of: space, holding: index, since: since, copy)
         }
     }

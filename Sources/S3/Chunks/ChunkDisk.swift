@@ -89,7 +89,9 @@ package final class ChunkDisk: Sendable {
         var removed: [Place] = []
         var isClosing = false
         /// Grows with each change of the index.
+        /// Damage counts for all spaces.
         var changes: UInt64 = 0
+        var changesByGroup: [GroupID: UInt64] = [:]
         var vanished: (@Sendable ([(group: GroupID, name: ChunkName)], String) -> Void)?
 
         /// Nil removes the chunk. The record that it had before becomes a hole.
@@ -98,7 +100,7 @@ package final class ChunkDisk: Sendable {
             self.index[group, default: [:]][name] = place
             self.bytes[group, default: 0] += (place?.recordBytes ?? 0) - (old?.recordBytes ?? 0)
             if let old { self.removed.append(old) }
-            if old != nil || place != nil { self.changes += 1 }
+            if old != nil || place != nil { self.changesByGroup[group, default: 0] += 1 }
             guard self.index[group]?.isEmpty == true else { return }
             self.index[group] = nil
             self.bytes[group] = nil
@@ -176,7 +178,9 @@ package final class ChunkDisk: Sendable {
     }
 
     package var groups: [GroupID] { self.state.withLock { Array($0.index.keys) } }
-    package var changes: UInt64 { self.state.withLock { $0.changes } }
+    package func changes(in group: GroupID) -> UInt64 {
+        self.state.withLock { $0.changes + $0.changesByGroup[group, default: 0] }
+    }
     /// Chunks, and the bytes that they take.
     package func usage(of group: GroupID) -> (chunks: Int, bytes: Int) {
         self.state.withLock { ($0.index[group]?.count ?? 0, $0.bytes[group] ?? 0) }

@@ -51,7 +51,7 @@ final class ChunkPeer: Sendable {
         self.loop.execute { self.state.value.link?.whenSuccess { $0.close() } }
     }
 
-    /// - Throws: `Unreachable`, also where no answer comes in time; the connection then goes.
+    /// - Throws: `Unreachable`, also if no answer comes and nothing moves for the `patience`; the connection then goes.
     func ask(
         _ kind: ChunkFrame.Kind, _ head: [UInt8], _ contents: ByteBuffer? = nil, patience: TimeAmount
     ) async throws -> ChunkFrame {
@@ -235,9 +235,22 @@ final class ChunkAsker: ChannelInboundHandler, @unchecked Sendable {
         let promise = self.channel.eventLoop.makePromise(of: ChunkFrame.self)
         self.waiting[id] = promise
         self.channel.write(kind, id, head, contents)
-        // What waits on a connection that carries nothing holds memory.
-        let timeout = self.channel.eventLoop.scheduleTask(in: patience) { self.close() }
-        promise.futureResult.whenComplete { _ in timeout.cancel() }
+        self.watch(id, patience: patience)
         return promise.futureResult
     }
+
+    /// An answer may be behind any number of others. But what waits on a connection that carries nothing holds memory.
+    private func watch(_ id: UInt64, patience: TimeAmount) {
+        let before = SocketProgress(of: self.channel)
+        let timeout = self.channel.eventLoop.scheduleTask(in: patience) {
+            guard SocketProgress(of: self.channel).bytes(since: before) >= Self.leastMovement else {
+                return self.close()
+            }
+            self.watch(id, patience: patience)
+        }
+        self.waiting[id]?.futureResult.whenComplete { _ in timeout.cancel() }
+    }
+
+    /// More than the questions for room take.
+    private static let leastMovement: UInt64 = 16 << 10
 }

@@ -42,9 +42,14 @@ extension ChunkStore {
     func keepUp() async {
         var tasks: [GroupID: Task<Void, Never>] = [:]
         var shared: [Task<Void, Never>] = []
+        var seen: ContentsView?
         defer { for task in shared + tasks.values { task.cancel() } }
         while !Task.isCancelled {
-            let hasChanged = self.alarm.take()
+            _ = self.alarm.take()
+            // A change of the catalog, such as one more space, is no news for the others.
+            var view = try? await self.client().view()
+            view?.unarchivedSince = nil
+            let hasChanged = exchange(&seen, with: view) != view
             let spaces = (try? await self.client().spaces()) ?? []
             if shared.isEmpty, !spaces.isEmpty {
                 shared = [
@@ -212,8 +217,12 @@ extension ChunkStore {
         guard purpose.fits(ChunkFormat.recordBytes(Int(chunk.length)), in: self.disk.room) else { return .diskFull }
         for source in transfer.sources {
             guard let peer = peers.first(where: { $0.holder.member == source }),
-                let (bytes, sums) = try? await self.fetch(
-                    chunk, 0..<Int(chunk.length), in: group, from: peer, timeout: Self.bringPatience)
+                let (bytes, sums) = try? await self.client().inTurn(
+                    bytes: Int(chunk.length), from: source.node, for: group,
+                    {
+                        try await self.fetch(
+                            chunk, 0..<Int(chunk.length), in: group, from: peer, timeout: Self.bringPatience)
+                    })
             else { continue }
             let outcome = await withCheckedContinuation { continuation in
                 self.disk.write(chunk, bytes, sums: sums, in: group, for: purpose) {

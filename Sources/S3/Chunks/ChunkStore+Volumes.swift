@@ -33,7 +33,7 @@ extension ChunkStore {
             let spaces = node.spaces
             let view = spaces.contentsView
             let disks = view.reachable + view.voters
-            let groups = spaces.names(of: .files).compactMap { spaces.group(of: $0, .files) }
+            let groups = spaces.groups(of: .files).map(\.group)
             let plain = Set(view.expected + disks.map(\.node)).subtracting([me]).filter { other in
                 let disk = disks.first { $0.node == other }
                 return !groups.contains { group in

@@ -391,8 +391,10 @@ package final class ChunkStore: SpaceServer, Sendable {
                 return !reachable.contains(member) ? 3 : member == first ? 0 : holders.contains(member) ? 1 : 2
             }
             for peer in peers.sorted(by: { rank($0) < rank($1) }) {
+                // On a crowded link one connection can stand still for seconds.
+                let patience = Self.fetchPatience * (reachable.contains(peer.holder.member) ? attempt + 1 : 1)
                 do {
-                    return try await self.fetch(chunk, range, in: group, from: peer, timeout: Self.fetchPatience).bytes
+                    return try await self.fetch(chunk, range, in: group, from: peer, timeout: patience).bytes
                 } catch { reasons.append("\(error)") }
             }
         }

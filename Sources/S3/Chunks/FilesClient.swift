@@ -55,10 +55,7 @@ package struct FilesClient: Sendable {
     /// Sorted by name.
     package func spaces() async throws -> [FilesSpace] {
         try await self.onCore { node, answer in
-            answer(
-                node.spaces.names(of: .files).compactMap { name in
-                    node.spaces.group(of: name, .files).map { FilesSpace(name: name, group: $0) }
-                })
+            answer(node.spaces.groups(of: .files).map { FilesSpace(name: $0.name, group: $0.group) })
         }
     }
 
@@ -99,6 +96,25 @@ package struct FilesClient: Sendable {
             node.spaces.contentsChanged(progress, of: group)
             answer(node.spaces.contentsView)
         }
+    }
+
+    /// Runs a rebuild's fetch in its turn on the link from that node. Nil if it fails.
+    func inTurn<Found>(bytes: Int, from peer: NodeID, for group: GroupID, _ fetch: () async throws -> Found) async
+        -> Found?
+    {
+        let (tickets, turn) = AsyncStream.makeStream(of: UInt64.self)
+        let end: @Sendable (UInt64, Bool) -> Void = { ticket, isTimed in
+            self.loop.execute { self.node.value.spaces.endFetch(ticket, from: peer, isTimed: isTimed) }
+        }
+        self.loop.execute {
+            self.node.value.spaces.awaitFetch(of: bytes, from: peer, for: group, atMost: .seconds(3600)) { ticket in
+                self.serverLoop.execute { if case .terminated = turn.yield(ticket) { end(ticket, false) } }
+            }
+        }
+        guard let ticket = await tickets.first(where: { _ in true }) else { return nil }
+        let found = try? await fetch()
+        end(ticket, found != nil)
+        return found
     }
 
     func probedChunkPort(of peer: NodeID, isOpen: Bool) async throws {

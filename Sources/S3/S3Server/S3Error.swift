@@ -130,7 +130,7 @@ struct S3Error: Error {
         case .disksFull:
             self.init(
                 .insufficientStorage, "InsufficientStorage",
-                "Nothing was written: the disks of a majority of the nodes are full or failing. Reads still work.")
+                "Nothing was written: too many of the space's disks are full or failing. Reads still work.")
         case .unknownGroup: self = .noSuchBucket
         case .diverged:
             self = .slowDown(

@@ -106,7 +106,11 @@ package final class ClusterClient {
     }
 
     func space(named name: String, at node: Node? = nil) throws -> SpaceInfo? {
-        try self.askOnce(.space(.list), at: node, for: SpaceList.self).spaces.first { $0.name == name }
+        func ask(_ request: SpaceRequest) throws -> SpaceInfo? {
+            try self.askOnce(.space(request), at: node, for: SpaceList.self).spaces.first { $0.name == name }
+        }
+        // A node of an earlier release only lists all.
+        do { return try ask(.find(name: name)) } catch is BackupError { return try ask(.list) }
     }
 
     /// Sends the request that `change` makes of the current status, again if another change came first.

@@ -8,7 +8,7 @@ extension Situation {
             self.lockouts.map(Self.finding), self.findingsOnHalts, self.findingsOnStates, self.findingsOnService,
             self.findingsOnData,
             self.reports.flatMap(Self.findingsOnMachine), self.own.spaces.flatMap(self.findingsOnSpace),
-            self.findingsOnBackups, self.findingsOnKey, self.findingsOnLedger,
+            self.findingsOnCatchUps, self.findingsOnBackups, self.findingsOnKey, self.findingsOnLedger,
         ]
         return Verdict(
             unserved: self.unserved, findings: findings.flatMap { $0 },
@@ -83,6 +83,26 @@ extension Situation {
         }
     }
 
+    private var findingsOnCatchUps: [Finding] {
+        self.catchUps.map { node, catchUp in
+            let left =
+                "\(size(catchUp.bytes_sent)) sent, \(size(catchUp.bytes_left)) of \(counted(catchUp.spaces, "space")) to go"
+            guard catchUp.is_outrun else {
+                return Finding("node \(node) is catching up", evidence: left + Self.timeLeft(catchUp.seconds_left))
+            }
+            let remedy = Answer(
+                title: "Let node \(node) catch up",
+                detail:
+                    "Write less, or give it a faster link or a higher rebuild-rate. A higher max-memory keeps more of the log for it."
+            )
+            return Finding("node \(node) cannot catch up at this rate of writes", remedy: remedy, evidence: left)
+        }
+    }
+
+    private static func timeLeft(_ seconds: Int?) -> String {
+        seconds.map { ", about \(duration(Double($0) * 1000)) left" } ?? ""
+    }
+
     private static func findingsOnMachine(_ report: NodeReport) -> [Finding] {
         let status = report.status
         let node = "node \(status.id)"
@@ -103,8 +123,16 @@ extension Situation {
                 "the disk of \(node) has only \(size(free)) left", "Free disk space on",
                 "Its log needs the rest. It takes no new objects or copies, and its databases soon stop growing.")
         }
+        if status.is_disk_slow == true {
+            add(
+                "the disk of \(node) is much slower than the others'", "Check the disk of",
+                "The other nodes do without it where they can. It resumes by itself.")
+        }
         if let chunks = status.chunks, chunks.missing > 0 {
-            findings.append(Finding("\(node) lacks \(counted(chunks.missing, "chunk")) of files"))
+            let evidence = report.progress.flatMap {
+                $0.total == chunks.total ? "\($0.done) fetched" + Self.timeLeft($0.seconds_left) : nil
+            }
+            findings.append(Finding("\(node) lacks \(counted(chunks.missing, "chunk")) of files", evidence: evidence))
         }
         if status.full == true {
             add(

@@ -40,6 +40,12 @@ struct Situation {
     }
     var lostChunks: Int { self.reports.compactMap { $0.status.chunks?.lost }.max() ?? 0 }
 
+    var catchUps: [(node: Int, catchUp: NodeStatus.CatchUp)] {
+        self.nodes.compactMap { node in
+            NodeStatus.CatchUp(of: node.id, by: self.reports.map(\.status)).map { (node.id, $0) }
+        }
+    }
+
     var quarantined: Int { self.own.quarantined_writes ?? 0 }
 
     func nodes(in states: String...) -> [Overview.Node] { self.nodes.filter { states.contains($0.state) } }
@@ -127,6 +133,14 @@ struct Situation {
     private var repair: Answer {
         if let lockout = self.lockouts.first {
             return Answer(title: "Not automatic", detail: "The other nodes refuse node \(lockout.node).")
+        }
+        if let (node, catchUp) = self.catchUps.first {
+            let (done, total) = (catchUp.bytes_sent, catchUp.bytes_sent &+ catchUp.bytes_left)
+            let title = catchUp.seconds_left.map { "About \(duration(Double($0) * 1000)) left" } ?? "In progress"
+            return Answer(
+                title: catchUp.is_outrun ? "Outrun by writes" : title,
+                detail: "Node \(node) has \(size(done)) of \(size(total)).",
+                progress: Double(done) / Double(max(1, total)))
         }
         if self.own.has_majority, let node = self.nodes.first(where: { $0.progress != nil }),
             let progress = node.progress

@@ -144,6 +144,8 @@ final class SimulatedNode {
     /// It has forgotten others' runs by rot, and has not heard of them again.
     var hasForgottenRuns = false
     var diskExtra: Nanoseconds = 0
+    /// Added to every sync of the journal.
+    var slowSync: Nanoseconds = 0
     /// Counts the disk's sicknesses: the end of an earlier one ends no later one.
     var sicknesses = 0
     var isRetryArmed = false

@@ -103,6 +103,12 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case plansAreSound
     /// When a database has filled the disks, its rows can be deleted, and it then takes new ones.
     case deletionMakesRoom
+    /// A catch-up that no fault interrupts ends in time, and sends at most 1.5 times one snapshot and the log since.
+    case catchesUpOnce
+    /// One sick disk stops no space that has enough other copies.
+    case oneDiskStopsNothing
+    /// If all disks are equally slow, no leader and no in-sync set changes.
+    case equalDisksMoveNothing
     /// Without an operator, only a command is skipped that no replica has got past.
     case skipsOnlyUnseen
     /// The archive holds no entry that a failover has taken back.
@@ -222,6 +228,8 @@ package struct SimulationReport: Sendable {
     package var disksRestored = 0
     /// Turns at whose end a leader held a read lease.
     package var turnsWithLease = 0
+    /// The run had a `SlownessTrial`, which came to its end.
+    package var hasPassedTrial = false
     package var traps = TrapReport()
     /// Of spaces on some of the nodes.
     package var copiesDeleted = 0

@@ -95,6 +95,9 @@ extension World {
     func send(_ payload: SimulatedConnection.Payload, _ connection: SimulatedConnection, from end: Int) {
         let to = 1 - end
         var delay = self.network.delay(connection.nodes[end], connection.nodes[to], &self.random)
+        if case .bytes(let bytes) = payload {
+            delay += self.network.transmit(bytes.count, connection.nodes[end], connection.nodes[to], now: self.now)
+        }
         // The kernel sends it again after its timeout, twice the time after each loss.
         if self.happens(.packetLoss) { delay += .milliseconds(200) << self.random.below(2) }
         let arrival = max(connection.lanes[to].lastArrival + 1, self.now + delay)
@@ -352,6 +355,9 @@ extension World {
     /// Hands over what the heartbeat thread recorded, then lets the core judge silence.
     func readHeartbeats(_ node: SimulatedNode) {
         for peer in self.nodes where peer !== node {
+            if self.network.isBusy(node.index, peer.index, now: self.now) {
+                node.core!.isBusy(peer.member.node, for: Self.tickInterval)
+            }
             let before = node.peers[peer.index].heardAt
             while let (at, said) = node.peers[peer.index].beats.first, at <= self.now {
                 node.peers[peer.index].beats.removeFirst()

@@ -55,6 +55,7 @@ extension World {
         node.expected = [journal.durable]
         node.journal = journal
         node.snapshots = SimulatedSnapshots(disk: node.disk, hashKey: HashKey(self.cluster), bug: self.options.bug)
+        node.snapshots!.readsFullPieces = self.trial != nil
         node.isRetryArmed = false
         node.isSnapshotBusy = false
         node.isStopping = false
@@ -155,7 +156,9 @@ extension World {
         guard self.schedule.model[.audited] == 0, self.placed == nil, self.founders.contains(node.member) else {
             return false
         }
-        guard self.access == nil, self.archive == nil, self.traps == nil, self.options.reads == .quorum else {
+        guard self.access == nil, self.trial == nil, self.archive == nil, self.traps == nil,
+            self.options.reads == .quorum
+        else {
             return false
         }
         // It has no primary-backup for databases.

@@ -43,7 +43,7 @@ extension World {
             }
             node.restores = (restoration, run)
         case .restorationEnded: self.endRestoration(of: node)
-        case .rollbackWaits, .outageChanged, .tailDamaged, .bansChanged: break
+        case .rollbackWaits, .outageChanged, .tailDamaged, .bansChanged, .diskSlow: break
         case .halted(let group, let index, let hasMissedSkip):
             self.traps?.halted(hasMissedSkip: hasMissedSkip)
             self.note(.halted, node, raw(group), index)

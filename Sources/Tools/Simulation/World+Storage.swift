@@ -9,7 +9,7 @@ extension World {
         var latency = 100_000 + self.random.below(600_000)
         if self.random.chance(1, in: 50) { latency += self.random.below(12_000_000) }
         if node.diskExtra > 0 { latency += self.random.below(node.diskExtra) }
-        return isNewFile ? latency * 4 : latency
+        return node.slowSync + (isNewFile ? latency * 4 : latency)
     }
 
     func add(_ work: SimulatedSnapshots.Work, to node: SimulatedNode) {

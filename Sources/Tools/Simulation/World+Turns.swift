@@ -89,6 +89,7 @@ extension World {
         }
         try self.invariants.note(records: core.effects.records, node: node)
         self.noteWritten(core.effects.records)
+        self.trial?.turned(core)
         self.archive?.history.note(core.effects.records)
         self.noteAcknowledgements(of: core, node)
         if core.effects.journalTicket > 0 {

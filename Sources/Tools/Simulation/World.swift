@@ -49,7 +49,7 @@ package final class World {
     let requestTimeout: Nanoseconds
     let maxEvents: Int
     let checkpointBytes: Int
-    let sickAfter: Nanoseconds
+    private(set) var sickAfter: Nanoseconds
     let cluster: ClusterID
     /// Every start is given it.
     let seed: ClusterSeed
@@ -86,6 +86,7 @@ package final class World {
     var archive: SimulatedArchive?
     /// Nil in runs without such faults. Their nodes contain no crashes.
     var traps: SimulatedTraps?
+    var trial: SlownessTrial?
     var tails = Tails()
     var ambush: Ambush?
     var isAuditing = false
@@ -202,6 +203,8 @@ package final class World {
 
     private func runToEnd() throws {
         self.drawClockDrifts()
+        self.trial = SlownessTrial(self)
+        if self.trial != nil { self.sickAfter = FailureDetector.Options().sickAfter }
         if self.options.faults[.trap] + self.options.faults[.latentTrap] > 0 { self.traps = SimulatedTraps(self) }
         self.archive = self.options.archive.map { SimulatedArchive(self, $0) }
         for node in self.nodes { self.queue.add(.start(node.index, life: 0), at: self.random.below(30_000_000)) }
@@ -278,6 +281,7 @@ package final class World {
         report.keyRotations = self.access?.rotations ?? 0
         report.archive = self.archive?.report
         report.traps = self.traps?.report ?? TrapReport()
+        report.hasPassedTrial = self.trial?.isPassed == true
         report.turnsWithLease = self.leases.turnsWithLease
         report.disksRestored = self.counts.disksRestored
         report.copiesDeleted = self.counts.copiesDeleted

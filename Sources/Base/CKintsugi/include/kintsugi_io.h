@@ -35,8 +35,10 @@ void kintsugi_trim_memory(void);
 void kintsugi_return_blocks(size_t size);
 /// The beginning of what TCP_INFO gives (linux/tcp.h): glibc's own has no counts of bytes.
 typedef struct {
-    uint8_t state, congestion, retransmits, others[117];
+    uint8_t state, congestion, retransmits, timers[21];
+    uint32_t unacked, others[23];
     uint64_t bytes_acked, bytes_received;
+    uint32_t segments[2], notsent_bytes, min_rtt;
 } kintsugi_tcp_info;
 /// Standard output goes out line by line also where it is no terminal.
 void kintsugi_buffer_lines(void);

@@ -65,7 +65,8 @@ extension GuestMessage.Body {
             out.append(contentsOf: bytes)
         case .disk(let level):
             let room = level.room
-            put(11, UInt64(room.free), UInt64(room.total), UInt64(room.margin), level.isFailing ? 1 : 0)
+            let flags: UInt64 = (level.isFailing ? 1 : 0) | (level.isSlow ? 2 : 0)
+            put(11, UInt64(room.free), UInt64(room.total), UInt64(room.margin), flags)
         case .askContents(let ticket, let catalog): put(60, ticket, catalog)
         case .hasContents(let ticket): put(61, ticket)
         }
@@ -92,7 +93,8 @@ extension GuestMessage.Body {
         case 11:
             let room = try DiskRoom(
                 free: Int(clamping: field()), total: Int(clamping: field()), wantedMargin: Int(clamping: field()))
-            self = try .disk(DiskLevel(room: room, isFailing: field() != 0))
+            let flags = try field()
+            self = .disk(DiskLevel(room: room, isFailing: flags & 1 != 0, isSlow: flags & 2 != 0))
         case 60: self = try .askContents(ticket: field(), catalog: field())
         case 61: self = try .hasContents(ticket: field())
         default: throw MalformedBytes("a guest's message of unknown kind")

@@ -32,7 +32,8 @@ extension AdminService {
         }
         if self.handleSupervised(request, completion) { return }
         switch request {
-        case .list: self.list(completion)
+        case .list: self.list(named: nil, completion)
+        case .find(let name): self.list(named: name, completion)
         case .drop(let name): self.node.dropOnceArchived(name, reply)
         case .forceDrop(let name): self.node.change(.drop(name: name), reply)
         case .swap(let staged):
@@ -133,12 +134,12 @@ extension AdminService {
     }
 
     /// Includes every change that any node has acknowledged. Without a majority, a node that has served lists what it knows.
-    private func list(_ completion: @escaping AdminCompletion) {
+    private func list(named name: String?, _ completion: @escaping AdminCompletion) {
         func answer(isCurrent: Bool) {
             guard isCurrent || self.node.hasServed else {
                 return completion(.failure(.timedOut("the node is starting, and has no catalog yet")))
             }
-            completion(.success(self.list(self.core.spaces)))
+            completion(.success(self.list(self.core.spaces.filter { name == nil || $0.name == name })))
         }
         if self.core.reachesMajority { self.node.catchUp(answer) } else { answer(isCurrent: false) }
     }

@@ -26,6 +26,11 @@ extension AdminService {
                 id: peer.node.number, redis: self.redisAddress(of: peer.node), up: peer.isUp,
                 encrypted: node.transport.isEncrypted(peer.node))
             status.refusal = node.transport.lastingRefusal(of: peer.node)?.description
+            status.catch_up = self.core.bulk.catchUp(of: peer.node).map {
+                NodeStatus.CatchUp(
+                    spaces: $0.groups, bytes_sent: $0.bytesSent, bytes_left: $0.bytesLeft, seconds_left: $0.secondsLeft,
+                    is_outrun: $0.isOutrun)
+            }
             return status
         }
         let certificate = node.configuration.tls.flatMap { NodeStatus.Certificate(of: $0) }
@@ -43,6 +48,7 @@ extension AdminService {
             full: self.core.isMemoryFull,
             clock_ahead_ms: self.core.clockAhead.map { $0 / 1_000_000 }, listeners: listeners, chunks: chunks,
             unserved: unserved.map(\.name), rolled_back: node.rollbackAdvice)
+        if self.core.slowDisk.isSlow { status.is_disk_slow = true }
         status.halted = self.haltedCommands
         if node.configuration.tls?.lack != nil { status.lacks_certificate = true }
         return status

@@ -30,7 +30,7 @@ extension NodeCore {
             self.system.servedBy != nil, self.catalog.register[me] != nil
         else { return }
         var site = Layout.Site(zone: self.configuration.zone, maxMemory: self.memoryLimit)
-        site.isImpeded = !self.takesWrites(me) || self.clockAhead != nil
+        site.isImpeded = !self.takesWrites(me) || self.clockAhead != nil || self.slowDisk.isSlow
         (site.relayHost, site.relayPort) = self.relayAddress
         // Three significant bits, so that it seldom changes.
         let free = self.room.available(for: .contents)

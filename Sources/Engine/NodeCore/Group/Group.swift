@@ -19,6 +19,9 @@ final class Group: Entrance {
     var drainingSince: Instant?
     var sessions = SessionTable()
     var appliedIndex: LogIndex = 0
+    /// How far a bucket had applied at its last turn; nil if it had no state to show.
+    var shownIndex: LogIndex?
+    let isBucket: Bool
     var appliedTime = WallTime(nanoseconds: 0)
     /// The present, as the state will have it with the next entry.
     var clock = StateClock()
@@ -122,6 +125,7 @@ final class Group: Entrance {
         id: GroupID, kind: SpaceKind?, replica: consuming Replica, machine: any StateMachine, origin: OriginStream
     ) {
         self.kind = kind
+        self.isBucket = kind?.rules.isBucket == true
         self.replica = replica
         super.init(id: id, machine: machine, origin: origin)
     }
@@ -190,6 +194,8 @@ struct IncomingSnapshot {
     var from: MemberID
     var term: Term
     var nextOffset: UInt64 = 0
+    /// Of the last piece that went to the disk.
+    var lastOffset: UInt64 = 0
     var size: UInt64
     /// It is for a state with bad pages, which is served from until all of it is there.
     var replacesState = false
@@ -207,25 +213,4 @@ struct IncomingSnapshot {
     var lastHeard: Instant
     /// Where the state comes from, as its sender knows it.
     var standing: SnapshotStanding
-}
-
-/// A snapshot on its way to a peer.
-struct OutgoingSnapshot {
-    var to: MemberID
-    var mark: SnapshotMark
-    var standing: SnapshotStanding
-    var lastProgress: Instant
-    /// When a stretch was last read for it.
-    var sentAt: Instant
-    /// Where that begins.
-    var offset: UInt64 = 0
-    /// The snapshot's bytes, and the group's applied index when the last piece was read.
-    var size: UInt64 = 0
-    var appliedIndex: LogIndex = 0
-    /// The peer found what it had received damaged.
-    var wasDamaged = false
-    /// Asked for to cover holes of the peer's log: sent by whoever has it, in the name of no leader.
-    var isLent = false
-    /// The peer's log ends before the leader's begins.
-    var isBehind = false
 }

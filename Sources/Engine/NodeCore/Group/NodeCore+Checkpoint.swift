@@ -228,7 +228,7 @@ extension NodeCore {
         self.name(mark, standing, of: group)
         self.effects.records.append(.snapshot(group.id, mark, standing))
         self.journal.addMark(of: group.id, at: mark.index)
-        group.replica.compact(through: self.compactionIndex(of: group, mark), mark: mark)
+        self.compactLog(of: group, at: mark)
         self.considerAttaching(group, after: mark)
         self.restOnSnapshot(group)
     }
@@ -263,9 +263,23 @@ extension NodeCore {
         self.groups[id].map { $0.replica.log.memoryBytes < self.reach(of: $0) / 2 } ?? false
     }
 
+    /// A copy that is catching up finds all that follows its snapshot, or under load it would need the next as soon as it had
+    /// this one. That log goes before it can hold up a write.
+    func compactLog(of group: Group, at mark: SnapshotMark) {
+        let usual = self.compactionIndex(of: group, mark)
+        var index = usual
+        for peer in self.peers
+        where !peer.isSuspected && group.replica.isBehind(peer.member) && self.hasRoomForCopies(group) {
+            let snapshot = group.outgoing.first { $0.to == peer.member && $0.hasBegun }?.mark.index
+            let reached = snapshot ?? group.replica.matchIndex(of: peer.member)
+            if reached >= group.replica.log.baseIndex, reached > 0 { index = min(index, reached) }
+        }
+        group.bound.keepsLogForCopies = index < usual
+        group.replica.compact(through: index, mark: mark)
+    }
+
     /// How far the log may go, with a snapshot at `mark`. A peer that lags a little is served from the log: cheaper than a
-    /// snapshot for both. And one that is catching up finds what follows its snapshot, or under load it would need the
-    /// next as soon as it had this one. Every replica keeps what is not archived yet, since any may lead next.
+    /// snapshot for both. Every replica keeps what is not archived yet, since any may lead next.
     private func compactionIndex(of group: Group, _ mark: SnapshotMark) -> LogIndex {
         var wanted = mark.index
         if group.isLeader {

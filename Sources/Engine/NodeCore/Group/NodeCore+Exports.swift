@@ -29,6 +29,7 @@ extension NodeCore {
         if !isUnderWay {
             group.checkpoint.isNextAwaited = group.isLeader
             self.askForSnapshot(of: group)
+            self.considerCheckpoint(of: group)
         }
         return .underWay
     }

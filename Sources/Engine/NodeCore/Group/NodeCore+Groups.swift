@@ -50,6 +50,7 @@ extension NodeCore {
             self.forget(group.group)
         }
         self.hasPlacedSpaces = false
+        self.contents.diskQuotas = [:]
         for space in catalog.spaces.spaces {
             self.slots[space.group.id] = space.shard?.slots
             if let placement = space.placement {
@@ -62,6 +63,7 @@ extension NodeCore {
             }
             self.groups[space.group.id]?.quota = space.quota
             self.groups[space.group.id]?.diskQuota = space.diskQuota
+            if let quota = space.diskQuota { self.contents.diskQuotas[space.group.id] = quota }
             if let group = self.groups[space.group.id] { self.followReadPolicy(of: space, in: group) }
         }
         self.containment?.followCatalog()
@@ -101,6 +103,7 @@ extension NodeCore {
         var replica = ReplicaConfiguration(
             group: id, me: me, hashKey: HashKey(self.configuration.cluster), seed: self.random.next())
         replica.strategy = strategy
+        replica.pacesBacklog = true
         if let placement { replica.floor = placement.floor }
         if let end = self.restoration?[id] { replica.floor = max(replica.floor, end.position) }
         replica.maxLogBytes = id == .system ? self.configuration.maxSystemLogBytes : self.configuration.maxLogBytes
@@ -127,6 +130,7 @@ extension NodeCore {
         self.containment?.opened(group)
         group.replica.abstain(!self.identity.isProven)
         group.replica.roundTrip = self.roundTrip
+        group.replica.isSlow = self.slowDisk.isSlow
         group.namedMembers.formUnion(founders)
         group.namedMembers.formUnion(group.replica.membership(at: group.replica.log.baseIndex).all)
         group.persistedIndex = group.replica.lastIndex
@@ -230,6 +234,7 @@ extension NodeCore {
         group.deadline = nil
         group.agenda = nil
         group.crashGuard = nil
+        for transfer in group.outgoing { self.bulk.end(.snapshot(group.id), to: transfer.to.node) }
         self.namedSnapshotsVersion += 1
         for visitor in group.host?.visitors ?? [] { self.endVisit(of: visitor, to: group) }
         // What it wrote in this turn must not follow the record that it is gone: the journal would have it again.

@@ -19,11 +19,14 @@ struct LogBound {
     var lacksDisksSince: Instant?
     /// The log is long, and this node fails to shorten it. Another leader might succeed.
     var isStuck = false
+    /// It is longer than usual, for a copy that is catching up.
+    var keepsLogForCopies = false
 }
 
 /// | log in memory | what happens |
 /// |---|---|
-/// | three quarters of the limit | a checkpoint is wanted, and one that no majority has confirmed counts after a moment; a leader whose disk takes no snapshots hands over |
+/// | five eighths of the limit | what is kept for a copy that is catching up goes |
+/// | three quarters | a checkpoint is wanted, and one that no majority has confirmed counts after a moment; a leader whose disk takes no snapshots hands over |
 /// | seven eighths | writes are refused: here, and, where this node leads, everywhere |
 /// | the limit | nothing is taken in; after a moment a snapshot is taken of what is applied, at no checkpoint |
 ///
@@ -46,7 +49,14 @@ extension NodeCore {
         group.bound.closedAt != nil || group.bound.refusedUntil.map { self.now < $0 } ?? false
     }
 
+    func hasRoomForCopies(_ group: Group) -> Bool { group.replica.logBytes < self.maxLogBytes(of: group) / 8 * 5 }
+
     func superviseLog(of group: Group) {
+        if group.bound.keepsLogForCopies, !self.hasRoomForCopies(group), group.isSound,
+            let mark = group.checkpoint.durable, mark.index <= group.appliedIndex
+        {
+            self.compactLog(of: group, at: mark)
+        }
         let bytes = group.replica.logBytes
         let limit = self.maxLogBytes(of: group)
         // A closed log has to take a new leader's first entry, or nobody reads: also when others have gone on to their floors.

@@ -2,131 +2,11 @@ import Formats
 package import PageStore
 package import Replication
 
-/// Snapshots between nodes: the leader sends the newest file's bytes in pieces to a replica whose log ends before the
-/// leader's begins; the replica stages them in a file, reads the state back block by block beside the old one, and
+/// Snapshots from a peer: the replica stages the pieces in a file, reads the state back block by block beside the old one, and
 /// then swaps. The same way back serves a restart.
 extension NodeCore {
-    // MARK: Sending
-
-    /// - Parameter isBehind: the member cannot follow without a snapshot, so one that lacks a lost page is better than none.
-    func beginSending(_ group: Group, to member: MemberID, isBehind: Bool = false) {
-        guard let mark = group.checkpoint.durable, self.mayLend(mark.index, of: group) else {
-            // Our own file is bad, or in doubt. A new one comes sooner by a checkpoint than by waiting.
-            if group.healing != nil, group.hasState { group.checkpoint.isWanted = true }
-            return self.withhold(group, from: member)
-        }
-        group.outgoing.removeAll { $0.to == member }
-        group.outgoing.append(
-            OutgoingSnapshot(
-                to: member, mark: mark, standing: group.checkpoint.standing, lastProgress: self.now, sentAt: self.now,
-                isBehind: isBehind))
-        self.effects.snapshots.append(.read(group.id, index: mark.index, offset: 0, to: member))
-    }
-
-    /// There is no good snapshot to send: in a second it is looked for again. Without the pause:
-    ///
-    /// 1. The peer is asked what it has, and says that it has nothing.
-    /// 2. Its next entry is gone from the log: a snapshot is needed, and there is none.
-    /// 3. The peer is asked what it has: as fast as messages travel, for as long as the file is bad.
-    private func withhold(_ group: Group, from member: MemberID) {
-        if group.isLeader { group.withheld.append((member, until: self.now + .seconds(1))) }
-    }
-
-    /// A stretch of a file was read for a peer; nil where that file is gone or damaged.
-    package func snapshotRead(
-        _ id: GroupID, index: LogIndex, offset: UInt64, size: UInt64, bytes: [UInt8]?, for member: MemberID
-    ) {
-        guard let group = self.wake(id),
-            let at = group.outgoing.firstIndex(where: { $0.to == member && $0.mark.index == index }),
-            group.isLeader || group.outgoing[at].isLent
-        else { return }
-        let isLost =
-            group.outgoing[at].isBehind && offset < size && group.hasBadPages && group.healing?.hasNoSource ?? false
-        guard let bytes = bytes ?? (isLost ? PageGathering.lostPage : nil) else {
-            self.snapshotRotten(id, index: index, reason: "its file cannot be read")
-            group.outgoing.remove(at: at)
-            return self.withhold(group, from: member)
-        }
-        group.outgoing[at].size = size
-        let piece = SnapshotPiece(
-            group: id, term: group.outgoing[at].isLent ? 0 : group.replica.term, mark: group.outgoing[at].mark,
-            standing: group.outgoing[at].standing, size: size, offset: offset, bytes: bytes)
-        self.effects.messages.append((member.node, .snapshot(piece)))
-    }
-
-    /// While clients write, a large snapshot is limited to 64 pieces of 1 MiB a second. At full speed it took two thirds of their rate.
-    private func delayOfNextPiece(of transfer: OutgoingSnapshot, in group: Group) -> Nanoseconds {
-        let isPaced =
-            transfer.size > 256 << 20 && group.appliedIndex > transfer.appliedIndex && self.keepsLogForPeers(group.id)
-        return isPaced ? .milliseconds(16) : 0
-    }
-
-    func receiveSnapshotReply(_ reply: SnapshotReply, from member: MemberID) {
-        guard let group = self.wake(reply.group),
-            let at = group.outgoing.firstIndex(where: { $0.to == member && $0.mark.index == reply.index }),
-            group.isLeader || group.outgoing[at].isLent
-        else { return }
-        group.outgoing[at].lastProgress = self.now
-        switch reply.verdict {
-        case .more:
-            // Said twice, where the stretch before was sent twice: it is on its way.
-            guard reply.nextOffset != group.outgoing[at].offset else { return }
-            group.outgoing[at].offset = reply.nextOffset
-            group.outgoing[at].sentAt = self.now
-            let delay = self.delayOfNextPiece(of: group.outgoing[at], in: group)
-            group.outgoing[at].appliedIndex = group.appliedIndex
-            self.effects.snapshots.append(
-                .read(group.id, index: reply.index, offset: reply.nextOffset, to: member, delay: delay))
-        case .damaged where !group.outgoing[at].wasDamaged:
-            // On the way, perhaps.
-            group.outgoing[at].wasDamaged = true
-            group.outgoing[at].offset = 0
-            self.effects.snapshots.append(.read(group.id, index: reply.index, offset: 0, to: member))
-        case .damaged:
-            // In our own file. The next checkpoint takes its place.
-            group.outgoing.remove(at: at)
-            self.withhold(group, from: member)
-            group.checkpoint.isWanted = true
-            self.snapshotRotten(group.id, index: reply.index, reason: "node \(member) found what it was sent damaged")
-        case .installed:
-            group.outgoing.remove(at: at)
-            group.replica.snapshotDelivered(to: member, index: reply.index, now: self.now, into: &group.effects)
-            self.effects.events.append(.snapshotSent(group.id, reply.index, to: member.node))
-        }
-    }
-
-    /// The peer is connected anew: the stretch that was on its way, or the reply to it, is lost with the connection. It goes
-    /// out again; a peer that has more, or has forgotten what it had, says where to go on.
-    func resumeSending(_ group: Group, to member: MemberID) {
-        guard let at = group.outgoing.firstIndex(where: { $0.to == member }),
-            group.isLeader || group.outgoing[at].isLent
-        else { return }
-        group.outgoing[at].lastProgress = self.now
-        self.sendAgain(group, at)
-    }
-
-    private func sendAgain(_ group: Group, _ at: Int) {
-        group.outgoing[at].sentAt = self.now
-        self.effects.snapshots.append(
-            .read(
-                group.id, index: group.outgoing[at].mark.index, offset: group.outgoing[at].offset,
-                to: group.outgoing[at].to))
-    }
-
-    /// Transfers that make no progress are given up; the replica asks again when its peer is there. Before, a stretch that
-    /// found the peer busy (it reads its own snapshot back) goes out again. Those that could not begin are due again.
     func superviseSnapshots(of group: Group) {
-        for at in group.outgoing.indices
-        where (group.isLeader || group.outgoing[at].isLent) && self.now - group.outgoing[at].sentAt > .seconds(1) {
-            self.sendAgain(group, at)
-        }
-        for at in group.outgoing.indices.reversed()
-        where !(group.isLeader || group.outgoing[at].isLent)
-            || self.now - group.outgoing[at].lastProgress > .seconds(5)
-        {
-            let to = group.outgoing.remove(at: at).to
-            if group.isLeader { group.replica.snapshotFailed(to: to, now: self.now, into: &group.effects) }
-        }
+        self.superviseSending(of: group)
         // One that gives a group its state back may be older than what the journal named last.
         if group.incoming == nil,
             group.checkpoint.keptSnapshots.contains(where: { kept in !group.outgoing.contains { $0.mark.index == kept }
@@ -134,13 +14,8 @@ extension NodeCore {
         {
             self.removeObsoleteSnapshots(of: group, below: group.checkpoint.obsoleteBelow)
         }
-        let now = self.now
-        while let first = group.withheld.first, first.until <= now || !group.isLeader {
-            group.withheld.removeFirst()
-            group.replica.snapshotFailed(to: first.member, now: now, into: &group.effects)
-        }
         if let incoming = group.incoming, incoming.machine == nil, !incoming.isStaging,
-            self.now - incoming.lastHeard > .seconds(10)
+            self.silence(of: incoming.from.node, since: incoming.lastHeard) > .seconds(10)
         {
             group.incoming = nil
             self.effects.snapshots.append(.abandonStaging(group.id))
@@ -158,6 +33,7 @@ extension NodeCore {
     // MARK: Receiving
 
     func receiveSnapshot(_ piece: SnapshotPiece, from member: MemberID) {
+        self.bulk.received(piece.bytes.count, from: member.node)
         // A sick disk takes no snapshot; the leader sends again.
         guard self.disk.isWell, let group = self.wake(piece.group) else { return }
         let isTaken =
@@ -172,7 +48,11 @@ extension NodeCore {
             self.reply(.installed, to: member, group: group.id, index: piece.mark.index, nextOffset: piece.size)
             return
         }
-        if let incoming = group.incoming, incoming.machine != nil { return }
+        if let incoming = group.incoming, incoming.machine != nil || incoming.isStaging {
+            // The disk may take any time. The sender waits for as long as it hears this.
+            let offset = incoming.mark == piece.mark && incoming.size == piece.size ? incoming.lastOffset : 0
+            return self.reply(.more, to: member, group: group.id, index: piece.mark.index, nextOffset: offset)
+        }
         // A state that lives on meanwhile may be writing a file of that very name, or be about to.
         let replacesState =
             piece.mark.index <= group.replica.commitIndex && group.healing?.lacksState == false && group.halt == nil
@@ -184,7 +64,6 @@ extension NodeCore {
                 self.reply(.more, to: member, group: group.id, index: piece.mark.index, nextOffset: 0)
                 return
             }
-            if group.incoming?.isStaging == true { return }
             group.incoming = IncomingSnapshot(
                 mark: piece.mark, from: member, term: piece.term, size: piece.size, lastHeard: self.now,
                 standing: piece.standing == .confirmed ? .confirmed : .lent)
@@ -192,7 +71,6 @@ extension NodeCore {
         if replacesState { group.incoming?.replacesState = true }
         group.incoming?.lastHeard = self.now
         group.incoming?.from = member
-        guard group.incoming?.isStaging == false else { return }
         guard piece.offset == group.incoming?.nextOffset else {
             self.reply(
                 .more, to: member, group: group.id, index: piece.mark.index,
@@ -200,6 +78,7 @@ extension NodeCore {
             return
         }
         group.incoming?.isStaging = true
+        group.incoming?.lastOffset = piece.offset
         self.effects.snapshots.append(.stage(piece))
     }
 
@@ -210,6 +89,7 @@ extension NodeCore {
         else { return }
         group.incoming?.isStaging = false
         group.incoming?.nextOffset = nextOffset
+        group.incoming?.lastHeard = self.now
         if isDamaged {
             group.incoming = nil
             self.reply(.damaged, to: from, group: id, index: index, nextOffset: 0)

@@ -332,7 +332,8 @@ package struct IncidentTracker {
                 self.open[at].account.ledSystem = true
                 self.open[at].changed()
             }
-            if self.open[at].kind == .data, !self.open[at].isRestored {
+            // A slow disk is worked around long before it is well.
+            if self.open[at].kind == .data, !self.open[at].isRestored, self.open[at].cause != .diskSlow {
                 guard self.open[at].account.repair != nil else { continue }
             } else {
                 guard isBack(node, self.open[at].cause) else { continue }

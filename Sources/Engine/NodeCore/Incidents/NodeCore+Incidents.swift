@@ -83,6 +83,7 @@ extension NodeCore {
 
     private func isBack(_ node: NodeID, from cause: Incident.Cause) -> Bool {
         if node == self.configuration.me.node {
+            if cause == .diskSlow, self.slowDisk.isSlow { return false }
             // A shortage outlasts a restart. Only the catalog tells whether a space suffers from it.
             if cause == .diskFull, !self.isCatalogCurrent || self.stopsGrowth { return false }
             return self.isInPlace(self.configuration.me) && self.groups.allSatisfy { $0.healing == nil }
@@ -102,7 +103,7 @@ extension NodeCore {
         return self.groups.allSatisfy { group in
             !group.isLeader || group.placement?.isLeaving(peer.member.node) ?? false
                 || (group.replica.matchIndex(of: peer.member) + 1000 >= group.replica.lastIndex
-                    && !group.replica.isIncomplete(peer.member))
+                    && !group.replica.isIncomplete(peer.member) && !group.replica.isBehind(peer.member))
         }
     }
 

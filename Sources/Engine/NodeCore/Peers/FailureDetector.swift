@@ -102,7 +102,7 @@ package struct FailureDetector: Sendable {
     /// 1. We are stopped, or starved of the processor, for 400 ms.
     /// 2. We run again, and this check comes before the beats that wait in the sockets are read by their thread.
     /// 3. Every peer seems to have been silent for 400 ms. So the time that we were late is taken off.
-    package mutating func check(now: Instant) -> [(NodeID, isSuspected: Bool)] {
+    package mutating func check(now: Instant, patience: Nanoseconds = 0) -> [(NodeID, isSuspected: Bool)] {
         // An idle node looks every 40 ms.
         let expected = Nanoseconds.milliseconds(50)
         if let lastCheck, now - lastCheck > expected {
@@ -112,7 +112,7 @@ package struct FailureDetector: Sendable {
         self.lastCheck = now
         var changed: [(NodeID, isSuspected: Bool)] = []
         for at in self.links.indices {
-            let isSilent = now - self.links[at].silentSince > self.timeout(of: self.links[at].node)
+            let isSilent = now - self.links[at].silentSince > max(patience, self.timeout(of: self.links[at].node))
             if isSilent != self.links[at].isSuspected {
                 self.links[at].isSuspected = isSilent
                 changed.append((self.links[at].node, isSilent))

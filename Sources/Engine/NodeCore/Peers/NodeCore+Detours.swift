@@ -66,7 +66,9 @@ extension NodeCore {
         let me = self.configuration.me
         let reached = self.peers.filter { $0.isConnected && !$0.isUnreachable }
         let ends = reached.filter { peer in reached.contains { peer.cannotReach($0) && $0.cannotReach(peer) } }
-        guard !ends.isEmpty, self.identity.isProven, !self.isStopping, self.disk.isWell else { return [] }
+        guard !ends.isEmpty, self.identity.isProven, !self.isStopping, self.disk.isWell, !self.slowDisk.isSlow else {
+            return []
+        }
         guard !ends.contains(where: self.hasStalledLately) else { return [] }
         let missing = self.peers.filter(\.isUnreachable)
         // Taking over would only cut off another node.

@@ -64,6 +64,7 @@ struct Peer {
     var memory = MemoryLevel()
     /// Nil until it has told on this connection.
     var disk: DiskLevel?
+    var syncTime = SyncTime()
     /// Since when it has been `isUnreachable`, as of the last tick.
     var unreachableSince: Instant?
     /// What it last said about its disk on this connection (`NodeCore+Rollback`).
@@ -235,6 +236,7 @@ extension NodeCore {
         self.peers[at].lastGood = self.now
         self.tellNodes(to: member.node)
         self.meet(at, with: history)
+        self.bulk.reconnected(member.node)
         for group in self.wakeAll() {
             if !isSame { group.replica.restarted(member) }
             group.replica.connected(member, now: self.now, into: &group.effects)
@@ -307,14 +309,14 @@ extension NodeCore {
         if beat.coreAge > .milliseconds(50) { self.peers[at].awaited.takeOff(beat.coreAge, now: self.now) }
         self.peers[at].link.note(coreAge: beat.coreAge, now: self.now)
         // Nor is a disk slow whose process stood still with it.
-        self.detector.heard(
-            node, at: instant, coreAge: beat.coreAge, syncAge: beat.syncAge - min(beat.syncAge, beat.coreAge),
-            isDatagram: isDatagram)
+        let syncAge = beat.syncAge - min(beat.syncAge, beat.coreAge)
+        self.peers[at].syncTime.observe(age: syncAge, now: self.now)
+        self.detector.heard(node, at: instant, coreAge: beat.coreAge, syncAge: syncAge, isDatagram: isDatagram)
     }
 
     /// Judges silence. The shell calls this only after it has handed over all that the heartbeat thread recorded.
     package func judgeSilence() {
-        for (node, isSuspected) in self.detector.check(now: self.now) {
+        for (node, isSuspected) in self.detector.check(now: self.now, patience: self.configuration.failoverAfter) {
             guard let at = self.place(ofPeer: node), self.peers[at].run != 0 else {
                 continue
             }

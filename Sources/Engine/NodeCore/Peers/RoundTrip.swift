@@ -9,6 +9,8 @@ struct RoundTrip {
 
     var estimate: Nanoseconds { min(self.samples.0, self.samples.1) }
 
+    var latest: Nanoseconds { self.samples.1 }
+
     /// The last sample was far above the estimate, so the next one is wanted at once.
     var isRising: Bool { self.samples.1 > 2 * self.samples.0 + .milliseconds(20) }
 

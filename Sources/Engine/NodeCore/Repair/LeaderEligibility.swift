@@ -52,12 +52,12 @@ extension NodeCore {
 
     /// An impediment of the whole node also concerns idle groups, which most ticks skip.
     func superviseEligibility() {
-        guard !self.disk.isWell || self.clockCheck.ahead != nil else { return }
+        guard !self.disk.isWell || self.slowDisk.isSlow || self.clockCheck.ahead != nil else { return }
         for group in self.groups { self.superviseEligibility(of: group) }
     }
 
     private func impediment(of group: Group) -> LeaderImpediment? {
-        if !self.disk.isWell { return .disk }
+        if !self.disk.isWell || self.slowDisk.isSlow { return .disk }
         if group.isRebuildingState { return .missingState }
         if group.healing?.stage == .replacing, group.hasBadPages, group.incoming == nil { return .badPages }
         if group.bound.isStuck { return .fullLog }

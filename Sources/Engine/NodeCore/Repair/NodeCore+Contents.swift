@@ -25,6 +25,7 @@ struct ContentsRecovery {
     /// The spaces of files, and the catalog that they were taken from.
     var groups: [GroupID] = []
     var catalog = NodeCore.CatalogSeen()
+    var diskQuotas: [GroupID: Int] = [:]
     var round: UInt64 = 0
     /// The round that began with this node's start or return; nil while it has not begun.
     var returnRound: UInt64?
@@ -38,8 +39,8 @@ struct ContentsRecovery {
     var questions: [Question] = []
     var inquiries: [NodeID: Inquiry] = [:]
     var tickedAt: Instant?
-    /// How far each of `groups` had applied when the shell was last told; nil where it had no state to show.
-    var applied: [LogIndex?] = []
+    /// Whether one of `groups` has applied entries or changed its state since the shell was last told.
+    var hasApplied = false
     /// Of the view that the shell was last woken for.
     var announced: (round: UInt64, voters: LogIndex, reachable: Int, version: UInt16) = (0, 0, 0, 0)
 }
@@ -75,7 +76,7 @@ extension NodeCore {
             let age = self.wall.nanoseconds - min(self.wall, since).nanoseconds
             view.unarchivedSince = Instant(nanoseconds: self.now.nanoseconds - min(self.now.nanoseconds, age))
         }
-        for id in self.contents.groups { view.diskQuotas[id] = self.catalog.spaces[id]?.diskQuota }
+        view.diskQuotas = self.contents.diskQuotas
         return view
     }
 
@@ -142,17 +143,14 @@ extension NodeCore {
 
     /// Chunks follow the voters of the system group. Caches and databases do not wait for them.
     func mayVoteByContents(_ node: NodeID, in id: GroupID) -> Bool {
-        (id != .system && !self.contents.groups.contains(id)) || self.hasContents(node)
+        (id != .system && self.catalog.spaces[id]?.rules.isBucket != true) || self.hasContents(node)
     }
 
     // MARK: Rounds
 
     private func announceAppliedContents() {
-        let applied = self.contents.groups.lazy.map {
-            self.appliedState(of: $0) == nil ? nil : self.groups[$0]?.appliedIndex
-        }
-        guard !applied.elementsEqual(self.contents.applied) else { return }
-        self.contents.applied = Array(applied)
+        guard self.contents.hasApplied else { return }
+        self.contents.hasApplied = false
         self.effects.events.append(.contentsApplied)
     }
 

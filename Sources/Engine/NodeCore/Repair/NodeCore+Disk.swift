@@ -38,6 +38,8 @@ extension NodeCore {
         let isPaused = self.presence.isPaused(now: self.now)
         let syncAge = min(syncAge, isPaused ? 0 : self.now - self.presence.awakeSince)
         self.ownSyncAge = syncAge
+        self.ownSyncTime.observe(age: syncAge, now: self.now)
+        self.slowDisk.observe(syncAge: syncAge)
         self.changeDisk { $0.judge(syncAge: syncAge, sickAfter: self.detector.sickAfter) }
     }
 
@@ -63,6 +65,38 @@ extension NodeCore {
         default: true
         }
     }
+
+    // MARK: Slow disks
+
+    func superviseSyncs() {
+        var times = self.peers.indices.map {
+            self.peers[$0].isSuspected || self.peers[$0].run == 0 ? .max : self.peers[$0].syncTime.value(now: self.now)
+        }
+        times.append(self.ownSyncTime.value(now: self.now))
+        self.syncTime = times.sorted()[...(times.count / 2)].last { $0 != .max } ?? 0
+        guard self.slowDisk.wantsProbe(now: self.now), !self.peers.isEmpty, self.disk.isWell, !self.isStopping,
+            self.system.servedBy != nil,
+            self.system.origin.state == .open, let system = self.wake(.system)
+        else { return }
+        self.slowDisk.probed(sequence: system.origin.nextSequence, now: self.now)
+        CatalogCommand.changeGroups([]).encoded().withUnsafeBytes { system.origin.append($0, for: 0, now: self.now) }
+    }
+
+    func noteSync(of bytes: Int) {
+        let wasSlow = self.slowDisk.isSlow
+        self.slowDisk.synced(bytes: bytes, now: self.now)
+        guard self.slowDisk.isSlow != wasSlow else { return }
+        for group in self.wakeAll() { group.replica.isSlow = !wasSlow }
+        self.effects.events.append(.diskSlow(!wasSlow))
+        if !wasSlow, self.hasAgreed(on: .slowDisks) {
+            self.incidents.damaged(
+                .diskSlow, run: self.configuration.run, window: self.slowDisk.window,
+                led: self.groups(ledBy: self.configuration.me.node), now: self.now, wall: self.wall)
+        }
+    }
+
+    /// Another node would do better.
+    package var hasOnlySlowDisk: Bool { self.slowDisk.isSlow && !self.peers.contains { $0.disk?.isSlow == true } }
 
     // MARK: No disk takes writes
 
@@ -95,7 +129,7 @@ extension NodeCore {
     private static let ticksBetweenDiskLevels: UInt64 = 64
 
     private var ownDiskLevel: DiskLevel {
-        DiskLevel(room: self.room, isFailing: !self.disk.isWell || self.lacksFreeSpace)
+        DiskLevel(room: self.room, isFailing: !self.disk.isWell || self.lacksFreeSpace, isSlow: self.slowDisk.isSlow)
     }
 
     /// Of a node that has not told it, as one of an earlier release does not, its last report to the catalog counts.
@@ -112,7 +146,7 @@ extension NodeCore {
     }
 
     func superviseDiskLevel() {
-        guard self.room != .unlimited,
+        guard self.room != .unlimited || self.slowDisk.isSlow || self.toldDiskLevel != nil,
             self.ownDiskLevel != self.toldDiskLevel || self.ticks % Self.ticksBetweenDiskLevels == 0
         else { return }
         self.toldDiskLevel = self.ownDiskLevel
@@ -120,7 +154,8 @@ extension NodeCore {
     }
 
     func tellDiskLevel(to peer: Peer) {
-        guard let level = self.toldDiskLevel, peer.version >= Feature.diskLevels.version else { return }
+        guard var level = self.toldDiskLevel, peer.version >= Feature.diskLevels.version else { return }
+        if peer.version < Feature.slowDisks.version { level.isSlow = false }
         self.send(.disk(level), of: .system, to: peer.member.node)
     }
 

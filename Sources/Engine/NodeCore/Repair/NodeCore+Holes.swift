@@ -129,10 +129,6 @@ extension NodeCore {
         guard let mark = group.checkpoint.durable, mark.index >= atLeast, self.mayLend(mark.index, of: group) else {
             return
         }
-        group.outgoing.append(
-            OutgoingSnapshot(
-                to: member, mark: mark, standing: group.checkpoint.standing, lastProgress: self.now, sentAt: self.now,
-                isLent: true))
-        self.effects.snapshots.append(.read(group.id, index: mark.index, offset: 0, to: member))
+        self.beginSending(group, to: member, isLent: true)
     }
 }

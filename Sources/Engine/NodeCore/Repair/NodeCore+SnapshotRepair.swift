@@ -304,7 +304,7 @@ extension NodeCore {
         case .rebuilding:
             guard !healing.isWithDisk else { return }
             if let asked = healing.asked {
-                guard self.now - asked.at >= Self.patience else { return }
+                guard self.silence(of: asked.member.node, since: asked.at) >= Self.patience else { return }
                 // Another, where there is one; else the same again.
                 let others = self.peers.filter {
                     $0.isConnected && $0.member != asked.member && !healing.refused.contains($0.member)

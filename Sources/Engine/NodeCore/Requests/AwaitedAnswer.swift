@@ -47,6 +47,9 @@ struct AwaitedAnswer {
 
     func waited(now: Instant) -> Nanoseconds { self.since.map { now - $0 } ?? 0 }
 
+    /// How long a message and its answer are on the link just now.
+    func queueing(now: Instant) -> Nanoseconds { max(self.roundTrip.latest, self.timed.map { now - $0.at } ?? 0) }
+
     func patience(now: Instant) -> Nanoseconds {
         let slowest = now - self.slowest.at < Self.memory ? self.slowest.time : 0
         let isLossy = self.delayedAt.map { now - $0 < Self.memory } ?? false
@@ -76,8 +79,9 @@ struct AwaitedAnswer {
 
     /// It has answered a question.
     mutating func answered(_ number: UInt64, now: Instant) {
-        if let timed = self.timed, timed.number == number {
-            self.roundTrip.add(now - timed.at)
+        if let timed = self.timed, timed.number <= number {
+            // A full outbox drops questions too.
+            if timed.number == number { self.roundTrip.add(now - timed.at) }
             self.timed = nil
         }
         if self.question?.number == number { self.end(now: now) }

@@ -43,10 +43,18 @@ extension NodeCore {
         self.peers[at].awaited.wasBusy(for: time, now: self.now)
     }
 
+    /// For how long a peer has not answered, without the time that messages wait on a link that works.
+    func silence(of node: NodeID, since: Instant) -> Nanoseconds {
+        guard let at = self.place(ofPeer: node), !self.peers[at].isInDoubt else { return self.now - since }
+        return self.now - min(self.now, since + self.peers[at].awaited.queueing(now: self.now))
+    }
+
     private func considerDoubt(_ at: Int) {
         let awaited = self.peers[at].awaited
-        let patience = awaited.patience(now: self.now)
-        let isMute = self.peers[at].run != 0 && awaited.isOverdue(now: self.now)
+        let least = self.configuration.failoverAfter
+        let patience = max(least, awaited.patience(now: self.now))
+        let isMute =
+            self.peers[at].run != 0 && awaited.isOverdue(now: self.now) && awaited.waited(now: self.now) >= least
         // It waits for us, as it said last. Time in which this process was frozen says nothing about the link.
         let isDeaf = min(self.peers[at].waitedForUs, self.now - self.presence.awakeSince) >= patience
         if isMute, !self.peers[at].isSuspected { self.peers[at].stalledAt = self.now }
@@ -114,7 +122,9 @@ extension NodeCore {
             }
         case .forwarded, .snapshotReply: self.peers[at].awaited.answered(now: self.now)
         case .answer(let number, let beat):
-            self.peers[at].awaited.answered(number, now: self.now)
+            if !self.bulk.takeAnswer(number, from: self.peers[at]) {
+                self.peers[at].awaited.answered(number, now: self.now)
+            }
             self.heard(self.peers[at].member.node, beat, at: self.now, isDatagram: false)
         case .forward, .snapshot, .advanceTime, .copies, .copiesReply, .transfer, .runs, .snapshotBlocksWanted,
             .snapshotBlocks, .snapshotWanted, .checkpointWanted, .writesRefused, .stateDigest, .question, .suspicion,

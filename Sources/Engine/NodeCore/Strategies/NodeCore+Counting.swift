@@ -20,7 +20,11 @@ struct SetPenalty {
 /// applied them. What an earlier run had under way its successor's session makes void.
 extension NodeCore {
     /// Commits wait so long for a member that stands still, before it is asked out.
-    private var syncWait: Nanoseconds { .milliseconds(150) + 2 * self.roundTrip }
+    private func syncWait(for member: MemberID) -> Nanoseconds {
+        let isUnreachable = self.place(ofPeer: member.node).map { self.peers[$0].isUnreachable } ?? true
+        return .milliseconds(150) + 2 * self.roundTrip + (isUnreachable ? 0 : 3 * self.syncTime)
+    }
+
     private static let longestPenalty = Nanoseconds.seconds(8)
     /// A copy that is so much behind is not asked in yet.
     static let admissionLag: LogIndex = 1000
@@ -45,9 +49,16 @@ extension NodeCore {
         guard record.strategy.isAppointed else { return self.considerStrategy(of: group, record) }
         guard record.primary == self.present else { return }
         if record.counting.count > record.minCopies {
-            let away = record.counting.filter { self.isAway($0) }
+            var away = record.counting.filter { self.isAway($0) }
+            // No write has to wait for these first, and none would reach the log. They stay if their leaving would not help.
+            if !self.isShort(record, in: group) { away += record.counting.filter { group.replica.cannotWrite($0) } }
+            if self.disk.isWell,
+                !self.peers.contains(where: { record.counting.contains($0.member) && $0.isUnreachable })
+            {
+                away += record.counting.filter(self.isSlow)
+            }
             let slow = record.counting.filter {
-                !away.contains($0) && group.replica.standsStill($0, for: self.syncWait, now: self.now)
+                !away.contains($0) && group.replica.standsStill($0, for: self.syncWait(for: $0), now: self.now)
             }
             for member in slow { self.penalise(member, in: group) }
             if !away.isEmpty || !slow.isEmpty { return self.request(.dismiss(away + slow), of: group, record) }
@@ -55,18 +66,22 @@ extension NodeCore {
         for member in record.copies where !record.counting.contains(member) {
             let isAskedIn = group.replica.membership.voters.contains(member)
             guard !self.isKeptOut(member, of: group.id), let peer = self.peers.first(where: { $0.member == member }),
-                self.mayJoin(peer)
+                self.mayJoin(peer), !group.replica.cannotWrite(member),
+                !self.isSlow(member) || self.isShort(record, in: group)
             else {
-                // It went away, or is to follow without counting. Commits would wait for it until it came back.
+                // It went away, is sick, or is to follow without counting. Commits would wait for it until it came back.
                 if isAskedIn { self.endAdmission(of: member, in: group) }
                 continue
             }
             if isAskedIn {
                 if group.replica.isAbreast(member) { return self.request(.admit(member), of: group, record) }
-                guard group.replica.standsStill(member, for: self.syncWait, now: self.now) else { continue }
+                guard group.replica.standsStill(member, for: self.syncWait(for: member), now: self.now) else {
+                    continue
+                }
                 self.endAdmission(of: member, in: group)
                 self.penalise(member, in: group)
             } else if group.replica.matchIndex(of: member) + Self.admissionLag >= group.replica.lastIndex,
+                !group.replica.isBehind(member),
                 !group.setPenalties.contains(where: { $0.member == member && self.now < $0.until })
             {
                 _ = group.replica.admit(member)
@@ -75,6 +90,19 @@ extension NodeCore {
             }
         }
         self.considerStrategy(of: group, record)
+    }
+
+    private func isSlow(_ member: MemberID) -> Bool {
+        self.place(ofPeer: member.node).map { self.peers[$0].disk?.isSlow == true } ?? false
+    }
+
+    /// Too few of those that count can write, so a slow copy is better than none.
+    private func isShort(_ record: GroupRecord, in group: Group) -> Bool {
+        let able = record.counting.count { member in
+            guard let at = self.place(ofPeer: member.node) else { return self.disk.isWell }
+            return !self.isAway(member) && !self.peers[at].isUnreachable && !group.replica.cannotWrite(member)
+        }
+        return able < record.minCopies
     }
 
     /// Commits may have waited for it alone.

@@ -9,7 +9,7 @@ package import Replication
 ///
 /// So a planned change loses nothing, whatever the strategy. Where somebody is away or slow writes go on, and it is tried again.
 extension NodeCore {
-    private var longestHold: Nanoseconds { .milliseconds(500) + 4 * self.roundTrip }
+    private var longestHold: Nanoseconds { .milliseconds(500) + 4 * self.roundTrip + 4 * self.syncTime }
     private static let pauseBetweenTrials = Nanoseconds.seconds(1)
 
     func considerStrategy(of group: Group, _ record: GroupRecord) {
@@ -62,13 +62,14 @@ extension NodeCore {
     /// Whether all copies of a space are in sync, as the catalog demands for a change of strategy.
     package func areCopiesInSync(of name: String) -> Bool {
         let parts = self.catalog.spaces[name].map(self.parts) ?? []
-        return parts.allSatisfy { self.catalog.records[$0.group.id]?.isComplete ?? true }
+        return parts.allSatisfy { self.catalog.records[$0.group.id]?.isComplete(agreed: self.catalog.version) ?? true }
     }
 
     /// All members are there, and nearly abreast.
     private func mayConvert(_ group: Group, _ record: GroupRecord) -> Bool {
         let members = group.replica.membership
-        return record.isComplete && group.replica.hasCommittedInTerm && !group.replica.isMembershipChanging
+        return record.isComplete(agreed: self.catalog.version) && group.replica.hasCommittedInTerm
+            && !group.replica.isMembershipChanging
             && (members.voters + members.learners).allSatisfy { member in
                 (member == self.configuration.me || !self.isGone(member))
                     && group.replica.matchIndex(of: member) + Self.admissionLag >= group.replica.lastIndex

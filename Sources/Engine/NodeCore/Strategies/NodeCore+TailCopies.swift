@@ -31,7 +31,9 @@ extension NodeCore {
         else { return }
         self.settleDamagedTails()
         if let fetch = self.tails.fetch {
-            guard fetch.arrived == nil, self.now - fetch.askedAt >= .seconds(1) + 4 * self.roundTrip else { return }
+            guard fetch.arrived == nil,
+                self.silence(of: fetch.source, since: fetch.askedAt) >= .seconds(1) + 4 * self.roundTrip
+            else { return }
             self.tails.fetch = nil
         }
         guard self.hasAgreed(on: .recovery), self.disk.isWell, !self.isStopping else { return }

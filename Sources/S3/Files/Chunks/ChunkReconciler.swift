@@ -2,8 +2,8 @@ package import Replication
 
 /// The chunks on a node's disk.
 package protocol ChunkInventory {
-    /// Grows whenever a chunk is added, removed or found damaged.
-    var changes: UInt64 { get }
+    /// Grows whenever a chunk of the space is added, removed or found damaged.
+    func changes(in group: GroupID) -> UInt64
     /// The size of the disk; 0 if it is unknown.
     var megabytes: UInt32 { get }
     /// The bytes that chunks may still take; nil if that is unknown.
@@ -232,7 +232,7 @@ package struct ChunkReconciler: Sendable {
             self.recovery = Recovery(round: view.round, placement: version)
         }
         self.isRecoveryDue = false
-        let changes = (state: header.changes, disk: disk.changes)
+        let changes = (state: header.changes, disk: disk.changes(in: self.group))
         // Other files may have gone from a disk that lacked room.
         let lacksRoom = header.placement.isSpread && self.maxSlots != SlotTable.count
         let isUnchanged = self.compared.map { $0 == changes && !lacksRoom } ?? false

@@ -62,7 +62,7 @@ final class SpaceDatabases: DatabaseDirectory {
     /// On the core loop.
     func names(in outage: Outage) -> DatabaseOutage {
         let spaces = self.spaces.value
-        let databases = spaces.names(of: .database).map { ($0, outage.affects(spaces.group(of: $0, .database))) }
+        let databases = spaces.groups(of: .database).map { ($0.name, outage.affects($0.group)) }
         return DatabaseOutage(
             isCutOff: outage.isCutOff, isFenced: outage.isFenced, databases: Dictionary(uniqueKeysWithValues: databases)
         )
@@ -103,6 +103,7 @@ final class SpaceDatabases: DatabaseDirectory {
     ///
     /// - Parameter leaving: called for those, and for those whose copies take no new sessions.
     func followCopies(leaving: (Database, _ isGone: Bool) -> Void) {
+        guard self.node.value.hasPlacedSpaces else { return }
         for (group, database) in self.opened.withLock({ $0 }) where self.node.value.sqlHost(of: group) != self.me.node {
             let isGone = !self.node.value.hasCopy(of: group)
             if isGone {

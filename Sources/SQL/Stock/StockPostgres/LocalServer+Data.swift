@@ -50,7 +50,7 @@ extension LocalServer {
 
     private func copyPrimary(_ record: FailoverRecord, _ keepWaiting: KeepWaiting) throws {
         try self.replaceData(keepWaiting) {
-            let uplink = try Uplink(self.space, .direct, record)
+            let uplink = try Uplink(self.space, .direct, record, isClone: true)
             defer { uplink.close() }
             // It verifies the primary's checksums as it reads.
             let options = ["--checkpoint=fast", "--wal-method=stream", "--no-manifest"]

@@ -1,5 +1,6 @@
 import Glibc
 import NIOCore
+import Node
 import Platform
 import PostgresAccess
 import PostgresFailover
@@ -9,19 +10,26 @@ import Replication
 /// A Unix socket through which this copy's server or tools reach the primary of one term, and no other.
 final class Uplink: Sendable {
     private static let port = 1
+    /// A clone takes a turn on its link after so many bytes. It goes on without one before the primary would give it up.
+    private static let turnBytes: Int = 256 << 10
+    private static let longestWait: Nanoseconds = .seconds(5)
 
     let term: Int
     let purpose: TunnelRequest.Purpose
     let connectionString: String
+    private let isClone: Bool
     private let listener: Int32
     private let state = Watched((isOpen: true, progress: StandbyProgress()))
 
-    init(_ space: PostgresSpace, _ purpose: TunnelRequest.Purpose, _ record: FailoverRecord) throws {
+    init(_ space: PostgresSpace, _ purpose: TunnelRequest.Purpose, _ record: FailoverRecord, isClone: Bool = false)
+        throws
+    {
         let path = "\(space.directory.path)/.s.PGSQL.\(Self.port)"
         unlink(path)
         let listener = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         self.term = record.term
         self.purpose = purpose
+        self.isClone = isClone
         self.listener = listener
         self.connectionString =
             "host=\(ChildProcess.home) port=\(Self.port) dbname=postgres user=\(Role.superuser) "
@@ -68,7 +76,15 @@ final class Uplink: Sendable {
             try relay.server.send(PostgresMessage.packet(startup))
             guard isStream else { return relay.run() }
             var stream = ReplicationStream(term: record.term)
-            relay.onReply = { try stream.primarySent($0) }
+            var unpaid = 0
+            relay.onReply = { bytes in
+                try stream.primarySent(bytes)
+                guard self.isClone else { return }
+                unpaid += bytes.count
+                if unpaid >= Self.turnBytes {
+                    Self.awaitTurn(for: exchange(&unpaid, with: 0), from: record.primary, space)
+                }
+            }
             relay.onRequest = { bytes in
                 let before = stream
                 try stream.standbySent(bytes)
@@ -86,6 +102,18 @@ final class Uplink: Sendable {
             // A standby tries again at once, with a new process.
             withExtendedLifetime(client) { self.pause() }
         }
+    }
+
+    private static func awaitTurn(for bytes: Int, from primary: Int, _ space: PostgresSpace) {
+        let (node, hasTurn) = (NodeID(UInt32(clamping: primary)), Watched(false))
+        space.node.onCoreLoop { service in
+            let directory = service.host.directory
+            directory.awaitFetch(of: bytes, from: node, for: space.group, atMost: Self.longestWait) { ticket in
+                directory.endFetch(ticket, from: node, isTimed: false)
+                hasTurn.change { $0 = true }
+            }
+        }
+        hasTurn.wait(atMost: Self.longestWait) { $0 ? true : nil }
     }
 
     private func pause() { self.state.wait(atMost: .milliseconds(250)) { $0.isOpen ? nil : true } }

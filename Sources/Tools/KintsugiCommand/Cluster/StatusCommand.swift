@@ -26,6 +26,7 @@ struct StatusCommand: ParsableCommand {
             var state: String
             var groups: [NodeStatus.Group]
             var chunks: NodeStatus.Chunks?
+            var catch_up: NodeStatus.CatchUp?
         }
         var health: Verdict.Level?
         var reason: String?
@@ -37,7 +38,11 @@ struct StatusCommand: ParsableCommand {
         init(_ statuses: [NodeStatus], verdict: Verdict?) {
             self.health = verdict?.level
             self.reason = verdict?.reason
-            self.nodes = statuses.map { Node(id: $0.id, state: $0.state, groups: $0.groups, chunks: $0.chunks) }
+            self.nodes = statuses.map {
+                Node(
+                    id: $0.id, state: $0.state, groups: $0.groups, chunks: $0.chunks,
+                    catch_up: .init(of: $0.id, by: statuses))
+            }
             self.without_leader = statuses.withoutLeader
             self.unserved = statuses.unserved
             self.waiting = statuses.compactMap { status in

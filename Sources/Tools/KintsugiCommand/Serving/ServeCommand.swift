@@ -223,6 +223,8 @@ struct ServeCommand: AsyncParsableCommand {
         configuration.peerAdvertised = moved
         configuration.zone = settings.text(.zone).flatMap { Zone($0) } ?? .unnamed
         configuration.balanceAfterMilliseconds = settings.milliseconds(.balanceAfter)
+        configuration.failoverAfterMilliseconds = settings.milliseconds(.failoverAfter)
+        configuration.maxRebuildRate = settings.bytes(.rebuildRate)
         try configuration.addTLS(settings, founding: founding)
         try configuration.addConsole(
             at: listener(.consoleListen, ConsoleOptions.portOffset), isRequired: settings.text(.consoleListen) != nil)

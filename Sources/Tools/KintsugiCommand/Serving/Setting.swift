@@ -51,6 +51,8 @@ enum Setting: String, CaseIterable, Sendable {
     case zone
     case encryptedVolume = "encrypted-volume"
     case balanceAfter = "balance-after"
+    case failoverAfter = "failover-after"
+    case rebuildRate = "rebuild-rate"
     case scrubInterval = "scrub.interval"
     case logLevel = "log.level"
     case logFormat = "log.format"
@@ -93,6 +95,8 @@ enum Setting: String, CaseIterable, Sendable {
         case .tlsLifetime: .duration(10_000...366 * 86_400_000)
         case .zone: .zone
         case .balanceAfter: .duration(1000...3_600_000)
+        case .failoverAfter: .duration(0...5000)
+        case .rebuildRate: .bytes((100 << 10)...(1 << 40))
         case .dir, .seed, .config, .passwordFile, .tlsCertificate, .tlsKey, .tlsAuthority, .tlsClientAuthority,
             .postgresBin:
             .text
@@ -141,6 +145,7 @@ enum Setting: String, CaseIterable, Sendable {
         case .sickAfter: "4s"
         case .replaceAfter: "0"
         case .balanceAfter: "30s"
+        case .failoverAfter: "0"
         case .scrubInterval: "7d"
         case .logLevel: "info"
         case .logFormat: "text"
@@ -217,6 +222,10 @@ enum Setting: String, CaseIterable, Sendable {
             "on: you declare that the data directory is on an encrypted volume, such as LUKS. Kintsugi does not check it. If every node has it, S3 accepts and reports AES256. Give it at every start."
         case .balanceAfter:
             "Time that nodes must be healthy before leaders or replicas move to them. Use the same value on all nodes."
+        case .failoverAfter:
+            "The least time for which a silent node keeps its role, up to 5s: for machines that are paused. 0 follows the link, from 150 ms. Use the same value on all nodes."
+        case .rebuildRate:
+            "The most that rebuilds copy from one node to another in a second. Unlimited if not set. Use the same value on all nodes."
         case .replaceAfter:
             "Time until a spare replaces a lost node (such as 10m; at least 2s); 0: never. Use the same value on all nodes."
         case .scrubInterval:

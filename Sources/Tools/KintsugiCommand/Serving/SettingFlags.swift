@@ -80,6 +80,8 @@ struct SettingFlags: ParsableArguments {
     @Option(name: Setting.zone.flag, help: Setting.zone.help) var zone: String?
     @Option(name: Setting.encryptedVolume.flag, help: Setting.encryptedVolume.help) var encryptedVolume: String?
     @Option(name: Setting.balanceAfter.flag, help: Setting.balanceAfter.help) var balanceAfter: String?
+    @Option(name: Setting.failoverAfter.flag, help: Setting.failoverAfter.help) var failoverAfter: String?
+    @Option(name: Setting.rebuildRate.flag, help: Setting.rebuildRate.help) var rebuildRate: String?
     @Option(name: Setting.scrubInterval.flag, help: Setting.scrubInterval.help) var scrubInterval: String?
     @Option(name: Setting.logLevel.flag, help: Setting.logLevel.help) var logLevel: String?
     @Option(name: Setting.logFormat.flag, help: Setting.logFormat.help) var logFormat: String?
@@ -103,6 +105,7 @@ struct SettingFlags: ParsableArguments {
             .checkpointSeconds: self.checkpointSeconds, .heartbeat: self.heartbeat, .sickAfter: self.sickAfter,
             .peerFind: self.peerFind, .peerEncryption: self.peerEncryption, .replaceAfter: self.replaceAfter,
             .scrubInterval: self.scrubInterval, .zone: self.zone, .balanceAfter: self.balanceAfter,
+            .failoverAfter: self.failoverAfter, .rebuildRate: self.rebuildRate,
             .encryptedVolume: self.encryptedVolume, .logLevel: self.logLevel, .logFormat: self.logFormat,
         ]
         return all.compactMapValues { $0 }

@@ -31,7 +31,7 @@ extension SimulationInvariant {
     package var verdict: Verdict {
         switch self {
         case .liveness, .majorityServes, .cutOffNodesRefuse, .requestsAnswered, .terminates, .balanced,
-            .deletionMakesRoom, .archiveCatchesUp:
+            .deletionMakesRoom, .archiveCatchesUp, .catchesUpOnce, .oneDiskStopsNothing, .equalDisksMoveNothing:
             .liveness
         case .historyUndecided: .unknown
         default: .safety

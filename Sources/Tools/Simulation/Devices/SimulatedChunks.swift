@@ -43,6 +43,8 @@ final class SimulatedChunks: ChunkInventory {
     /// Disks differ.
     var megabytes: UInt32 { 1000 * (1 + self.owner.node.rawValue % 3) }
 
+    func changes(in group: GroupID) -> UInt64 { self.changes }
+
     func stored(in group: GroupID) -> [ChunkName]? { self.copies.keys.sorted() }
 
     func lacking(_ chunks: [Chunk], in group: GroupID) -> [Chunk] {

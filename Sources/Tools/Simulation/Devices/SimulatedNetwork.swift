@@ -80,6 +80,10 @@ struct SimulatedNetwork {
     var latency: Nanoseconds = 0
     /// Added to the ways from and to one node.
     var distant: (node: Int, latency: Nanoseconds)?
+    /// The links to some nodes have a rate, which their senders share.
+    private var narrow: [Int: (bytesPerSecond: Int, freeAt: Nanoseconds)] = [:]
+    /// From and to: until when a large message is on such a link.
+    private var busyUntil: [[Int]: Nanoseconds] = [:]
     /// All that are not closed at both ends.
     var connections: [SimulatedConnection] = []
 
@@ -125,7 +129,25 @@ struct SimulatedNetwork {
 
     mutating func slow(_ from: Int, _ to: Int, by extra: Nanoseconds) { self.extra[from * self.count + to] = extra }
 
+    mutating func narrow(to node: Int, bytesPerSecond: Int?) { self.narrow[node] = bytesPerSecond.map { ($0, 0) } }
+
+    /// Returns how long the bytes wait for the link, and take on it.
+    mutating func transmit(_ bytes: Int, _ from: Int, _ to: Int, now: Nanoseconds) -> Nanoseconds {
+        guard let link = self.narrow[to] else { return 0 }
+        let end = max(link.freeAt, now) + Nanoseconds(bytes) * .seconds(1) / Nanoseconds(link.bytesPerSecond)
+        self.narrow[to]!.freeAt = end
+        if bytes > 4096 { self.busyUntil[[from, to]] = end }
+        return end - now
+    }
+
+    /// As `PeerTransport` learns it from the kernel.
+    func isBusy(_ one: Int, _ other: Int, now: Nanoseconds) -> Bool {
+        !self.busyUntil.isEmpty
+            && [[one, other], [other, one]].contains { self.busyUntil[$0] ?? 0 > now && !self.isCut($0[0], $0[1]) }
+    }
+
     mutating func healAll() {
+        self.narrow = [:]
         (self.latency, self.distant) = (0, nil)
         for at in self.cuts.indices {
             self.cuts[at] = 0

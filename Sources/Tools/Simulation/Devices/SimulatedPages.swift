@@ -10,7 +10,12 @@ struct SimulatedPageDirectory: PageDirectory {
     /// A planted bug.
     let skipsSyncs: Bool
 
-    var names: [String] { self.disk.list(Self.path).map { String($0.dropFirst(Self.path.count)) } }
+    func names(_ prefix: String) -> [String] {
+        self.disk.list(Self.path).map { String($0.dropFirst(Self.path.count)) }.filter { $0.hasPrefix(prefix) }
+    }
+    func has(_ name: String) -> Bool {
+        self.disk.list(Self.path).map { String($0.dropFirst(Self.path.count)) }.contains(name)
+    }
     func read(_ name: String) -> [UInt8]? { self.disk.file(Self.path + name)?.bytes }
 
     func replace(_ name: String, with bytes: [UInt8]) throws {

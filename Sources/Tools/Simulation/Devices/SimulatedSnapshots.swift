@@ -50,6 +50,8 @@ struct SimulatedSnapshots {
 
     /// Bytes of a file sent at once. Small, so that transfers take several steps.
     static let stretchBytes = 6 << 10
+    /// As in production. Otherwise they are small, so that a small snapshot has several.
+    var readsFullPieces = false
     static let refusal = "the disk refuses"
 
     let disk: SimulatedDisk
@@ -155,8 +157,8 @@ struct SimulatedSnapshots {
         case .abandon(let group):
             self.drop(group)
             return nil
-        case .read(let group, let index, let offset, let member, _):
-            let (bytes, size) = self.piece(group, index, at: offset)
+        case .read(let group, let index, let offset, let member, _, let limit):
+            let (bytes, size) = self.piece(group, index, at: offset, atMost: self.readsFullPieces ? limit : nil)
             return .read(group, index, offset: offset, size: UInt64(size), bytes: bytes, for: member)
         case .stage(let piece):
             return self.stage(piece)
@@ -296,13 +298,15 @@ struct SimulatedSnapshots {
     }
 
     /// Of the file, or of the pages that follow it. Bytes nil where they are bad, or beyond the end.
-    func piece(_ group: GroupID, _ index: LogIndex, at offset: UInt64) -> (bytes: [UInt8]?, size: Int) {
+    func piece(_ group: GroupID, _ index: LogIndex, at offset: UInt64, atMost limit: Int? = nil) -> (
+        bytes: [UInt8]?, size: Int
+    ) {
         guard let file = self.disk.file(Self.name(group, index))?.bytes else { return (nil, 0) }
         let pages = self.shelves.pages(of: group, at: index)
         let bytes =
             offset < UInt64(file.count)
-            ? Array(file[Int(offset)...].prefix(Self.stretchBytes))
-            : pages?.bytes(at: offset - UInt64(file.count), atMost: 2 * Self.stretchBytes)
+            ? Array(file[Int(offset)...].prefix(limit ?? Self.stretchBytes))
+            : pages?.bytes(at: offset - UInt64(file.count), atMost: limit ?? 2 * Self.stretchBytes)
         return (bytes, file.count + (pages?.count ?? 0) * PageName.pageBytes)
     }
 

@@ -85,6 +85,12 @@ package enum FaultKind: String, Sendable, CaseIterable {
     // See `SimulatedTraps`.
     case trap
     case latentTrap = "latent-trap"
+    case narrowLink = "narrow-link"
+    case lastingSlowDisk = "lasting-slow-disk"
+    // See `SlownessTrial`.
+    case catchUp = "catch-up"
+    case oneSickDisk = "one-sick-disk"
+    case allDisksSlow = "all-disks-slow"
 }
 
 /// How a kind of fault comes into a run.
@@ -298,6 +304,26 @@ extension FaultKind {
             FaultDefinition(
                 weight: 3, explanation: "a command is answered, and crashes the replicas that replay it",
                 inject: { world in { world.traps?.injectLatentTrap(&$0) } }, isOptional: true)
+        case .narrowLink:
+            FaultDefinition(
+                weight: 3, explanation: "the link to a node carries 0.25 to 8 Mbit/s, for seconds",
+                inject: World.injectNarrowLink, isOptional: true)
+        case .lastingSlowDisk:
+            FaultDefinition(
+                weight: 3, explanation: "every sync of a disk takes up to 2 s, for seconds",
+                inject: World.injectLastingSlowDisk, isOptional: true)
+        case .catchUp:
+            FaultDefinition(
+                weight: 3, explanation: "alone: a node catches up over a narrow link; needs 1,200 ticks",
+                inject: { world in { world.trial?.injectCatchUp(&$0) } }, isOptional: true)
+        case .oneSickDisk:
+            FaultDefinition(
+                weight: 3, explanation: "alone: one disk stays slow, full or failing; needs 1,200 ticks",
+                inject: { world in { world.trial?.injectSickDisk(&$0) } }, isOptional: true)
+        case .allDisksSlow:
+            FaultDefinition(
+                weight: 3, explanation: "alone: all syncs take up to 3 s; needs 1,500 ticks",
+                inject: { world in { world.trial?.injectSlowDisks(&$0) } }, isOptional: true)
         case .pauseAtRestore:
             .standing(1000, "when restored disks rejoin, the nodes with newer ones stand still", isOptional: true)
         case .deathAtElection:

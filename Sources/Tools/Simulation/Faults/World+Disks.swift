@@ -131,6 +131,11 @@ extension World {
         if case .stateDigest(let said) = message {
             return self.takingTheLeadersWord(said, from: member, at: node).map { .stateDigest($0) }
         }
+        if self.options.bug == .overlooksSickDisks, case .replica(let said) = message,
+            case .appendReply(let reply) = said.body, case .readiness = reply.outcome
+        {
+            return nil
+        }
         if self.options.bug == .keepsMutePrimaries, case .suspicion(let lost, _, true) = message,
             self.nodes[Int(lost.rawValue) - 1].isRunning
         {

@@ -225,6 +225,7 @@ extension World {
     func healDisks() {
         for node in self.nodes {
             node.diskExtra = 0
+            node.slowSync = 0
             node.disk.failingSyncs = 0
         }
     }

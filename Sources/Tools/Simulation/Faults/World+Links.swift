@@ -22,6 +22,13 @@ extension World {
         }
     }
 
+    func injectNarrowLink(_ draw: inout Random) {
+        let node = self.anyNode(&draw)
+        self.note(.slowLink, node)
+        self.network.narrow(to: node.index, bytesPerSecond: 32_000 << Int(draw.below(6)))
+        self.after(.seconds(1) + draw.below(.seconds(8))) { $0.network.narrow(to: node.index, bytesPerSecond: nil) }
+    }
+
     /// Where only links go wrong: no node that reaches all others turns its clients away, and a node that has reached nobody for
     /// five seconds does.
     func checkOutages() throws {

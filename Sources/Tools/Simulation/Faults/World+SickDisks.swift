@@ -10,6 +10,13 @@ extension World {
     func injectSyncErrors(_ draw: inout Random) { self.sicken(.failsSyncs, &draw) }
     func injectStuckDisk(_ draw: inout Random) { self.sicken(.stuck, &draw) }
 
+    func injectLastingSlowDisk(_ draw: inout Random) {
+        let node = self.anyNode(&draw)
+        node.slowSync = .milliseconds(300) + draw.below(.milliseconds(1700))
+        self.note(.slowDisk, node, node.slowSync)
+        self.after(.seconds(4) + draw.below(.seconds(6))) { _ in node.slowSync = 0 }
+    }
+
     private func sicken(_ condition: DiskCondition, _ draw: inout Random) {
         self.sicken(self.anyNode(&draw), condition, for: Self.length(&draw) * 2)
     }

@@ -24,6 +24,7 @@ extension World {
 
     /// Small where snapshots are to fail, so that logs come to it; else as large, by the checkpoints, as on a real node.
     var maxLogBytes: Int {
-        self.options.faults[.snapshotErrors] > 0 ? self.checkpointBytes / 4 : self.checkpointBytes * 16
+        if self.trial != nil { return self.options.bug == .keepsLittleLog ? 512 << 10 : 8 << 20 }
+        return self.options.faults[.snapshotErrors] > 0 ? self.checkpointBytes / 4 : self.checkpointBytes * 16
     }
 }

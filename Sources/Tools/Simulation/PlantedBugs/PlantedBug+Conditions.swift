@@ -13,6 +13,8 @@ extension PlantedBug {
         case .restoresAnyLog: ["faults=rollback,pause-at-restore,every=100", "ticks=600"]
         case .keepsAllOfTheLog: ["faults=full-logs"]
         case .forgetsDrops: ["workload=quiet", "faults=process-crash,every=150", "ticks=600"]
+        case .keepsLittleLog: ["workload=quiet", "faults=catch-up", "ticks=1200"]
+        case .overlooksSickDisks: ["strategy=in-sync", "workload=quiet", "faults=one-sick-disk", "ticks=1200"]
         case .takesTheLeadersWord: ["faults=states"]
 
         // Networks and clocks. What has to outlast every timeout needs time.

@@ -10,6 +10,7 @@ extension World {
         let pause =
             self.phase == .demanding ? .milliseconds(40) : self.options.workload.meanPause(nodes: self.options.nodes)
         self.after(pause / 4 + self.random.below(pause * 3 / 2), .client(slot))
+        if self.phase == .faults, self.trial?.isQuiet == true { return }
         self.findNode(for: slot)
         let node = self.nodes[self.clients.slots[slot].node]
         guard node.isRunning, !node.isStopping else { return }

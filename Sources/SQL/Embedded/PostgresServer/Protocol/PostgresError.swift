@@ -69,7 +69,7 @@ struct PostgresError: Error {
         case .diskFull:
             self.init(
                 "53100",
-                "nothing was written: the disks of a majority of the nodes are full or failing, "
+                "nothing was written: too many of the space's disks are full or failing, "
                     + "or the database has reached its `max-disk`; reads still work",
                 hint:
                     "DELETE or DROP makes room, unless other programs have filled the disks. "
