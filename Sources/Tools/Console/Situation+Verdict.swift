@@ -6,9 +6,9 @@ extension Situation {
     var verdict: Verdict {
         let findings: [[Finding]] = [
             self.lockouts.map(Self.finding), self.findingsOnHalts, self.findingsOnStates, self.findingsOnService,
-            self.findingsOnData,
+            self.findingsOnData, self.findingsOnCatchUps,
             self.reports.flatMap(Self.findingsOnMachine), self.own.spaces.flatMap(self.findingsOnSpace),
-            self.findingsOnCatchUps, self.findingsOnBackups, self.findingsOnKey, self.findingsOnLedger,
+             self.findingsOnBackups, self.findingsOnKey, self.findingsOnLedger,
         ]
         return Verdict(
             unserved: self.unserved, findings: findings.flatMap { $0 },
@@ -62,12 +62,14 @@ extension Situation {
         if self.isPartitioned {
             return lockedOut.contains(me) ? [] : [Finding("node \(me) is partitioned from the majority")]
         }
-        let states: KeyValuePairs = [
+        // Such a node is out of its in-sync sets, but no repair is under way.
+let slow = self.reports.filter { $0.status.is_disk_slow == true && $0.status.state == "recovering" }.map(\.status.id)
+let states: KeyValuePairs = [
             "down": "down", "cut-off": "partitioned", "sick": "unable to write to disk", "recovering": "being repaired",
             "starting": "starting", "joining": "joining",
         ]
         return states.compactMap { state, words in
-            let ids = self.nodes(in: state).map(\.id).filter { !lockedOut.contains($0) }
+            let ids = self.nodes(in: state).map(\.id).filter { !lockedOut.contains($0) && !slow.contains($0) }
             return ids.isEmpty ? nil : Finding("\(named(ids)) \(ids.count == 1 ? "is" : "are") \(words)")
         }
     }

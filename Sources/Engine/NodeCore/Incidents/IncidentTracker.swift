@@ -266,7 +266,8 @@ package struct IncidentTracker {
             if self.open[at].isRestored {
                 // When that came about an earlier run may have seen, not this one.
                 self.open[at].leaderless.removeAll { $0.group == group && $0.term < term }
-            } else if self.open[at].isPlanned || hasCommitted {
+            } else if self.open[at].isPlanned || hasCommitted || self.open[at].cause == .diskSlow {
+// A node with a slow disk learns of the commit only a sync later.
                 self.changed(group, term: term, to: leader, at, now: now)
             }
         }

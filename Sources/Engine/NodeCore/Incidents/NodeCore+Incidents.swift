@@ -123,7 +123,7 @@ extension NodeCore {
         self.tickDiskAccount(serving: peers + 1)
         self.tickClockAccount(serving: peers + 1)
         let isWhole =
-            isAsked && self.groups.allSatisfy(\.isSound) && !self.lacksContents
+            isAsked && self.groups.allSatisfy(\.isSound) && !self.lacksContents && !self.slowDisk.isSlow
             && self.hasSupervisedCopies(self.configuration.me.node)
         let serving = peers + (isWhole ? 1 : 0)
         let system = self.wake(.system)!

@@ -128,7 +128,7 @@ enum Setting: String, CaseIterable, Sendable {
         case .node, .dir, .seed, .config, .passwordFile, .tls, .tlsCertificate, .tlsKey, .tlsClientAuthority,
             .redisListen, .redisAdvertise, .peerListen, .peerAdvertise, .sentinelListen, .clusterListen,
             .peerFind, .maxMemory, .filesMemory, .postgresListen, .s3Listen, .s3Domain, .filesListen, .consoleListen,
-            .postgresBin, .postgresPeerListen, .zone, .tlsAuthority, .tlsNames:
+            .postgresBin, .postgresPeerListen, .zone, .tlsAuthority, .tlsNames, .rebuildRate:
             nil
         case .redisRole: "auto"
         case .tlsLifetime: "90d"
