@@ -2,6 +2,7 @@
 
 import os
 import pwd
+import re
 import shutil
 import subprocess
 import tempfile
@@ -127,6 +128,91 @@ def test_an_import_changes_the_sort_order_only_on_request(cluster, old_server, c
     cluster.ask(*move, f"{server}/sv", "--change-locale")
 
 
+def old_database(old_server, name, schema):
+    """Returns its URL."""
+    url = f"postgresql://postgres@{HOST}:{OLD_PORT}/{name}"
+    with old_server("postgres") as session:
+        session.execute(f"create database {name}")
+    with psycopg.connect(url) as session:
+        session.execute(schema)
+    return url
+
+
+def test_an_import_lists_all_obstacles_first_and_skips_them_by_name(cluster, old_server, create, refusal):
+    schema = """create extension moddatetime; create extension hstore; create extension pg_buffercache;
+        create table cached (page pg_buffercache); insert into cached values (null);
+        create table orders as select 1 id, now() changed; create type span as range (subtype = float8);
+        create aggregate total(int) (sfunc = int4pl, stype = int);
+        create trigger touch before update on orders for each row execute function moddatetime(changed);
+        create function raw(int) returns int language internal as 'int4abs';
+        comment on function raw is 'fast'; grant execute on function raw, pg_reload_conf to hr;
+        create function quiet() returns int set log_statement = 'none' return 1;
+        create function note() returns event_trigger language plpgsql as 'begin end';
+        create event trigger audit on sql_drop execute function note()"""
+    move = ["space", "import", "other", old_database(old_server, "obstacles", schema)]
+    space = create("--copies=1")
+    space.run("drop table t")
+    names = sorted(set(re.findall("--skip '(.*?)'", refusal(*move))))
+    assert names == [
+        "ACL FUNCTION pg_reload_conf()",
+        "EVENT TRIGGER audit",
+        "EXTENSION moddatetime",
+        "EXTENSION pg_buffercache",
+        "FUNCTION public.quiet()",
+        "FUNCTION public.raw(integer)",
+        "TABLE public.cached",
+        "TRIGGER public.orders touch",
+    ]
+    skips = [f"--skip={name}" for name in names]
+    assert "it needs EXTENSION moddatetime" in refusal(*move, *skips[:-1])
+    assert "no such obstacle" in refusal(*move, *skips, "--skip=TABLE public.orders")
+    assert space.run("select to_regrole('hr')") == [None]
+    outcome = cluster.ask(*move, *skips)
+    assert (sorted(outcome["skipped"]), outcome["warnings"]) == (names, [])
+    assert space.run("select total(id) from orders") == [1]
+
+
+def test_extension_schemas_parameters_and_monitoring_grants_move_in(cluster, old_server, create, user, tmp_path):
+    schema = """create schema extensions authorization hr; create extension earthdistance schema extensions cascade;
+        create function tenant() returns text set app.tenant = 'all' return current_setting('app.tenant');
+        grant execute on function pg_ls_waldir to hr"""
+    space = create("--copies=1", "--extensions=earthdistance")
+    space.run("drop table t")
+    cluster.ask("space", "import", "other", old_database(old_server, "ordinary", schema))
+    hr = user("hr", "connect", "other")
+    query = "select distinct tenant() || extensions.earth() from pg_ls_waldir()"
+    assert space.run(query, **hr) == ["all6378168"]
+    cluster.ask("backup", "create", str(tmp_path), "--space", "other")
+    cluster.ask("backup", "restore", str(tmp_path), "--space", "other", "--replace")
+    assert space.run(query, **hr) == ["all6378168"]
+
+
+def test_an_import_analyzes_and_compares_row_counts(cluster, old_server, create):
+    # Loading `orders` adds a row to the other table.
+    schema = r"""create table "a ""\log" (id int);
+        create function logs() returns bool language sql as 'insert into public."a ""\log" values (1) returning true';
+        create table orders (id int check (logs())); insert into orders values (1);
+        alter table orders enable row level security, force row level security"""
+    space = create("--copies=1")
+    space.run("drop table t")
+    outcome = cluster.ask("space", "import", "other", old_database(old_server, "counted", schema))
+    assert space.run("select reltuples from pg_class where relname = 'orders'") == [1]
+    assert outcome["warnings"] == [r'public."a ""\log" has 2 rows here, and 1 on the old server']
+
+
+@pytest.mark.usefixtures("programs")
+def test_an_administrator_imports_all_rows_of_another_space(cluster, shop, create, user):
+    app = user("app", "connect", "*")
+    shop.run("create schema jobs; grant all on schema jobs to app")
+    shop.run("create table jobs.queue as select 1 id", **app)
+    shop.run("alter table jobs.queue enable row level security, force row level security", **app)
+    space = create("--copies=1", "--extensions=pg_buffercache")
+    space.run("drop table t")
+    assert cluster.ask("space", "import", "other", shop.url(1, **user("dba", "admin", "*")))["warnings"] == []
+    space.run("alter table jobs.queue no force row level security", **app)
+    assert space.run("table jobs.queue", **app) == [1]
+
+
 def test_roles_keep_their_abilities_through_the_move_a_failover_and_a_restore(
     cluster, old_server, create, user, refusal, tmp_path
 ):
@@ -143,6 +229,9 @@ def test_roles_keep_their_abilities_through_the_move_a_failover_and_a_restore(
         session.execute("create extension file_fdw")
         assert "--extensions" in refusal(*move)
         session.execute("drop extension file_fdw")
+        session.execute("create table late (id int check (session_user = 'postgres')); insert into late values (1)")
+        assert "violates" in refusal(*move)
+        session.execute("drop table late")
     assert space.run("select tablename from pg_tables where schemaname in ('public', 'payroll')") == []
 
     with old_server("postgres") as session:

@@ -6,7 +6,9 @@ import Testing
     private static let modern = RoleState.Server(version: 18, hasReaderGrants: false)
 
     private static func state(_ rows: [[String]] = []) -> RoleState { RoleState.all(named: ["web"], in: rows)[0] }
-    private static func member(of group: String) -> [String] { ["web", "f", "t", "t", group, "web", Role.superuser] }
+    private static func member(of group: String) -> [String] {
+        ["web", "f", "t", "group", group, "web", Role.superuser]
+    }
 
     @Test func reservedNamesHaveNoRoleOfTheirOwn() {
         let names = ["kintsugi_admin", "kintsugi_x", "pg_read_all_data", "public", "none", "postgres", "Public"]
@@ -14,7 +16,7 @@ import Testing
     }
 
     @Test func aRoleWhoseNameOnlyLooksLikeAUsersIsAnotherRole() {
-        let kelvin = ["\u{212a}", "f", "t", "t", Role.owner, "\u{212a}", Role.superuser]
+        let kelvin = ["\u{212a}", "f", "t", "group", Role.owner, "\u{212a}", Role.superuser]
         #expect(RoleState.all(named: ["K"], in: [kelvin]).count == 2)
     }
 
@@ -28,6 +30,13 @@ import Testing
         let statements = Self.state([Self.member(of: Role.owner)]).change(for: right, on: Self.modern).statements
         #expect(statements.first == #"REVOKE "kintsugi_owner" FROM "web" GRANTED BY "kintsugi_admin" CASCADE"#)
         #expect(!statements.contains { $0.hasPrefix("GRANT kintsugi_owner") })
+    }
+
+    @Test func powersAreGivenOnlyOnceAllNodesKnowThemButAlwaysTaken() {
+        let writer = [Self.member(of: Role.owner)]
+        #expect(Self.state(writer).change(for: .admin, isAdministrator: true, on: Self.modern).statements == [])
+        let change = Self.state(writer + [Self.member(of: Role.operators)]).change(for: .admin, on: Self.modern)
+        #expect(change.statements == [#"REVOKE "kintsugi_operator" FROM "web" GRANTED BY "kintsugi_admin" CASCADE"#])
     }
 
     @Test func aRoleThatAgreesNeedsNoChange() {
@@ -45,7 +54,7 @@ import Testing
     }
 
     @Test func aMigrationsRoleThatBecomesAWriterLeavesTheOwnerFirst() {
-        let change = Self.state([["web", "f", "f", "f", "web", Role.owner, Role.superuser]]).change(
+        let change = Self.state([["web", "f", "f", "owner", "web", Role.owner, Role.superuser]]).change(
             for: .write, on: Self.modern)
         #expect(change.reassigns)
         #expect(change.statements.map { $0.prefix(12) } == [#"ALTER ROLE ""#, #"REVOKE "web""#, "GRANT kintsu"])

@@ -1,21 +1,30 @@
 /// Changes what only a superuser could restore of a dump.
 package struct DumpEditor {
     private let presentSchemas: Set<[UInt8]>
+    private let monitoringFunctions: [String]
 
     /// - Parameter presentSchemas: those that the administrator's extensions have created.
-    package init(presentSchemas: [String]) { self.presentSchemas = Set(presentSchemas.map { Array($0.utf8) }) }
+    package init(presentSchemas: [String], monitoringFunctions: [String]) {
+        self.presentSchemas = Set(presentSchemas.map { Array($0.utf8) })
+        self.monitoringFunctions = monitoringFunctions
+    }
 
     package func edit(_ entry: inout DumpEntry) {
         let name = entry.name ?? []
         // Without an owner it stays with the restorer, and goes to the common owner in the end.
-        if entry.owner?.elementsEqual(Role.superuser.utf8) == true { entry.owner = [] }
+        if [Role.superuser, Role.operators].contains(String(decoding: entry.owner ?? [], as: UTF8.self)) {
+            entry.owner = []
+        }
         switch entry.kind {
         // An empty path protects a superuser, and would break every function that names a table without its schema.
         case "SEARCHPATH": entry.definition = Array("RESET search_path;\n".utf8)
+        // The header has these.
+        case "ACL" where entry.isGrant(onOneOf: self.monitoringFunctions): entry.omit()
         case "ACL": entry.definition = entry.definition.map(Self.withRoleInsteadOfSession)
-        case "SCHEMA" where self.presentSchemas.contains(name):
-            entry.definition = []
-            entry.owner = []
+        case "SCHEMA" where self.presentSchemas.contains(name): entry.omit()
+        // `RestoreScript` may have made it for an extension.
+        case "SCHEMA" where entry.definition?.starts(with: "CREATE SCHEMA ".utf8) == true:
+            entry.definition?.insert(contentsOf: "IF NOT EXISTS ".utf8, at: "CREATE SCHEMA ".utf8.count)
         case "COMMENT" where name.starts(with: "EXTENSION ".utf8) || self.isPresentSchema(name): entry.definition = []
         default: break
         }

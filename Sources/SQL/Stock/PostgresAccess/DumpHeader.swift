@@ -34,6 +34,8 @@ package struct DumpHeader: Sendable {
     private static let whole = """
         jsonb_build_object('roles', \(Self.roles), 'members', \(Self.members), 'settings', \(Self.settings),
           'grants', \(Self.grants), 'tables', \(Self.tables),
+          'extensions', (SELECT jsonb_object_agg(extname, nspname) FROM pg_extension JOIN pg_namespace n ON n.oid = extnamespace),
+          'parameters', \(Self.parameters), 'function_grants', \(Self.functionGrants),
           'owner', (SELECT pg_get_userbyid(datdba) FROM pg_database WHERE datname = current_database()),
           'slots', shobj_description(to_regrole('\(Role.decoder)'), 'pg_authid'))
         """
@@ -61,7 +63,7 @@ package struct DumpHeader: Sendable {
         """
         SELECT setdatabase <> 0 AS is_local, setrole::regrole AS role, setconfig AS settings FROM pg_db_role_setting
         WHERE setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
-          AND setrole::regrole::text NOT IN ('\(Role.superuser)', '\(Role.decoder)', '\(Role.restorer)') ORDER BY 2, 1
+          AND setrole::regrole::text NOT IN ('\(Role.superuser)', '\(Role.decoder)', '\(Role.restorer)', '\(Role.operators)') ORDER BY 2, 1
         """)
 
     private static let grants = Self.list(
@@ -71,9 +73,28 @@ package struct DumpHeader: Sendable {
         FROM pg_database, aclexplode(coalesce(datacl, acldefault('d', datdba))) WHERE datname = current_database()
         """)
 
+    /// The applications' own, which functions set.
+    private static let parameters = Self.list(
+        "SELECT DISTINCT split_part(s, '=', 1) AS name FROM pg_proc, unnest(proconfig) s WHERE s ~ '^[^=]*[.]' ORDER BY 1"
+    )
+
+    /// The OIDs of the catalog's functions that PostgreSQL itself grants to `pg_monitor`.
+    package static let monitoringFunctions = """
+        SELECT objoid FROM pg_init_privs WHERE classoid = 'pg_proc'::regclass AND objoid < 16384
+          AND initprivs::text ~ '[{,]pg_(monitor|read_all_stats|read_all_settings)=X'
+        """
+
+    private static let functionGrants = Self.list(
+        """
+        SELECT p.oid::regprocedure::text AS name, coalesce(rolname, 'public') AS role, is_grantable AS grantable
+        FROM pg_proc p, aclexplode(proacl) LEFT JOIN pg_roles r ON r.oid = grantee
+        WHERE p.oid IN (\(Self.monitoringFunctions)) AND grantee <> proowner AND coalesce(rolname, '') !~ '^pg_' ORDER BY 1, 2
+        """)
+
     /// How many, apart from those of extensions.
-    package static let tables = """
-        (SELECT count(*) FROM pg_class c WHERE relkind IN ('r', 'p') AND relpersistence <> 't' AND oid >= 16384
-          AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e'))
+    package static let tables = "(SELECT count(*) FROM \(Self.ownTables))"
+    package static let ownTables = """
+        pg_class c WHERE relkind IN ('r', 'p') AND relpersistence <> 't' AND oid >= 16384
+          AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')
         """
 }

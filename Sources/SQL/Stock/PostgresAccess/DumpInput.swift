@@ -68,9 +68,11 @@ package struct DumpInput {
     }
 
     /// As `text` reads it.
-    func encoded(_ text: [UInt8]?) -> [UInt8] {
-        let magnitude = (0..<self.integerBytes).map { UInt8(truncatingIfNeeded: (text?.count ?? 1) >> (8 * $0)) }
-        return [text == nil ? 1 : 0] + magnitude + (text ?? [])
+    func encoded(_ text: [UInt8]?) -> [UInt8] { self.encoded(text?.count ?? -1) + (text ?? []) }
+
+    func encoded(_ integer: Int) -> [UInt8] {
+        let magnitude = (0..<self.integerBytes).map { UInt8(truncatingIfNeeded: integer.magnitude >> (8 * $0)) }
+        return [integer < 0 ? 1 : 0] + magnitude
     }
 
     package mutating func forEachChunk(_ take: (ArraySlice<UInt8>) -> Void) throws {

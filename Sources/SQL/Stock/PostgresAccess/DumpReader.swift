@@ -1,6 +1,6 @@
 import ByteText
 
-/// An object in the table of contents of an archive. Only its definition and its owner can be changed.
+/// An object in the table of contents of an archive. Its definition and its owner can be changed, or it can be left out.
 package struct DumpEntry {
     package fileprivate(set) var id = 0
     package fileprivate(set) var hasData = false
@@ -8,6 +8,10 @@ package struct DumpEntry {
     package fileprivate(set) var schema: [UInt8]?
     /// Such as `TABLE` or `ACL`.
     fileprivate(set) var kind = ""
+    /// The OIDs of its catalog and of itself, as `1255/16400`.
+    fileprivate(set) var object = ""
+    /// The IDs of the entries that it needs.
+    fileprivate(set) var dependencies: [Int] = []
     /// The statements that create it. Without any, it is left out.
     var definition: [UInt8]?
     var owner: [UInt8]?
@@ -16,6 +20,20 @@ package struct DumpEntry {
     fileprivate var before: [UInt8] = []
     fileprivate var between: [UInt8] = []
     fileprivate var after: [UInt8] = []
+
+    /// Such as `FUNCTION public.total(integer)`.
+    var title: String {
+        let parts = [self.isGrantInCatalog ? nil : self.schema, self.name].compactMap { $0 }.filter { !$0.isEmpty }
+        return self.kind + " " + parts.map { String(decoding: $0, as: UTF8.self) }.joined(separator: ".")
+    }
+
+    var isGrantInCatalog: Bool { self.kind == "ACL" && self.schema == Array("pg_catalog".utf8) }
+
+    func isGrant(onOneOf functions: [String]) -> Bool {
+        self.isGrantInCatalog && functions.contains { self.name?.starts(with: "FUNCTION \($0)(".utf8) == true }
+    }
+
+    mutating func omit() { (self.definition, self.owner, self.hasData) = ([], [], false) }
 }
 
 /// Reads the stream of a space of kind `postgres` as far as its data: a `DumpHeader`, then the beginning of an archive in
@@ -77,10 +95,11 @@ package struct DumpReader {
         guard self.entriesLeft > 0 else { return nil }
         self.entriesLeft -= 1
         var entry = DumpEntry()
+        entry.id = try self.input.integer()
+        entry.hasData = try self.input.integer() != 0
         let before = try self.transcribed { reader in
-            entry.id = try reader.input.integer()
-            entry.hasData = try reader.input.integer() != 0
-            try reader.skipTexts(2)  // Its catalog and OID.
+            let oids = [try reader.input.text(), try reader.input.text()]
+            entry.object = oids.map { String(decoding: $0 ?? [], as: UTF8.self) }.joined(separator: "/")
             entry.name = try reader.input.text()
             entry.kind = String(decoding: try reader.input.text() ?? [], as: UTF8.self)
             _ = try reader.input.integer()  // Its section.
@@ -97,7 +116,9 @@ package struct DumpReader {
         entry.owner = try self.input.text()
         entry.after = try self.transcribed { reader in
             try reader.skipTexts(1)  // "false", for WITH OIDS.
-            while try reader.input.text() != nil {}  // What it depends on.
+            while let id = try reader.input.text() {
+                entry.dependencies.append(Int(String(decoding: id, as: UTF8.self)) ?? 0)
+            }
             _ = try reader.input.bytes(1 + reader.offsetBytes)
         }
         return entry
@@ -105,6 +126,7 @@ package struct DumpReader {
 
     package func encoded(_ entry: DumpEntry) -> [UInt8] {
         let parts = [
+            self.input.encoded(entry.id), self.input.encoded(entry.hasData ? 1 : 0),
             entry.before, self.input.encoded(entry.definition), entry.between, self.input.encoded(entry.owner),
             entry.after,
         ]

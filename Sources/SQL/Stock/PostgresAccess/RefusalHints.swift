@@ -4,7 +4,7 @@ package import PostgresMessages
 package struct RefusalHints: Sendable {
     private static let databases =
         "A space is one database. Create another with `kintsugi space create NAME --kind postgres`, and let the tests reuse "
-        + "it: `manage.py test --keepdb` for Django, `db:schema:load` and one worker for Rails."
+        + "it, as with `manage.py test --keepdb`. docs/postgres.md has the steps for Django and Rails."
     private static let roles = "A cluster administrator can allow that with `kintsugi space alter NAME --allow-roles`."
     private static let extensions =
         "A cluster administrator can install it with `kintsugi space alter NAME --extensions`."

@@ -17,7 +17,10 @@ package struct RestoreScript {
     }
 
     package var before: String {
-        Self.cleanUp + self.block(self.createRoles + self.applySettings + self.createRestorer)
+        Self.cleanUp
+            + self.block(
+                Self.placeExtensions + self.createRoles + self.applySettings + self.createRestorer
+                    + Self.allowParameters)
     }
 
     /// Even if the dump has failed.
@@ -34,7 +37,8 @@ package struct RestoreScript {
     package var after: String {
         Self.cleanUp
             + self.block(
-                self.applyAttributes + self.applyMemberships + self.applyGrants + Self.adoptJobs + Self.applySlots)
+                self.applyAttributes + self.applyMemberships + self.applyGrants + Self.applyFunctionGrants
+                    + Self.adoptJobs + Self.applySlots)
     }
 
     private func block(_ statements: String) -> String {
@@ -61,6 +65,32 @@ package struct RestoreScript {
         """
     private static let isUnsafe =
         "(role ~ '^pg_' AND role NOT IN (\(Role.safePredefined.map(literal).joined(separator: ", "))))"
+
+    /// The space has installed its extensions in their default schemas. Not all can be moved, and they may need each other, so all
+    /// are made again. That fails if anything uses them.
+    private static let placeExtensions = """
+        FOR item IN
+          SELECT string_agg(quote_ident(extname), ', ') AS names, string_agg(
+            CASE WHEN to_regnamespace(quote_ident(wanted)) IS NULL
+              THEN format('CREATE SCHEMA IF NOT EXISTS %I AUTHORIZATION \(Role.owner);', wanted) ELSE '' END
+            || format('CREATE EXTENSION %I SCHEMA %I', extname, wanted), ';' ORDER BY e.oid) AS creation
+          FROM pg_extension e JOIN pg_namespace n ON n.oid = extnamespace,
+            coalesce(header -> 'extensions' ->> extname::text, nspname::text) wanted
+          WHERE extowner = '\(Role.superuser)'::regrole AND nspname <> 'pg_catalog' HAVING bool_or(wanted <> nspname)
+        LOOP
+          EXECUTE format('DROP EXTENSION %s; %s', item.names, item.creation);
+          EXECUTE \(literal(ExtensionGrants.script));
+        END LOOP;
+        """
+
+    /// PostgreSQL takes an unknown parameter for a superuser's, which that of an extension may turn out to be.
+    private static let allowParameters = """
+        FOR item IN SELECT * FROM jsonb_to_recordset(header -> 'parameters') AS p (name text)
+          WHERE lower(split_part(name, '.', 1)) NOT IN
+            (SELECT name FROM pg_available_extensions UNION SELECT lower(split_part(name, '.', 1)) FROM pg_settings)
+          AND name ~ '[.]'
+        LOOP EXECUTE format('GRANT SET ON PARAMETER %I TO \(Role.restorer)', item.name); END LOOP;
+        """
 
     /// A former superuser's views and functions still reach all data.
     private var createRoles: String {
@@ -139,6 +169,7 @@ package struct RestoreScript {
             \(self.isImport) AS "set" FROM \(Self.roles) AND (\(self.isImport) OR has_options AND NOT login)
           UNION ALL SELECT CASE member WHEN '\(Role.owner)' THEN 1 ELSE 2 END, m.* FROM \(Self.members)
             JOIN pg_authid ON rolname = role WHERE NOT rolsuper AND NOT rolreplication AND NOT \(Self.isUnsafe)
+              AND role <> '\(Role.operators)'
           ORDER BY step
         LOOP BEGIN
           EXECUTE format('GRANT %I TO %I %s %s', item.role, item.member,
@@ -172,6 +203,15 @@ package struct RestoreScript {
         END IF;
         """
     }
+
+    private static let applyFunctionGrants = """
+        FOR item IN SELECT * FROM jsonb_to_recordset(header -> 'function_grants') AS g (name text, role name, grantable bool)
+          WHERE to_regprocedure(name) IN (\(DumpHeader.monitoringFunctions))
+        LOOP
+          EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %I %s', to_regprocedure(item.name), item.role,
+            CASE WHEN item.grantable THEN 'WITH GRANT OPTION' END);
+        END LOOP;
+        """
 
     /// The space may have another name than the dumped one.
     private static let adoptJobs = """

@@ -9,6 +9,8 @@ package enum Role {
     package static let reader = "kintsugi_reader"
     /// Like `reader`, but nobody logs in as it, or takes its settings.
     package static let viewer = "kintsugi_viewer"
+    /// Has the powers of the cluster's administrators, who are its members. It is a member of all other users' roles.
+    package static let operators = "kintsugi_operator"
     /// Of change streams. No other role of a client has `REPLICATION`.
     package static let decoder = "kintsugi_decoder"
     /// Runs a dump, and exists only meanwhile.

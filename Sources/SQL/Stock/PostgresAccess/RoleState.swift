@@ -10,15 +10,20 @@ package struct RoleState: Equatable, Sendable {
         var hasOptions: Bool
         /// SQL has granted something to `Role.reader`, or named it in a policy.
         var hasReaderGrants: Bool
+        /// `Role.operators` exists, and every node would take it from a former administrator.
+        package let hasOperators: Bool
 
-        package static let readerGrantsQuery = """
+        /// For `hasReaderGrants`, and whether `Role.operators` exists.
+        package static let query = """
             SELECT EXISTS (SELECT FROM pg_shdepend WHERE refclassid = 'pg_authid'::regclass
                 AND refobjid = '\(Role.reader)'::regrole)
               OR EXISTS (SELECT FROM pg_auth_members WHERE member = '\(Role.reader)'::regrole
-                AND roleid <> 'pg_read_all_data'::regrole)
+                AND roleid <> 'pg_read_all_data'::regrole),
+              to_regrole('\(Role.operators)') IS NOT NULL
             """
 
-        package init(version: Int, hasReaderGrants: Bool) {
+        package init(version: Int, hasReaderGrants: Bool, hasOperators: Bool = false) {
+            self.hasOperators = hasOperators
             self.hasOptions = version >= Self.versionWithOptions
             self.hasReaderGrants = hasReaderGrants
         }
@@ -34,6 +39,11 @@ package struct RoleState: Equatable, Sendable {
         var group: String
         var member: String
         var grantor: String
+
+        func revocation(on server: Server) -> String {
+            let clause = server.hasOptions ? " GRANTED BY \(quoted(self.grantor)) CASCADE" : ""
+            return "REVOKE \(quoted(self.group)) FROM \(quoted(self.member))\(clause)"
+        }
     }
 
     package let name: String
@@ -45,16 +55,22 @@ package struct RoleState: Equatable, Sendable {
     private var memberships: [Membership] = []
     /// In it, through which the common owner is its member.
     private var ownerPaths: [Membership] = []
+    /// The others in it.
+    private var members: [Membership] = []
+    /// In `Role.operators`.
+    private var powers: [Membership] = []
 
     /// For the role of that name, or else for all that can log in or have such a name.
     package static func query(for names: [String], andLogins: Bool) -> String {
-        let groups = [Role.owner, Role.reader, Role.viewer].map { "to_regrole('\($0)')" }.joined(separator: ", ")
+        let groups = [Role.owner, Role.reader, Role.viewer, Role.operators].map { "to_regrole('\($0)')" }.joined(
+            separator: ", ")
         return """
-            SELECT r.rolname, r.rolsuper, r.rolcanlogin, m.member = r.oid, pg_get_userbyid(m.roleid),
-              pg_get_userbyid(m.member), pg_get_userbyid(m.grantor)
+            SELECT r.rolname, r.rolsuper, r.rolcanlogin,
+              CASE WHEN m.member = r.oid THEN 'group' WHEN pg_has_role('\(Role.owner)', m.member, 'MEMBER') THEN 'owner'
+                WHEN m.roleid = r.oid THEN 'member' END,
+              pg_get_userbyid(m.roleid), pg_get_userbyid(m.member), pg_get_userbyid(m.grantor)
             FROM pg_authid r LEFT JOIN pg_auth_members m
-              ON m.member = r.oid AND m.roleid IN (\(groups))
-              OR m.roleid = r.oid AND pg_has_role('\(Role.owner)', m.member, 'MEMBER')
+              ON m.member = r.oid AND m.roleid IN (\(groups)) OR m.roleid = r.oid
             WHERE r.rolname = ANY (ARRAY[\(names.map(literal).joined(separator: ", "))]::name[])
             \(andLogins ? "OR r.rolcanlogin" : "")
             """
@@ -74,21 +90,42 @@ package struct RoleState: Equatable, Sendable {
         self.isSuperuser = row[1] == "t"
         self.canLogIn = row[2] == "t"
         let membership = Membership(group: row[4], member: row[5], grantor: row[6])
-        if row[3] == "t" { self.memberships.append(membership) }
-        if row[3] == "f" { self.ownerPaths.append(membership) }
+        switch row[3] {
+        case "group" where membership.group == Role.operators: self.powers.append(membership)
+        case "group": self.memberships.append(membership)
+        case "owner": self.ownerPaths.append(membership)
+        case "member": self.members.append(membership)
+        default: break
+        }
     }
 
     /// Empty if nothing needs to change.
     ///
     /// - Parameter right: nil if the role is no user's. It then stays, with what SQL has granted it.
-    package func change(for right: Right?, on server: Server) -> Change {
-        var change = Change()
-        guard !self.isSuperuser else { return change }
-        let role = quoted(self.name)
-        func revoke(_ membership: Membership) {
-            let clause = server.hasOptions ? " GRANTED BY \(quoted(membership.grantor)) CASCADE" : ""
-            change.statements.append("REVOKE \(quoted(membership.group)) FROM \(quoted(membership.member))\(clause)")
+    package func change(for right: Right?, isAdministrator: Bool = false, on server: Server) -> Change {
+        guard !self.isSuperuser else { return Change() }
+        var change = self.changeOfGroup(for: right, on: server)
+        if !isAdministrator { change.statements += self.powers.map { $0.revocation(on: server) } }
+        guard right != nil, server.hasOperators else { return change }
+        if isAdministrator {
+            change.statements += self.promotion(on: server)
+        } else if !self.members.contains(where: { $0.member == Role.operators }) {
+            change.statements.append("GRANT \(quoted(self.name)) TO \(Role.operators)")
         }
+        return change
+    }
+
+    /// Members of the role would share its powers, so it keeps none but a running restore.
+    private func promotion(on server: Server) -> [String] {
+        let revocations = self.members.filter { $0.member != Role.restorer }.map { $0.revocation(on: server) }
+        let options = server.hasOptions ? " WITH INHERIT TRUE" : ""
+        return revocations + (self.powers.isEmpty ? ["GRANT \(Role.operators) TO \(quoted(self.name))\(options)"] : [])
+    }
+
+    private func changeOfGroup(for right: Right?, on server: Server) -> Change {
+        var change = Change()
+        let role = quoted(self.name)
+        func revoke(_ membership: Membership) { change.statements.append(membership.revocation(on: server)) }
         if right != nil, !self.canLogIn {
             change.statements.append("\(self.exists ? "ALTER" : "CREATE") ROLE \(role) LOGIN")
         }

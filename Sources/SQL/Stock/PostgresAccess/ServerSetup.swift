@@ -3,7 +3,9 @@
 /// The scripts are for the superuser, with `search_path = pg_catalog`, and may be repeated.
 package enum ServerSetup {
     /// Raise it with any change to a script here or in `ExtensionGrants`, so that existing spaces run it.
-    package static let version = 1
+    package static let version = 2
+    /// Within a copy's directory. With a backend's process ID, it names the file that has the client's address.
+    package static let addressPrefix = "run/client-"
     /// They would pass by `StreamCommand`, and by the wait for the quorum.
     static let slotFunctions =
         "^pg_(logical_slot_|replication_slot_advance$|sync_replication_slots$|(create|copy|drop)_.*replication_slot$)"
@@ -20,11 +22,22 @@ package enum ServerSetup {
               IF current_setting('output_plugin_libraries', true) IS NOT NULL THEN
                 ALTER ROLE \(Role.decoder) SET output_plugin_libraries = \(StreamCommand.plugins.joined(separator: ", "));
               END IF;
+              \(Self.operators)
               \(creation ?? "")
               \(Self.exemptSuperuser)
             END $$
             """
     }
+
+    /// Decision 0070 says why it has no `CREATEROLE`.
+    private static let operators = """
+        IF to_regrole('\(Role.operators)') IS NULL THEN
+          CREATE ROLE \(Role.operators) LOGIN BYPASSRLS IN ROLE \(Role.owner), pg_monitor, pg_signal_backend, pg_read_all_data;
+          IF to_regrole('pg_use_reserved_connections') IS NOT NULL THEN
+            GRANT pg_use_reserved_connections TO \(Role.operators);
+          END IF;
+        END IF;
+        """
 
     private static let forbidRoles = """
         FOR item IN SELECT rolname FROM pg_authid WHERE rolcreaterole AND NOT rolsuper LOOP
@@ -42,7 +55,9 @@ package enum ServerSetup {
     /// In the space's database. What it creates is in `pg_catalog`, or a member of `plpgsql`, so no dump has it.
     package static let database = """
         DO $setup$ DECLARE item record; BEGIN
-          IF to_regproc('kintsugi_own_sessions') IS NULL THEN \(Self.ownSessions) \(Self.rowSecurityWarning) END IF;
+          \(Self.ownSessions) \(Self.connectionLimit)
+          IF to_regproc('kintsugi_cancel') IS NULL THEN \(Self.sessionWrappers) \(Self.rowSecurityWarning) END IF;
+          IF to_regproc('kintsugi_client') IS NULL THEN \(Self.clientAddresses) END IF;
           FOR item IN SELECT oid::regprocedure AS name FROM pg_proc
             WHERE pronamespace = 'pg_catalog'::regnamespace AND proname ~ '\(Self.slotFunctions)'
           LOOP EXECUTE format('REVOKE EXECUTE ON FUNCTION %s FROM PUBLIC', item.name); END LOOP;
@@ -52,12 +67,29 @@ package enum ServerSetup {
         \(ExtensionGrants.script)
         """
 
+    private static let isAdministrator = "pg_has_role(session_user, '\(Role.operators)', 'MEMBER')"
+
+    private static let connectionLimit = """
+        CREATE OR REPLACE FUNCTION pg_catalog.kintsugi_limit_connections(role_name name, connections int) RETURNS void
+          STRICT SECURITY DEFINER LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $f$ BEGIN
+            IF NOT \(Self.isAdministrator) OR role_name ~ '^kintsugi_' THEN
+              RAISE insufficient_privilege USING MESSAGE = 'only a cluster administrator can limit connections, and only of users';
+            END IF;
+            EXECUTE format('ALTER ROLE %I CONNECTION LIMIT %s', role_name, connections);
+          END $f$;
+        """
+
     /// A writer acts as the common owner, to whom PostgreSQL neither shows the writer's sessions nor lets it signal them.
+    /// For an administrator, the sessions of all clients count as its own.
     private static let ownSessions = """
-        EXECUTE format('CREATE FUNCTION pg_catalog.kintsugi_own_sessions(%s) RETURNS SETOF record STABLE SECURITY DEFINER
+        EXECUTE format('CREATE OR REPLACE FUNCTION pg_catalog.kintsugi_own_sessions(%s) RETURNS SETOF record STABLE SECURITY DEFINER
             LANGUAGE sql SET search_path = pg_catalog, pg_temp AS %L', pg_get_function_arguments('pg_stat_get_activity'::regproc),
           $f$SELECT * FROM pg_stat_get_activity($1) a
-            WHERE current_setting('role') = '\(Role.owner)' AND pg_get_userbyid(a.usesysid) = session_user$f$);
+            WHERE current_setting('role') = '\(Role.owner)' AND (pg_get_userbyid(a.usesysid) = session_user
+              OR \(Self.isAdministrator) AND a.usesysid IN (SELECT oid FROM pg_authid WHERE NOT rolsuper))$f$);
+        """
+
+    private static let sessionWrappers = """
         EXECUTE 'CREATE OR REPLACE VIEW pg_catalog.pg_stat_activity AS ' || replace(pg_get_viewdef('pg_stat_activity'),
           'pg_stat_get_activity(NULL::integer)',
           '(SELECT * FROM pg_stat_get_activity(NULL) WHERE pid NOT IN (SELECT pid FROM kintsugi_own_sessions(NULL))
@@ -74,6 +106,19 @@ package enum ServerSetup {
           RETURN (SELECT kintsugi_terminate($1, $2) FROM kintsugi_own_sessions($1) s WHERE s.pid = $1);
         CREATE FUNCTION pg_catalog.pg_terminate_backend(pid int, timeout bigint DEFAULT 0) RETURNS bool STRICT
           RETURN coalesce(kintsugi_terminate_own($1, $2), kintsugi_terminate($1, $2));
+        """
+
+    private static let clientAddresses = """
+        CREATE FUNCTION pg_catalog.kintsugi_client(pid int, OUT host inet, OUT port int) STRICT SECURITY DEFINER
+          LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $f$ BEGIN
+            IF NOT \(Self.isAdministrator) THEN RETURN; END IF;
+            SELECT split_part(line, ' ', 1)::inet, split_part(line, ' ', 2)::int INTO host, port
+              FROM pg_read_file('../\(Self.addressPrefix)' || pid, 0, 100, true) line;
+          EXCEPTION WHEN data_exception THEN RETURN;
+          END $f$;
+        EXECUTE 'CREATE OR REPLACE VIEW pg_catalog.pg_stat_activity AS ' || replace(replace(pg_get_viewdef('pg_stat_activity'),
+          ' s.client_addr,', ' (kintsugi_client(s.pid)).host AS client_addr,'),
+          ' s.client_port,', ' coalesce((kintsugi_client(s.pid)).port, s.client_port) AS client_port,');
         """
 
     private static let rowSecurityWarning = """

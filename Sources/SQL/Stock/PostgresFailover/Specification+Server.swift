@@ -8,6 +8,7 @@ extension Specification {
 
     /// From this version on, `CREATEROLE` gives only what its holder has.
     private static let versionWithSafeRoles = 16
+    private static let versionWithReservedConnections = 16
     private static let versionWithSlotSync = 17
 
     /// Nil leaves the owner as it is, which on older versions is without the right.
@@ -37,6 +38,7 @@ extension Specification {
         var defaults: [String: String] = [:]
         // The owner can then give objects to the roles that it creates, and still use them.
         if self.version >= Self.versionWithSafeRoles { defaults["createrole_self_grant"] = "set, inherit" }
+        if self.version >= Self.versionWithReservedConnections { defaults["reserved_connections"] = "2" }
         if self.settings["shared_preload_libraries"]?.fields(",").map(\.trimmed).contains("pg_cron") == true {
             defaults["cron.database_name"] = database
             defaults["cron.use_background_workers"] = "on"

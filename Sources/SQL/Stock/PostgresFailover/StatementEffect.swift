@@ -56,7 +56,7 @@ package enum StatementEffect: Comparable, Sendable {
 }
 
 /// Finds the words of SQL outside its strings, quoted names and comments.
-private struct KeywordLexer {
+struct KeywordLexer {
     enum Token {
         /// In lower case, within so many parentheses.
         case word(String, depth: Int)
@@ -92,9 +92,13 @@ private struct KeywordLexer {
 
     private static func beginsWord(_ byte: UInt8) -> Bool { byte.isLetter || byte == UInt8(ascii: "_") || byte >= 0x80 }
 
+    static func continuesWord(_ byte: UInt8) -> Bool {
+        Self.beginsWord(byte) || byte.isDigit || byte == UInt8(ascii: "$")
+    }
+
     /// Nil if it was the `E` of a string with escapes.
     private mutating func readWord() -> String? {
-        let bytes = self.rest.prefix { Self.beginsWord($0) || $0.isDigit || $0 == UInt8(ascii: "$") }
+        let bytes = self.rest.prefix(while: Self.continuesWord)
         self.rest.removeFirst(bytes.count)
         let word = String(decoding: bytes.prefix(Self.maxWordBytes).map { $0.isLetter ? $0 | 0x20 : $0 }, as: UTF8.self)
         guard word == "e", self.rest.first == UInt8(ascii: "'") else { return word }

@@ -20,6 +20,8 @@ struct ClientSession {
         var gate: CommitGate?
         /// Up to `ReadyForQuery`, or an error.
         var greeting: [PostgresMessage] = []
+        /// If the server is this node's.
+        var address: ClientAddress?
 
         var isStandby: Bool { self.node != self.record.primary }
     }
@@ -88,10 +90,18 @@ struct ClientSession {
         return nil
     }
 
+    /// Applications use the node's password under any name, and stay the common owner.
+    private var isDefaultAdministrator: Bool {
+        self.client.user == nil && self.client.isAdministrator && self.client.parameters["user"] == Account.defaultName
+            && !self.isStream && self.space.shared.quietly { $0.view.knowsOperators }
+    }
+
     /// With the shared role, which the server's node replaces for a user.
     private var parameters: [String: String] {
         var parameters = self.client.parameters
         parameters["user"] = Role.shared(by: self.client.right) ?? self.client.user?.name
+        if self.isDefaultAdministrator { parameters["user"] = Role.operators }
+        parameters[ClientAddress.parameter] = ClientAddress.text(of: self.client.connection.socket)
         parameters["database"] = self.space.name
         // The session behaves alike when no standby has taken it.
         if self.client.readsStale, !self.isStream { parameters["default_transaction_read_only"] = "on" }
@@ -142,6 +152,8 @@ struct ClientSession {
             return backend.greeting = [refusal]
         }
         backend.greeting = try backend.wire.startSession(parameters, keepWaiting)
+        guard isDirect else { return }
+        backend.address = ClientAddress(login: parameters, greeting: backend.greeting, in: self.space.directory)
     }
 
     // MARK: Relaying

@@ -39,7 +39,7 @@ struct DumpRestore {
         do { try self.load(&dump, editor) } catch {
             // What a restore has brought back is worth its roles' memberships.
             try self.runAsSuperuser(self.isImport ? RestoreScript.cleanUp : script.after)
-            throw self.isImport && self.tools.keepWaiting() ? Refused(description: Self.explained(error)) : error
+            throw self.isImport && self.tools.keepWaiting() ? Refused(description: "\(error)") : error
         }
         try self.runAsSuperuser(script.after)
         if !self.isImport { try self.inheritSlots() }
@@ -71,8 +71,10 @@ struct DumpRestore {
             }
         }
         let schemas = try sql.rows(of: "SELECT nspname FROM pg_namespace WHERE nspowner = '\(Role.superuser)'::regrole")
+        let functions = try sql.rows(of: "SELECT proname FROM pg_proc WHERE oid IN (\(DumpHeader.monitoringFunctions))")
         try self.runAsSuperuser(script.before)
-        return DumpEditor(presentSchemas: schemas.compactMap(\.first))
+        return DumpEditor(
+            presentSchemas: schemas.compactMap(\.first), monitoringFunctions: functions.compactMap(\.first))
     }
 
     /// A restore goes on after an error, so that one object does not cost the others. An import has its original, and stops.
@@ -98,11 +100,5 @@ struct DumpRestore {
         try self.space.roles.exclusively(at: self.space) {
             try AdminSession(self.space.directory.connect(), in: self.space).run(script, self.tools.keepWaiting)
         }
-    }
-
-    private static func explained(_ error: any Error) -> String {
-        let text = "\(error)"
-        guard text.contains("to create extension") else { return text }
-        return text + "\nInstall that extension first, with `kintsugi space alter NAME --extensions`."
     }
 }

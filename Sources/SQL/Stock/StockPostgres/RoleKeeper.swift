@@ -20,6 +20,7 @@ final class RoleKeeper: Sendable {
         var mark: SetupMark?
         /// Of the accounts that all roles follow.
         var generation: UInt64?
+        var knowsOperators = false
         /// After a failure.
         var retryAt = Instant(nanoseconds: 0)
     }
@@ -41,6 +42,7 @@ final class RoleKeeper: Sendable {
         guard shared.view.knowsRoles, shared.record.phase == .serving, shared.gate?.term == shared.record.term else {
             return
         }
+        self.progress.quietly { if $0.knowsOperators != shared.view.knowsOperators { $0.generation = nil } }
         let known = self.progress(in: shared.record.term)
         let isBehind =
             known.mark != SetupMark(shared.record) || known.generation != space.node.authenticator.table.generation
@@ -69,6 +71,10 @@ final class RoleKeeper: Sendable {
     /// Whether that has nothing to do. Never blocks.
     func hasCaughtUpWithAccounts(_ space: PostgresSpace) -> Bool {
         self.awaitedGeneration.load(ordering: .acquiring) == space.node.authenticator.table.generation
+    }
+
+    static func isUser(_ role: String, of space: PostgresSpace) -> Bool {
+        space.node.authenticator.table.right(of: role, in: space.name) != nil
     }
 
     func isSetUp(in term: Int) -> Bool { self.progress(in: term).mark != nil }
@@ -110,21 +116,24 @@ final class RoleKeeper: Sendable {
         let table = space.node.authenticator.table
         guard space.node.authenticator.isCurrent, self.progress(in: term).generation != table.generation else { return }
         let names = table.accounts.map(\.name).filter { table.right(of: $0, in: space.name) != nil }
+        let followed: (UInt64?, Bool) = (table.generation, space.shared.quietly { $0.view.knowsOperators })
         let server = try Self.server(of: space, sql)
         var refusal: Failure?
         for role in RoleState.all(named: names, in: try sql.rows(of: RoleState.query(for: names, andLogins: true))) {
-            let change = role.change(for: table.right(of: role.name, in: space.name), on: server)
+            let change = table.change(of: role, in: space.name, on: server)
             do { try Self.apply(change, to: role, space, sql) } catch let failure as Failure where failure.code != nil {
                 refusal = failure
             }
         }
         if let refusal { throw refusal }
-        self.progress.quietly { if $0.term == term { $0.generation = table.generation } }
+        self.progress.quietly { if $0.term == term { ($0.generation, $0.knowsOperators) = followed } }
     }
 
     private static func server(of space: PostgresSpace, _ sql: AdminSession) throws -> RoleState.Server {
-        let hasReaderGrants = try sql.run(RoleState.Server.readerGrantsQuery) == ["t"]
-        return RoleState.Server(version: space.record.specification?.version ?? 0, hasReaderGrants: hasReaderGrants)
+        let row = try sql.run(RoleState.Server.query)
+        return RoleState.Server(
+            version: space.record.specification?.version ?? 0, hasReaderGrants: row.first == "t",
+            hasOperators: row.last == "t" && space.shared.quietly { $0.view.knowsOperators })
     }
 
     private static func apply(
@@ -151,6 +160,13 @@ final class RoleKeeper: Sendable {
         throws -> [String: String]
     {
         self.catchUp(space)
+        if user == nil, given["user"] == Role.operators {
+            let settings = try self.session.use(at: space) { sql in
+                guard try Self.server(of: space, sql).hasOperators else { throw Failure("roles are not set up yet") }
+                return try Self.settings(of: Role.operators, .admin, sql)
+            }
+            return given.merging(Self.parameters(for: Role.operators, settings, given)) { $1 }
+        }
         guard let user, !Role.isReserved(user.name) else { return given }
         guard space.shared.quietly({ $0.view.knowsRoles }) else {
             guard given["user"] != user.name else { throw Failure("the server's node does not know of roles yet") }
@@ -184,13 +200,17 @@ final class RoleKeeper: Sendable {
         -> SharedSettings?
     {
         let rows = try sql.rows(of: RoleState.query(for: [name], andLogins: false))
-        guard let right = space.node.authenticator.table.right(of: name, in: space.name),
+        let table = space.node.authenticator.table
+        guard let right = table.right(of: name, in: space.name),
             let role = RoleState.all(named: [name], in: rows).first, !role.isSuperuser
         else { throw Failure("the user has no right here, or its role is a superuser", code: "28000") }
-        let change = role.change(for: right, on: try Self.server(of: space, sql))
+        let change = table.change(of: role, in: space.name, on: try Self.server(of: space, sql))
         guard mayChange || change.statements.isEmpty else { return nil }
         try Self.apply(change, to: role, space, sql)
+        return try Self.settings(of: name, right, sql)
+    }
 
+    private static func settings(of name: String, _ right: Right, _ sql: AdminSession) throws -> SharedSettings {
         let stored = try Role.shared(by: right).map { try sql.rows(of: SharedSettings.query(for: name, sharing: $0)) }
         let settings = SharedSettings(for: right, rows: stored ?? [])
         guard settings.options.utf8.count <= SharedSettings.maxBytes else {
@@ -201,6 +221,12 @@ final class RoleKeeper: Sendable {
 }
 
 extension AccountTable {
+    fileprivate func change(of role: RoleState, in space: String, on server: RoleState.Server) -> RoleState.Change {
+        let right = self.right(of: role.name, in: space)
+        return role.change(
+            for: right, isAdministrator: right != nil && self[role.name]?.isAdministrator == true, on: server)
+    }
+
     fileprivate func right(of name: String, in space: String) -> Right? {
         self[name].flatMap { $0.isEnabled ? $0.right(in: space) : nil }
     }

@@ -50,7 +50,7 @@ final class Router: SessionRouter {
         try? wire.send(backend.greeting.flatMap(\.bytes))
         guard let key else { return nil }
         defer { self.sessions.withLock { $0[key] = nil } }
-        return session.converse(wire, with: backend)
+        return withExtendedLifetime(backend) { session.converse(wire, with: backend) }
     }
 
     private func relayArchive(_ client: RoutedClient, _ wire: Wire, _ space: PostgresSpace) -> PostgresMessage? {

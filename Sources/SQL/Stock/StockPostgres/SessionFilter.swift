@@ -2,12 +2,13 @@ import PostgresAccess
 import PostgresFailover
 import PostgresMessages
 
-/// What the primary's node does to the bytes of one client's session: it refuses growth, adds hints to errors, and finds the
+/// What the primary's node does to the bytes of one client's session: it refuses some statements, adds hints to errors, and finds the
 /// replies that must be held.
 final class SessionFilter {
     private let gate: CommitGate
     private let space: PostgresSpace
     private var growth = GrowthGuard()
+    private var logins = LoginGuard()
     private var hints: RefusalHints
     private var conversation = Conversation()
 
@@ -24,6 +25,7 @@ final class SessionFilter {
 
     func clientSent(_ bytes: inout [UInt8]) throws {
         bytes = try self.growth.clientSent(bytes, isRefusing: self.gate.refusesGrowth)
+        bytes = try self.logins.clientSent(bytes) { [space] in RoleKeeper.isUser($0, of: space) }
     }
 
     /// As the bytes arrive: they may be held for longer than the node remembers its cancellations.

@@ -34,9 +34,7 @@ struct TunnelGuest {
         let relay = Relay(client: client, server: self.server, isWanted: self.isWanted)
         switch (self.request.purpose, self.gate) {
         case (.cancel, _): self.server.requestCancel(of: self.request.key ?? [])
-        case (.standby, _):
-            try self.refusing(client) { try self.logIn(client) }
-            relay.run()
+        case (.standby, _): try self.logIn(client) { relay.run() }
         case (_, nil): return
         case (.direct, _): relay.run()
         case (.archive, let gate?):
@@ -46,9 +44,7 @@ struct TunnelGuest {
             try self.refusing(client) {
                 try ChangeStream(self.space, gate).serve(relay, parameters: Self.parameters(of: client))
             }
-        case (.session, let gate?):
-            try self.refusing(client) { try self.logIn(client) }
-            gate.run(relay)
+        case (.session, let gate?): try self.logIn(client) { gate.run(relay) }
         }
     }
 
@@ -66,15 +62,22 @@ struct TunnelGuest {
         PostgresMessage.parameters(ofStartup: try client.readPacket(within(Relay.startupTimeout)))
     }
 
-    private func logIn(_ client: Wire) throws {
-        let parameters = try self.space.roles.parameters(
-            for: self.request.user, given: Self.parameters(of: client), at: self.space, isStandby: self.gate == nil)
-        try self.server.send(PostgresMessage.startup(parameters))
+    private func logIn(_ client: Wire, then converse: () -> Void) throws {
+        let parameters = try self.refusing(client) {
+            try self.space.roles.parameters(
+                for: self.request.user, given: Self.parameters(of: client), at: self.space, isStandby: self.gate == nil)
+        }
+        let keepWaiting = within(.seconds(30), while: self.isWanted)
+        let greeting = try self.server.startSession(parameters, keepWaiting)
+        let address = ClientAddress(login: parameters, greeting: greeting, in: self.space.directory)
+        try self.gate?.hold()
+        try client.write(greeting.flatMap(\.bytes), keepWaiting)
+        withExtendedLifetime(address) { converse() }
     }
 
     /// After other failures the client's node tries again.
-    private func refusing(_ client: Wire, _ body: () throws -> Void) throws {
-        do { try body() } catch let failure as Failure {
+    private func refusing<Result>(_ client: Wire, _ body: () throws -> Result) throws -> Result {
+        do { return try body() } catch let failure as Failure {
             try client.write(failure.refusalOfLogin?.bytes ?? [], within(.seconds(1)))
             throw failure
         }

@@ -44,12 +44,14 @@ struct PostgresContents: SpaceContents {
         if let difference = saved.difference(from: restored) { throw BackupError("after the restore, \(difference)") }
     }
 
-    func connect(_ timeout: Int, forSQL: Bool = false) throws -> PostgresClient {
+    func connect(_ timeout: Int, forSQL: Bool = false, asAdministrator: Bool = false) throws -> PostgresClient {
         guard let address = try self.cluster.preferred().address(of: "postgres") else {
             throw ClientError(description: "the node has no PostgreSQL port")
         }
+        var access = self.cluster.access
+        if asAdministrator, access.user == nil { access.user = "default" }
         let client = try PostgresClient(
-            host: address.host, port: address.port, database: self.name, access: self.cluster.access,
+            host: address.host, port: address.port, database: self.name, access: access,
             timeoutMilliseconds: 60_000, parameters: forSQL ? [:] : ["kintsugi.archive": "on"])
         client.limit(timeout)
         return client

@@ -14,6 +14,9 @@ package struct PostgresImport {
         package var superusers: [String]
         /// Each is `MEMBER in ROLE`.
         package var omitted_memberships: [String]
+        package var skipped: [String]
+        /// Empty if the tables are analyzed, and have as many rows as on the old server.
+        package var warnings: [String]
     }
 
     package struct Failure: Error, CustomStringConvertible {
@@ -40,6 +43,17 @@ package struct PostgresImport {
         var members: [Membership]
     }
 
+    /// A query for `psql` is one argument, of at most 128 KiB.
+    private static let tablesPerQuery = 200
+    private static let timeoutMilliseconds = 86_400_000
+    /// If the server is a space, this role reads all rows.
+    private static let roleQuery = """
+        SELECT rolname FROM pg_roles WHERE rolname = '\(Role.operators)' AND pg_has_role(session_user, oid, 'MEMBER')
+        """
+    private static let setup = """
+        SET client_encoding = 'UTF8'; SET statement_timeout = 0; SET row_security = off; SET search_path = pg_catalog;
+        """
+
     private let source: String
     private let contents: PostgresContents
 
@@ -48,18 +62,29 @@ package struct PostgresImport {
         self.contents = PostgresContents(cluster: cluster, name: name)
     }
 
-    package func run() throws -> Outcome {
+    package func run(skipping skips: [String]) throws -> Outcome {
         let header = try self.ask(DumpHeader.query())
-        guard let summary = AdminJSON.decode(Summary.self, from: String(decoding: header, as: UTF8.self)) else {
-            throw Failure(description: "The old server did not describe its roles. Nothing is imported.")
-        }
+        let summary: Summary = try Self.decoded(header)
         let options = [
             "--format=custom", "--compress=0", "--no-tablespaces", "--no-publications", "--no-subscriptions",
         ]
-        let dump = try ProgramOutput(["pg_dump"] + options + ["--dbname", self.source])
-        var line: [UInt8]? = header + [UInt8(ascii: "\n")]
+        let role = try self.ask(Self.roleQuery).isEmpty ? nil : Role.operators
+        let extensions = try self.contents.connect(60_000, forSQL: true).column(ImportCheck.extensionsQuery)
+        var check = try ImportCheck(Self.decoded(self.ask(ImportCheck.query(extensions: extensions))), skipping: skips)
+        let output = try ProgramOutput(
+            ["pg_dump", "--dbname", self.source] + options + (role.map { ["--role", $0] } ?? []))
+        var start = header + [UInt8(ascii: "\n")]
+        var unread: [UInt8]? = start
+        var dump = try DumpReader { try (unread.take() ?? output.next())?[...] }
+        start += dump.preamble
+        while var entry = try dump.nextEntry() {
+            check.check(&entry)
+            start += dump.encoded(entry)
+        }
+        try Self.expectNoObstacles(check, skips)
+        var unsent: [UInt8]? = start
         do {
-            try self.contents.send("IMPORT") { try line.take() ?? dump.next() }
+            try self.contents.send("IMPORT") { try unsent.take() ?? dump.input.some() }
         } catch let error as ClientError where error.code == DumpHeader.refusalCode {
             throw Failure(description: "\(error.description)\nNothing is imported.")
         } catch let error as ClientError {
@@ -69,7 +94,49 @@ package struct PostgresImport {
         return Outcome(
             tables: summary.tables, roles: summary.roles.map(\.name),
             superusers: summary.roles.filter(\.superuser).map(\.name),
-            omitted_memberships: summary.members.filter(\.isOmitted).map { "\($0.member) in \($0.role)" })
+            omitted_memberships: summary.members.filter(\.isOmitted).map { "\($0.member) in \($0.role)" },
+            skipped: check.skipped, warnings: self.finish(sourceRole: role))
+    }
+
+    private static func decoded<Answer: Decodable>(_ json: [UInt8]) throws -> Answer {
+        if let answer = AdminJSON.decode(Answer.self, from: String(decoding: json, as: UTF8.self)) { return answer }
+        throw Failure(description: "The old server did not describe its database. Nothing is imported.")
+    }
+
+    private static func expectNoObstacles(_ check: ImportCheck, _ skips: [String]) throws {
+        let needless = skips.filter { !check.skipped.contains($0) }.map { ($0, "there is no such obstacle") }
+        let lines = (check.obstacles.map { ($0.name, $0.reason) } + needless).map {
+            "  --skip \($0.shellQuoted): \($1)".escapedForTerminal()
+        }
+        guard !lines.isEmpty else { return }
+        throw Failure(
+            description: "Nothing is imported. Resolve each of these, or skip it:\n" + lines.joined(separator: "\n"))
+    }
+
+    /// Analyzes the tables, and counts their rows on both sides. The import stands by now, so this returns warnings.
+    private func finish(sourceRole: String?) -> [String] {
+        var warnings: [String] = []
+        do {
+            let space = try self.contents.connect(Self.timeoutMilliseconds, forSQL: true, asAdministrator: true)
+            try space.run("SET statement_timeout = 0")
+            try space.run("ANALYZE")
+            try space.run(Self.setup + space.column(Self.roleQuery).map { "SET ROLE \($0)" }.joined())
+            let tables = try space.column("SELECT oid::regclass FROM \(DumpHeader.ownTables)")
+            for first in stride(from: 0, to: tables.count, by: Self.tablesPerQuery) {
+                let names = tables[first...].prefix(Self.tablesPerQuery)
+                let query =
+                    "SELECT " + names.map { "(SELECT count(*) FROM ONLY \($0))" }.joined(separator: " || ' ' || ")
+                let old = String(decoding: try self.ask(query, as: sourceRole), as: UTF8.self).fields(" ")
+                let new = try space.column(query).joined().fields(" ")
+                for (name, (old, new)) in zip(names, zip(old, new)) where old != new {
+                    warnings.append("\(name) has \(new) rows here, and \(old) on the old server")
+                }
+            }
+        } catch {
+            warnings.append(
+                "not all tables were analyzed and compared: \(error is Failure ? "psql has failed" : "\(error)")")
+        }
+        return warnings
     }
 
     /// How the old database sorts text, as a space's locale. Nil if it does so by code point.
@@ -84,9 +151,9 @@ package struct PostgresImport {
     }
 
     /// Returns the rows, joined.
-    private func ask(_ query: String) throws -> [UInt8] {
+    private func ask(_ query: String, as role: String? = nil) throws -> [UInt8] {
         let options = ["--no-psqlrc", "--quiet", "--no-align", "--tuples-only"]
-        let setup = "SET client_encoding = 'UTF8'; SET search_path = pg_catalog"
+        let setup = Self.setup + (role.map { "SET ROLE \($0)" } ?? "")
         let output = try ProgramOutput(
             ["psql"] + options + ["-c", setup, "-c", query, "--dbname", self.source])
         var answer: [UInt8] = []
@@ -94,6 +161,17 @@ package struct PostgresImport {
             answer += bytes.filter { $0 != UInt8(ascii: "\n") }
         }
         return answer
+    }
+}
+
+extension PostgresClient {
+    /// The rows of a query with one column. CSV escapes nothing but its quote.
+    fileprivate func column(_ query: String) throws -> [String] {
+        var values: [String] = []
+        try self.copyOut("COPY (\(query)) TO STDOUT (FORMAT csv, QUOTE '\u{1}')") { row in
+            values.append(String(decoding: row.dropLast().filter { $0 != 1 }, as: UTF8.self))
+        }
+        return values
     }
 }
 

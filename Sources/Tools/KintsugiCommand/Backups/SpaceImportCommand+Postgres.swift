@@ -19,15 +19,17 @@ extension SpaceCommand.Import {
         do {
             let move = try PostgresImport(from: self.file, into: self.name, of: self.target.backupClient())
             if !self.changeLocale { try Self.expect(locale: move.sourceLocale() ?? "C", in: space) }
-            outcome = try move.run()
+            outcome = try move.run(skipping: self.skip)
         } catch let failure as PostgresImport.Failure {
             throw CommandFailure(code: 1, message: failure.description)
         }
+        for warning in outcome.warnings { note("Warning: \(warning.escapedForTerminal()).") }
         guard !self.target.json else { return print(encoded(outcome)) }
         print("imported \(self.name): \(outcome.tables) tables, \(outcome.roles.count) roles")
         let omissions = [
             ("these are no longer superusers", outcome.superusers),
             ("these memberships are left out", outcome.omitted_memberships),
+            ("these are skipped", outcome.skipped),
         ]
         for (what, names) in omissions where !names.isEmpty {
             note("Warning: \(what): \(names.joined(separator: ", ").escapedForTerminal()).")

@@ -18,7 +18,7 @@ extension SpaceCommand {
                 Stop other writers first. An interrupted import leaves partial data: repeat it with --replace.
 
                 From a postgresql:// URL it copies that database with its roles, owners, grants and policies into an empty \
-                space of kind postgres, and stops at the first error. It runs psql and pg_dump, which read PGPASSWORD.
+                space of kind postgres. It first lists what the space cannot take. It runs psql and pg_dump, which read PGPASSWORD.
                   kintsugi space import shop postgresql://postgres@old/shop --dir /tmp/k
                 """)
 
@@ -27,6 +27,8 @@ extension SpaceCommand {
         @Flag(help: "Delete the space's keys first.") var replace = false
         @Option(help: "Create the space with this many shards.") var shards: Int?
         @Flag(help: "Import a database although the space sorts text by another locale.") var changeLocale = false
+        @Option(help: "Leave out an object of the database that the import has listed. May be repeated.") var skip:
+            [String] = []
         @OptionGroup var target: Target
 
         /// Of a command that a node takes, with its head.
@@ -36,6 +38,7 @@ extension SpaceCommand {
             if ["postgresql://", "postgres://"].contains(where: self.file.hasPrefix) {
                 return try self.importDatabase()
             }
+            guard self.skip.isEmpty else { throw CommandFailure.usage("--skip is for databases.") }
             let file = try CacheFile(self.file)
             let contents = try file.contents { try Self.check($0) }
             if !contents.missingShards.isEmpty {

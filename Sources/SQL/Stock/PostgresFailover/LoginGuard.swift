@@ -1,0 +1,73 @@
+import ByteText
+package import PostgresMessages
+
+/// Refuses one session's `ALTER ROLE … NOLOGIN` for a user's role, which the user's next login would undo. No event trigger
+/// fires for roles, so the statement is replaced by one that fails.
+package struct LoginGuard: Sendable {
+    private static let keyword = Array("nologin".utf8)
+    private static let refusal = Array(
+        """
+
+        ;DO $$ BEGIN RAISE feature_not_supported USING MESSAGE = 'the role of a user logs in for as long as the user has a right',
+          HINT = 'Run `kintsugi user grant USER --space SPACE --can none`.'; END $$\0
+        """.utf8)
+
+    private var editor = MessageEditor()
+
+    package init() {}
+
+    /// Returns what to pass to the server.
+    package mutating func clientSent(_ bytes: [UInt8], isUser: (String) -> Bool) throws(MessageScanner.Malformed)
+        -> [UInt8]
+    {
+        try self.editor.edit(bytes) { kind in
+            kind == "Q" || kind == "P"
+        } replacement: { kind, body in
+            guard Self.hasKeyword(body) else { return nil }
+            let text = kind == "P" ? body.drop { $0 != 0 }.dropFirst() : body
+            guard let start = Self.refusedStatement(in: text.prefix { $0 != 0 }, isUser) else { return nil }
+            let parameterCount: [UInt8] = kind == "P" ? [0, 0] : []
+            return MessageEditor.message(kind, Array(body[..<start]) + Self.refusal + parameterCount)
+        }
+    }
+
+    /// Spares nearly all queries the lexer.
+    private static func hasKeyword(_ text: ArraySlice<UInt8>) -> Bool {
+        let keyword = Self.keyword
+        var matched = 0
+        for byte in text {
+            matched = byte | 0x20 == keyword[matched] ? matched + 1 : 0
+            if matched == keyword.count { return true }
+        }
+        return false
+    }
+
+    /// Where the first one starts.
+    private static func refusedStatement(in sql: ArraySlice<UInt8>, _ isUser: (String) -> Bool) -> Int? {
+        var lexer = KeywordLexer(rest: sql)
+        while !lexer.rest.isEmpty {
+            let start = sql.endIndex - lexer.rest.count
+            var words: [String] = []
+            var role: String?
+            while case .word(let word, _)? = lexer.next() {
+                words.append(word)
+                guard role == nil, words == ["alter", "role"] || words == ["alter", "user"] else { continue }
+                role = Self.takeName(from: &lexer.rest)
+            }
+            let setsAttributes = !words.contains { ["set", "reset", "rename", "for"].contains($0) }
+            if let role, setsAttributes, words.contains("nologin"), isUser(role) { return start }
+        }
+        return nil
+    }
+
+    private static func takeName(from text: inout ArraySlice<UInt8>) -> String {
+        let quote = UInt8(ascii: "\"")
+        text = text.drop(while: \.isBlank)
+        let isQuoted = text.first == quote
+        let bytes =
+            isQuoted ? text.dropFirst().prefix { $0 != quote } : text.prefix(while: KeywordLexer.continuesWord)
+        text = text.dropFirst(bytes.count + (isQuoted ? 2 : 0))
+        let name = String(decoding: bytes, as: UTF8.self)
+        return isQuoted ? name : name.lowercased()
+    }
+}
