@@ -10,6 +10,7 @@ import pytest
 
 from harness.nodes import NODES, eventually
 from harness.postgres import Space
+from harness.sickness import stopped
 from harness.streams import Consumer
 from harness.testing import run
 
@@ -127,6 +128,36 @@ def test_decoding_is_turned_on_and_off_with_a_slot_in_place(create, tmp_path):
         eventually("the change", lambda: hears(consumer, 1))
         space.alter("--no-logical-decoding")
     assert [space.run_directly(node, "show wal_level") for node in space.roles()] == [["replica"]] * 3
+
+
+@pytest.mark.long
+def test_a_failover_prefers_the_copy_with_the_slot(cluster, shop, consumer):
+    if shop.version < 18:
+        pytest.skip("needs the pg_recvlogical of PostgreSQL 18: see POSTGRES_BIN")
+    primary, without, holder = shop.roles()
+    numbers = itertools.count(1)
+
+    def is_synced():
+        consumer.follow()
+        shop.run(f"insert into t values ({next(numbers)})")
+        shop.run_directly(primary, "select pg_log_standby_snapshot()")
+        time.sleep(0.3)
+        return {copy["node"] for copy in shop.info()["postgres"]["copies"] if copy.get("slots")} == {primary, holder}
+
+    def are_level():
+        return len({shop.run_directly(node, "select pg_last_wal_receive_lsn()")[0] for node in (without, holder)}) == 1
+
+    (worker,) = eventually(
+        "the worker", lambda: shop.run_directly(without, "select pid from pg_stat_activity where backend_type ~ 'slot'")
+    )
+    with stopped(worker):
+        assert consumer.create("--enable-failover").returncode == 0
+        eventually("the slot on one standby", is_synced)
+        eventually("equal WAL", are_level)
+        cluster.kill(primary)
+    shop.run("select", holder)
+    cluster.start(primary)
+    assert shop.roles()[0] == holder
 
 
 @pytest.mark.long

@@ -1,3 +1,4 @@
+import FoundationEssentials
 import PostgresFailover
 import Replication
 import Testing
@@ -37,6 +38,32 @@ import Testing
     func step(of node: Int, _ copy: CopyState) -> SupervisorStep {
         var supervisor = Supervisor(node: node)
         return supervisor.next(self.record, copy, in: self.all, now: self.now)
+    }
+
+    /// With B's WAL ending there, and C's at 30.
+    func appointed(version: UInt16, endOfB: LSN = 30) throws -> Int {
+        let machine = FailoverMachine()
+        try JSONEncoder().encode(self.record).withUnsafeBytes { try machine.restore($0, isLast: true) }
+        for (node, lsn) in [(b, endOfB), (c, 30)] {
+            var call = Call()
+            call.version = version
+            let command = FailoverCommand.fenced(
+                term: 3, node: node, end: WALPosition(timeline: 2, lsn: lsn), awaited: [])
+            _ = FailoverMachine.encode(command).withUnsafeBytes { machine.apply($0, &call) }
+        }
+        return machine.record.primary
+    }
+
+    @Test(arguments: [true, false]) mutating func slotsAndThenReplayDecideAmongEqualCopies(hasSlot: Bool) throws {
+        var primacy = Primacy(self.record, fork: 10)
+        primacy.standby(b, flushed: 30, replayed: hasSlot ? 30 : 15)
+        primacy.standby(c, flushed: 30, replayed: 20)
+        self.record.nodes[a, default: CopyReport()].lags = primacy.lags(behind: 30)
+        self.record.nodes[c, default: CopyReport()].slots = hasSlot ? ["feed"] : nil
+        self.depose()
+        #expect(try self.appointed(version: 9) == c)
+        #expect(try self.appointed(version: 9, endOfB: 31) == b)
+        #expect(try self.appointed(version: 8) == b)
     }
 
     @Test(arguments: [29, 30, 31] as [LSN])

@@ -35,8 +35,10 @@ package enum FailoverCommand: Codable, Equatable, Sendable {
 
 extension FailoverRecord {
     /// Returns whether the command took effect.
+    ///
+    /// - Parameter ranksEquals: its entry knows `Feature.rankedWitnesses`.
     @discardableResult
-    package mutating func apply(_ command: FailoverCommand) -> Bool {
+    package mutating func apply(_ command: FailoverCommand, ranksEquals: Bool = true) -> Bool {
         guard let command = self.knowsSickness == true ? command : command.forVersion7 else { return false }
         switch command {
         case .report(let node, let report): self.take(report, of: node)
@@ -67,7 +69,7 @@ extension FailoverRecord {
             self.open(term + 1)
         case .fenced(let term, let node, let end, let awaited, let testimony):
             guard term == self.term, self.phase == .fencing, end.timeline < Int32.max else { return false }
-            self.hear(node, endingAt: end, testimony ?? Testimony(), awaited: awaited)
+            self.hear(node, endingAt: end, testimony ?? Testimony(), awaited: awaited, ranksEquals: ranksEquals)
         case .promoted(let term, let ancestors):
             guard term == self.term, self.phase == .promoting else { return false }
             self.ancestors = ancestors.suffix(Self.maxAncestors)

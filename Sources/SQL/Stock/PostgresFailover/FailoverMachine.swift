@@ -19,7 +19,8 @@ package final class FailoverMachine: StateMachine {
     package func apply(_ command: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {
         let command = AdminJSON.decode(FailoverCommand.self, from: String(decoding: command, as: UTF8.self))
         if call.version >= Feature.sickPostgres.version { self.record.knowsSickness = true }
-        let tookEffect = command.map { self.record.apply($0) } ?? false
+        let ranksEquals = call.version >= Feature.rankedWitnesses.version
+        let tookEffect = command.map { self.record.apply($0, ranksEquals: ranksEquals) } ?? false
         call.reply.append(tookEffect ? 1 : 0)
         if tookEffect { self.onChange() }
         return .done

@@ -1,6 +1,8 @@
 /// Who becomes the primary, and when.
 extension FailoverRecord {
-    mutating func hear(_ node: Int, endingAt end: WALPosition, _ testimony: Testimony, awaited: [Int]) {
+    mutating func hear(
+        _ node: Int, endingAt end: WALPosition, _ testimony: Testimony, awaited: [Int], ranksEquals: Bool
+    ) {
         self.fenced[node] = end
         if self.knowsSickness == true {
             let others = (self.continuous ?? []).filter { $0 != node }
@@ -10,7 +12,7 @@ extension FailoverRecord {
         if end.timeline >= self.term { self.open(end.timeline + 1) }
         let missed = awaited + (self.isVouchedFor ? [] : testimony.recovering)
         guard missed.allSatisfy({ self.fenced[$0] != nil }), self.hasEnoughWitnesses, self.awaitedForCommits.isEmpty,
-            let best = self.bestWitness
+            let best = self.bestWitness(ranksEquals: ranksEquals)
         else { return }
         if self.knowsSickness == true { self.noteEnding(successor: best) }
         self.appoint(best)
@@ -58,15 +60,24 @@ extension FailoverRecord {
     }
 
     /// The greatest position (rule 2). A sick copy is passed over if the others are known to have every commit.
-    private var bestWitness: Int? {
+    private func bestWitness(ranksEquals: Bool) -> Int? {
         let mayPassOver = self.isVouchedFor && self.quorum.lag == 0
         let candidates = self.candidates.filter {
             !mayPassOver || self.continuous?.contains($0) == true || !self.condition(of: $0).isSick
         }
         let end = candidates.compactMap { self.fenced[$0] }.max()
-        let best = candidates.filter { self.fenced[$0] == end }
+        var best = candidates.filter { self.fenced[$0] == end }
+        if ranksEquals { best.sort { self.rank(ofWitness: $0) < self.rank(ofWitness: $1) } }
         let sound = best.filter { self.holders.contains($0) && self.nodes[$0]?.isDamaged != true }
         return best.first { $0 == self.successor } ?? sound.first { !self.condition(of: $0).isSick } ?? sound.first
             ?? best.first
+    }
+
+    /// Members of the quorum first, then by their slots, and then by their replay as the last primary saw it. That one drops
+    /// its own slots when it has restarted.
+    private func rank(ofWitness node: Int) -> (Int, Int, LSN, Int) {
+        let slots = node == self.primary ? 0 : self.nodes[node]?.slots?.count ?? 0
+        let lag = self.nodes[self.primary]?.lags?[node]?.replay ?? .max
+        return (self.quorum.members.contains(node) ? 0 : 1, -slots, lag, node)
     }
 }

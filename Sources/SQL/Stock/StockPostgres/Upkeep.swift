@@ -12,7 +12,8 @@ struct Upkeep {
             self.space.roles.catchUp(self.space)
             // After a failure the server has nothing to show, and the next round tries again.
             let survey = (try? self.tendSlots(shared)) ?? SlotKeeper.Survey()
-            self.space.shared.quietly { $0.slots = survey }
+            // The choice of a primary goes by the last survey.
+            self.space.shared.quietly { if $0.record.phase != .fencing { $0.slots = survey } }
             let mark = SetupMark(shared.record)
             self.space.shared.wait(atMost: Self.interval) {
                 $0.isEnded || $0.record.epoch != shared.record.epoch || SetupMark($0.record) != mark ? true : nil
